@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Batches: rows are put into the open one (meta_put.c), which is closed into a payload, which is committed or undone. Between
- * put and commit a row stands in the overlay; at commit it moves to the delta without being copied: rows, payload and the
- * batch's head are one block of memory, held by references to the payload.
+ * Closes, commits, undoes and applies batches. meta_put.c fills the open batch, and closing turns it into a payload. A
+ * row is in the overlay until its commit, and then moves to the delta without a copy. Rows, payload and the batch's
+ * head are one block of memory, held by references to the payload.
  *
  *      put_*  --> overlay + tree          (open batch: values in chunks of its own)
  *      meta_batch_close --> block { batch | rows | payload }, overlay points there now
  *      meta_batch_committed --> delta     meta_batch_undo --> gone, tree loaded again from the layers
  *
- * What committed batches of another leader bring is applied: decoded into such a block, and absorbed like one of ours.
+ * A committed batch of another leader is decoded into such a block, and absorbed like one of ours.
  */
 #include "base/log.h"
 #include "meta/meta_core.h"
 #include "meta/format/meta_cursor.h"
 
-/* --- life ---------------------------------------------------------------------------------------------------------------- */
+/* --- init and fini ------------------------------------------------------------------------------------------------ */
 
 void batch_init(struct meta *m)
 {
@@ -35,7 +35,7 @@ void batch_fini(struct meta *m)
     open_fini(&m->open);
 }
 
-/* --- closing ------------------------------------------------------------------------------------------------------------ */
+/* --- closing ------------------------------------------------------------------------------------------------------ */
 
 static uint32_t varint_size(uint64_t v)
 {
@@ -47,7 +47,7 @@ static uint64_t row_size(const struct row *r)
     return 1 + varint_size(r->key_n) + r->key_n + (r->deleted ? 0 : varint_size(r->value_n) + r->value_n);
 }
 
-/* Write the row; it points there from now on. */
+/* Encode the row at p, and point its key and value there. */
 static uint8_t *row_write(struct row *r, uint8_t *p)
 {
     *p++ = (uint8_t)(r->table | (r->deleted ? REDO_DELETE : 0));
@@ -130,7 +130,7 @@ struct meta_payload *meta_batch_close(struct meta *m)
     return b->payload;
 }
 
-/* With nothing in flight, what was executed is what is committed, and the overlay is empty. */
+/* Assert that with nothing in flight, the overlay is empty and the executed totals equal the committed ones. */
 static void check_quiet(const struct meta *m)
 {
     const struct totals *now = &m->now;
@@ -142,7 +142,7 @@ static void check_quiet(const struct meta *m)
     assert(now->orphans == s->orphans && now->bytes == s->bytes);
 }
 
-/* --- committing ----------------------------------------------------------------------------------------------------------- */
+/* --- committing --------------------------------------------------------------------------------------------------- */
 
 static void effects_notify(struct meta *m, const struct batch *b)
 {
@@ -177,7 +177,7 @@ static void effects_notify(struct meta *m, const struct batch *b)
     }
 }
 
-/* The batch's rows are the committed state now. */
+/* Move a committed batch into the delta, and update the committed state. */
 static void batch_absorb(struct meta *m, struct batch *b, uint64_t index)
 {
     int e = delta_reserve(m->delta);
@@ -226,9 +226,9 @@ void meta_skip(struct meta *m, uint64_t index)
     m->state.applied = index;
 }
 
-/* --- undoing ---------------------------------------------------------------------------------------------------------------- */
+/* --- undoing ------------------------------------------------------------------------------------------------------ */
 
-/* The version of a key has left the overlay: let the tree and the always resident say what the layers say now. */
+/* An undone row has left the overlay. Reset the tree and the resident tables to the key's newest remaining row. */
 static void row_restore(struct meta *m, const struct row *gone)
 {
     const struct row *top = layers_find(m, gone->table, row_key(gone), gone->hash);
@@ -324,9 +324,9 @@ void meta_batch_undo(struct meta *m, uint64_t from)
     check_quiet(m);
 }
 
-/* --- applying ---------------------------------------------------------------------------------------------------------------- */
+/* --- applying ----------------------------------------------------------------------------------------------------- */
 
-/* Decode the rows of a copied payload into its block; all of them are good, or none is applied. */
+/* Decode and check all rows of a copied payload, before any is applied. */
 static int rows_decode(struct batch *b, uint32_t batch)
 {
     struct text payload = {(const char *)b->payload->bytes, b->payload->n};
@@ -356,7 +356,7 @@ static int rows_decode(struct batch *b, uint32_t batch)
     }
 }
 
-/* A follower has no readers to warm anything for: what is resident is kept right, nothing is added. */
+/* A follower has no readers, so it only updates inodes that are in the tree already, and adds none. */
 static void tree_follow(struct meta *m, const struct row *r)
 {
     struct meta_inode i;
@@ -385,7 +385,7 @@ int meta_apply(struct meta *m, struct text payload, uint64_t index)
     if (r.header.feature_level > m->options.level_max)
         return -CV_FORMAT_TOO_NEW;
     if (r.header.row_count > payload.n / 3 || r.header.op_count > payload.n / 6)
-        return -CV_BAD_FORMAT; /* before memory is asked for */
+        return -CV_BAD_FORMAT; /* a damaged count must not size the allocation */
     struct batch *b = block_new(r.header.row_count, payload.n);
     if (!b)
         return -ENOMEM;

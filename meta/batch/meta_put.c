@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts rows into the open batch: a new version in the overlay, and the same change in the tree and in what is always in
- * memory. Keys and values lie in chunks of the batch until it is closed (meta_batch.c). After put_reserve() nothing can
+ * Puts rows into the open batch: a new version in the overlay, and the same change in the tree and in the resident
+ * tables. Keys and values lie in chunks of the batch until it is closed (meta_batch.c). After put_reserve() nothing can
  * fail, so an operation that has begun to change something always completes.
  */
 #include <dirent.h>
@@ -11,7 +11,7 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/meta_core.h"
 
-/* --- memory of the open batch ----------------------------------------------------------------------------------------- */
+/* --- memory of the open batch ------------------------------------------------------------------------------------- */
 
 static void chunks_free(struct value_chunk **list)
 {
@@ -124,7 +124,7 @@ int put_reserve_ops(struct run *u, uint32_t ops)
     return buf_reserve(&u->m->open.ops, (ops + 4) * 64ul);
 }
 
-/* Bytes from what put_reserve() made sure of. */
+/* Take n of the bytes that put_reserve() has reserved. */
 static uint8_t *value_take(struct open_batch *o, uint32_t n)
 {
     assert(o->values && o->values->capacity - o->values->used >= n);
@@ -133,7 +133,7 @@ static uint8_t *value_take(struct open_batch *o, uint32_t n)
     return p;
 }
 
-/* --- putting ---------------------------------------------------------------------------------------------------------- */
+/* --- writing rows ------------------------------------------------------------------------------------------------- */
 
 static struct row *open_row(struct meta *m, enum meta_table table, struct text key, uint32_t hash)
 {
@@ -208,8 +208,9 @@ static void note_inode(struct run *u, const struct meta_inode *i)
         note_change(u, key_of_rights(i->id));
 }
 
-/* Returns the inode as it is to be stored. */
-static const struct meta_inode *book(struct run *u, const struct meta_inode *i, bool removed, struct meta_inode *copy)
+/* Charge the inode to its quota. Returns the inode as it is to be stored. */
+static const struct meta_inode *charge_quota(struct run *u, const struct meta_inode *i, bool removed,
+                                             struct meta_inode *copy)
 {
     if (!(i->quota | i->charged.quota))
         return i;
@@ -223,7 +224,7 @@ void put_inode_without_notice(struct run *u, const struct meta_inode *i)
     note_inode(u, i);
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
     struct meta_inode copy;
-    i = book(u, i, false, &copy);
+    i = charge_quota(u, i, false, &copy);
     struct text row = key_of(value, meta_inode_encode(i, value));
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), &row);
     tree_put_node(&u->m->tree, i->id, S_ISDIR(i->mode), row, (uint32_t)u->m->open.number);
@@ -240,7 +241,7 @@ void put_no_inode(struct run *u, const struct meta_inode *i)
     uint8_t key[META_KEY_MAX];
     note_inode(u, i);
     struct meta_inode copy;
-    (void)book(u, i, true, &copy);
+    (void)charge_quota(u, i, true, &copy);
     put(u, META_TABLE_inode, key_of(key, meta_key_inode(i->id, key)), (uint32_t)hash_u64(i->id), NULL);
     tree_put_node(&u->m->tree, i->id, S_ISDIR(i->mode), (struct text){NULL, 0}, (uint32_t)u->m->open.number);
     notice_inode(u, i);
@@ -275,7 +276,7 @@ void put_op(struct run *u, enum redo_kind kind, uint64_t inode, uint64_t other, 
     o->op_count++;
 }
 
-/* --- ids -------------------------------------------------------------------------------------------------------------- */
+/* --- ids ---------------------------------------------------------------------------------------------------------- */
 
 int ids_left(struct run *u, uint32_t n)
 {
@@ -297,7 +298,7 @@ uint64_t id_take(struct run *u)
     return u->m->next_id++;
 }
 
-/* Ask for the next range. Its row goes with the batch; the ids may be used when that is committed. */
+/* Reserve the next range of ids. They may be used once this batch is committed. */
 void put_grant(struct run *u)
 {
     struct meta *m = u->m;

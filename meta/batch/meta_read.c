@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Looks up rows, everywhere in the same order: the tree (decoded, and it knows what does not exist), the overlay, the
- * delta, the sealed delta, then what the request fetched from the base. A row found nowhere becomes a need of the
- * request.
+ * Reads single rows. It searches the tree, which also caches absence, then the overlay, the delta, the immutable delta,
+ * and the rows that the request has fetched from the base. A row that is in none of them becomes a *need* of the
+ * request, which meta_fetch() satisfies.
  */
 #include "meta/meta_core.h"
 
 #define TEXTS_CAPACITY (64u << 10)
 
-/* --- needs ----------------------------------------------------------------------------------------------------------- */
+/* --- needs -------------------------------------------------------------------------------------------------------- */
 
 void need_check(const struct meta *m, struct meta_request *q)
 {
@@ -24,7 +24,7 @@ static uint16_t need_hash(enum meta_table table, struct text key)
     return (uint16_t)hash_bytes(table, key.p, key.n);
 }
 
-/* The newest need of a hash's bucket, + 1; or 0. Buckets are not cleared between requests, so what one names is checked. */
+/* The index + 1 of the newest need in a hash's bucket, or 0. Buckets are never cleared, so the entry is validated. */
 static uint16_t need_bucket(const struct meta_request *q, uint16_t hash)
 {
     const uint32_t mask = q->need_capacity - 1;
@@ -102,14 +102,14 @@ int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t p
     return need_find(u->q, true, table, from, prefix_n) ? -CV_NOT_PREPARED : need_add(u, &n, from);
 }
 
-/* --- layers ---------------------------------------------------------------------------------------------------------- */
+/* --- layers ------------------------------------------------------------------------------------------------------- */
 
 void depend_on_batch(struct run *u, uint32_t batch)
 {
     const struct meta *m = u->m;
     int32_t ahead = (int32_t)(batch - (uint32_t)m->batch_committed);
     if (ahead <= 0 || m->batch_committed + (uint32_t)ahead > m->open.number)
-        return; /* committed, or so old that its number came round again */
+        return; /* committed, or so old that its number has wrapped */
     uint64_t full = m->batch_committed + (uint32_t)ahead;
     if (full > u->q->depends)
         u->q->depends = full;
@@ -127,7 +127,7 @@ const struct row *layers_find(const struct meta *m, enum meta_table table, struc
     return r;
 }
 
-/* Below the tree. *batch: of what was seen. */
+/* Read a row from the layers or the fetched rows, bypassing the tree. *batch gets the row's batch. */
 static int read_below(struct run *u, enum meta_table table, struct text key, uint32_t hash, struct text *ret,
                       uint32_t *batch)
 {
@@ -155,7 +155,7 @@ int read_row(struct run *u, enum meta_table table, struct text key, struct text 
     return read_below(u, table, key, row_hash(table, key), ret, &batch);
 }
 
-/* --- inodes ---------------------------------------------------------------------------------------------------------- */
+/* --- inodes ------------------------------------------------------------------------------------------------------- */
 
 static int keep_text(struct meta_request *q, struct text *t)
 {
@@ -171,7 +171,7 @@ static int keep_text(struct meta_request *q, struct text *t)
     return 0;
 }
 
-/* Texts of the decoded row move to where neither eviction nor another need can reach them. */
+/* Decode an inode, and copy its texts, so that neither an eviction nor a new need invalidates them. */
 static int inode_from(struct run *u, uint64_t id, struct text row, struct meta_inode *ret)
 {
     int r = meta_inode_decode(id, row, ret);
@@ -213,7 +213,7 @@ int read_inode(struct run *u, uint64_t id, struct meta_inode *ret)
     return r;
 }
 
-/* --- names ----------------------------------------------------------------------------------------------------------- */
+/* --- names -------------------------------------------------------------------------------------------------------- */
 
 int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret)
 {

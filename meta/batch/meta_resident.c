@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps what is always in memory (sessions, slots, attachments, workers, quotas, grants, orphans) in step with its rows: row_now()
- * when a row is executed, undone or applied, row_committed() when it is committed or applied.
+ * Keeps the *resident* tables, which are always in memory, in step with their rows (sessions, slots, attachments,
+ * workers, quotas, grants, orphans): row_now() when a row is executed, undone or applied, row_committed() when it is
+ * committed or applied.
  */
 #include "base/log.h"
 #include "meta/meta_core.h"
 
-/* --- orphans --------------------------------------------------------------------------------------------------------------- */
+/* --- orphans ------------------------------------------------------------------------------------------------------ */
 
 void purge_wanted(struct meta *m, uint64_t inode)
 {
@@ -18,9 +19,9 @@ void purge_wanted(struct meta *m, uint64_t inode)
     m->purge_ring[(m->purge_first + m->purge_count++) % PURGE_RING] = inode;
 }
 
-/* --- sessions, slots, handles ------------------------------------------------------------------------------------------------ */
+/* --- sessions, slots, handles ------------------------------------------------------------------------------------- */
 
-/* The session and slot number of a slot's key, or the session of a session's. */
+/* The session of a slot row or session row. */
 static struct session *key_session(const struct meta *m, const struct row *r)
 {
     return session_find(&m->sessions, get_be64(r->key + 1));
@@ -32,7 +33,7 @@ static struct meta_session_row session_decoded(const struct row *r)
     return !r->deleted && meta_session_decode(row_value(r), &row) == 0 ? row : (struct meta_session_row){0};
 }
 
-/* top NULL: no row in the layers, so what is committed. */
+/* Set the session's executed state from its newest row. top NULL: use the committed state. */
 static void session_now(struct meta *m, struct session *s, const struct row *top)
 {
     const bool open = top ? !top->deleted : s->committed_open;
@@ -44,7 +45,7 @@ static void session_now(struct meta *m, struct session *s, const struct row *top
     s->batch = top ? top->batch : 0;
 }
 
-/* A slot's row is what was executed last; r NULL: no row in the layers, so what is committed. */
+/* Set the slot's executed result from its newest row. r NULL: use the committed result. */
 static void slot_restore(struct slot *slot, const struct row *r)
 {
     slot->error = 0;
@@ -131,7 +132,7 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
     int r = handle_add(&m->sessions, s, handle, inode, flags, &h);
     if (r < 0)
         return r;
-    h->orphan = true; /* perhaps; whether it is one, purging will see */
+    h->orphan = true; /* perhaps; the purge checks whether it is one */
     h->inherited = true;
     h->overwrites = handle_writes(h); /* the leader before may have allowed it */
     return 0;
@@ -167,7 +168,7 @@ static void registry_row_committed(struct meta *m, const struct row *r)
         log_fatal(-ENOMEM, "keep an attachment or worker");
 }
 
-/* --- any row ------------------------------------------------------------------------------------------------------------------- */
+/* --- any row ------------------------------------------------------------------------------------------------------ */
 
 void row_now(struct meta *m, const struct row *r, const struct row *top)
 {

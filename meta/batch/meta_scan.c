@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ranges of rows: a merge of four sorted sources (rows in flight, delta, sealed delta, pages of the base). The
- * uppermost source that has a key decides. Rows in flight are few and not in order: they are picked out and sorted when
- * the scan begins.
+ * Scans a range of rows by merging four sorted sources: the overlay, the delta, the immutable delta, and pages of the
+ * base. The uppermost source that has a key decides. The overlay is small and unordered, so a scan first collects and
+ * sorts its rows.
  */
 #include "meta/meta_core.h"
 
@@ -18,7 +18,7 @@ static int compare_flight(const void *a, const void *b)
     return c ? c : (ra->batch == rb->batch ? 0 : (int32_t)(ra->batch - rb->batch) > 0 ? -1 : 1); /* newest first */
 }
 
-static void pick(struct scan *s, const struct row *r)
+static void collect_if_in_range(struct scan *s, const struct row *r)
 {
     struct text from = {(const char *)s->from, s->from_n};
     if (r->table == s->table && has_prefix(s, row_key(r)) && text_compare(row_key(r), from) >= 0)
@@ -37,10 +37,10 @@ static int overlay_collect(struct scan *s)
     list_for_each (e, &m->inflight) {
         const struct batch *b = list_entry(e, struct batch, link);
         for (uint32_t i = 0; i < b->row_count; i++)
-            pick(s, &b->rows[i]);
+            collect_if_in_range(s, &b->rows[i]);
     }
     for (uint32_t i = 0; i < m->open.row_count; i++)
-        pick(s, &m->open.chunks[i / ROW_CHUNK][i % ROW_CHUNK]);
+        collect_if_in_range(s, &m->open.chunks[i / ROW_CHUNK][i % ROW_CHUNK]);
     assert(s->overlay_count <= most);
     if (s->overlay_count)
         qsort(s->overlay, s->overlay_count, sizeof(*s->overlay), compare_flight);
@@ -85,7 +85,7 @@ static const struct row *layer_at(const struct scan *s, const struct order_curso
     return r && r->table == s->table && has_prefix(s, row_key(r)) ? r : NULL;
 }
 
-/* A scan's rows in the store: u16 key length, u32 value length, key, value. */
+/* A fetched page in q->store has, for each row: u16 key length, u32 value length, key, value. */
 static const uint8_t *page_row(const struct scan *s, struct text *key, struct text *value)
 {
     const uint8_t *p = s->u->q->store.p + s->need_at;
@@ -94,7 +94,7 @@ static const uint8_t *page_row(const struct scan *s, struct text *key, struct te
     return p;
 }
 
-/* The next row of the base into key and value; *more says if there is one. Asks for the next page when one is used up. */
+/* Peek at the next row of the base. *more: there is one. At the end of a page, it notes the next page as a need. */
 static int base_at(struct scan *s, bool *more, struct text *key, struct text *value)
 {
     struct meta_request *q = s->u->q;
@@ -117,7 +117,7 @@ static int base_at(struct scan *s, bool *more, struct text *key, struct text *va
         }
         if (q->needs[s->need - 1].end)
             return 0;
-        s->need = 0; /* from has moved after the last row of the page */
+        s->need = 0; /* s->from is now just after the page's last row */
     }
 }
 
