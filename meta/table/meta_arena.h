@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Arena: small objects of any size up to ARENA_OBJECT_MAX, named by 32-bit handles instead of pointers. Memory comes in
- * slabs of 64 KiB, each holding objects of one size; an emptied slab may take another size. So a million objects cost
- * their own bytes rounded up to 8 (beyond 256 bytes: to an eighth) and nothing else, and memory freed by one size can
- * serve another. Handles stay valid until the object is freed; up to 32 GiB.
+ * An allocator for small objects of up to ARENA_OBJECT_MAX bytes, named by 32-bit handles instead of pointers. Memory
+ * comes in slabs of 64 KiB, each holding objects of one size; an emptied slab may take another size. So a million
+ * objects cost their own bytes rounded up to 8 (beyond 256 bytes: to an eighth) and nothing else, and memory freed by
+ * one size can serve another. Handles stay valid until the object is freed; up to 32 GiB.
  *
- * Each object begins with struct arena_object. Walking a slab shows all live objects in it: what the clock of a cache
- * needs. Owner: one thread at a time; readers may use arena_at() as long as nobody allocates.
+ * Each object begins with struct arena_object. Walking a slab shows all live objects in it, as clock eviction needs.
+ * Owner: one thread at a time; readers may use arena_at() as long as nobody allocates.
  */
 #pragma once
 
@@ -24,10 +24,10 @@
 
 /* What every object begins with. */
 struct arena_object {
-    uint32_t next; /* the owner's; of a free object: the next free one of the slab */
-    uint8_t kind;  /* 0: free; else the owner's */
-    uint8_t used;  /* the owner's: the bit of a clock. Any thread, atomic */
-    union {        /* the owner's */
+    uint32_t next; /* for the owner's use; in a free object: the slab's next free one */
+    uint8_t kind;  /* 0: free; the owner chooses other values */
+    uint8_t used;  /* the owner's clock bit. Any thread, atomic */
+    union {        /* for the owner's use */
         uint16_t size;
         struct {
             uint8_t length, type;
@@ -48,7 +48,7 @@ struct arena {
     struct pages pages;
     struct arena_slab *slabs;
     uint32_t slab_count, slab_capacity;
-    uint32_t with_free[ARENA_CLASSES]; /* slab + 1 of each class that has a free object; 0: none */
+    uint32_t with_free[ARENA_CLASSES]; /* by class: slab + 1 with a free object; 0: none */
     uint32_t empty;                    /* slab + 1 */
     uint64_t live_bytes;
 };
@@ -63,13 +63,13 @@ static inline void *arena_at(const struct arena *a, uint32_t handle)
 /* Bytes an object of n bytes really takes: n may grow to that in place. */
 uint32_t arena_capacity(uint32_t n);
 
-/* An object of at least n bytes, undefined but for kind, which the caller sets at once. slab_limit: slabs there may be.
- * Returns 0: no room within the limit, or no memory. */
+/* Allocate at least n bytes, with at most slab_limit slabs. The caller must set `kind` at once. Returns the handle, or
+ * 0 if the limit or memory is exhausted. */
 uint32_t arena_alloc(struct arena *a, uint32_t n, uint32_t slab_limit);
 
 void arena_free(struct arena *a, uint32_t handle);
 
-/* Call each() for every live object of a slab; it may free the object, and no other. Stops when each() returns false. */
+/* Call each() for the live objects of a slab, until it returns false. It may free that object, and no other. */
 void arena_walk(struct arena *a, uint32_t slab, bool (*each)(void *arg, uint32_t handle, struct arena_object *o),
                 void *arg);
 

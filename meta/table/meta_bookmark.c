@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A small table of the places where removals of trees have stopped (meta_bookmark.h). */
 #include "meta/table/meta_bookmark.h"
 
 #include <assert.h>

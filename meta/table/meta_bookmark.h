@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where the removal of a tree has stopped. The next step begins there. From the first name on, it would pass all names that are deleted
- * already, and the removal would take quadratic time.
+ * Bookmarks remember where the removal of a tree has stopped, so that the next step begins there. Otherwise each step
+ * would pass all deleted names again, and the removal would take quadratic time.
  *
- * A bookmark is a hint in the leader's memory. It may be lost, and names before it may come back. Owner: the apply thread; readers look under
- * the shared lock.
+ * A bookmark is a hint in the leader's memory. It may be lost, and names before it may come back. Owner: the apply
+ * thread; readers hold the shared lock.
  */
 #pragma once
 
@@ -26,5 +26,5 @@ struct bookmarks {
 
 /* A path below the directory; empty if there is none. It is valid until the next bookmark_set(). */
 struct text bookmark_get(const struct bookmarks *b, uint64_t directory);
-/* An empty path removes it. */
+/* An empty path removes the bookmark. */
 void bookmark_set(struct bookmarks *b, uint64_t directory, struct text path);

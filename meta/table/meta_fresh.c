@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table holds about one directory for each 4 KiB of master.memory_bytes, up to two million.
+ * The times of the last queries to stores, and the rules of freshness (meta_fresh.h). The table holds about one
+ * directory for each 4 KiB of master.memory_bytes, up to two million.
  *
- * A listing is renewed during a *margin* at the end of max_staleness. The margin is a fifth of that time. If the listing takes less than
- * half of max_staleness, the margin is at least 1.5 times its duration, and at most that half. So readers do not wait for the renewal.
+ * A listing is renewed during a *margin* at the end of max_staleness. The margin is a fifth of that time. If the
+ * listing takes less than half of max_staleness, the margin is at least 1.5 times its duration, and at most that half.
+ * So readers do not wait for the renewal.
  *
  * What a result proves:
- * - Any page of a listing proves that a name exists. To prove that a name does not exist takes a look-up, or a whole
+ * - Any page of a listing proves that a name exists. To prove that a name does not exist takes a lookup, or a whole
  *   listing that a program has asked for.
  * - In a read-only bucket without attributes=metadata, a fresh name also proves that the directories above it exist.
  *
- * A look-up of one of a listing's names is a *use*. If the directory is small and a program has listed it, a look-up of
+ * A lookup of one of a listing's names is a *use*. If the directory is small and a program has listed it, a lookup of
  * the directory itself is a use too. These uses earn the credit for the renewal. The renewal is a guess, and no call
  * waits for it.
  *
- * The leader remembers when it last *asked* the store for each name and each whole listing. These times are only in
+ * The leader remembers when it last *queried* the store for each name and each whole listing. These times are only in
  * memory, so a new leader asks again. fresh_judge() applies these rules:
  * - A result is fresh if the leader asked for it at most max_staleness before the call began. A retried call begins
  *   with its first attempt, and the client says how long ago that was.
@@ -82,7 +84,7 @@ static void put(struct fresh *f, uint64_t inode, uint64_t requested_ns)
     *oldest = (struct fresh_slot){inode, requested_ns};
 }
 
-/* Without memory it stays as it is. */
+/* Double the table. Without memory it stays as it is. */
 static void grow(struct fresh *f)
 {
     struct fresh larger = {calloc((size_t)f->sets * 2 * FRESH_WAYS, sizeof(*f->slots)), f->sets * 2, f->sets_max};
@@ -124,7 +126,8 @@ void fresh_clear(struct fresh *f)
     memset(f->slots, 0, (size_t)f->sets * FRESH_WAYS * sizeof(*f->slots));
 }
 
-/* Two listings in a row leave a directory up to twice their duration old. So an early start helps only below half of allowed_ns. */
+/* Two listings in a row leave a directory up to twice their duration old. So an early start helps only below half of
+ * allowed_ns. */
 struct fresh_verdict fresh_judge(struct fresh_facts f)
 {
     const uint64_t began_ns = f.now_ns - min(f.age_ns, f.now_ns), half_ns = f.allowed_ns / 2;

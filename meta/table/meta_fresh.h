@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When an inode was last compared with what its under file system has: a directory by a whole listing, anything by a look at
- * its own name. A table in memory only, which grows up to a limit: an inode that is not in it counts as never
- * compared, and the under file system is asked again.
- * Times are the daemon's clock_ns(); the core has no clock.
+ * A table of when each inode was last compared with its under file system, by a whole listing or by a lookup of its
+ * name. It is only in memory, and grows up to a limit. An inode without an entry counts as never compared, so the store
+ * is queried again. Times are the daemon's clock_ns(); the core has no clock.
  *
- * An inode has its place in one of two sets of FRESH_WAYS slots; the one compared longest ago makes room.
+ * An inode's entry is in one of two sets of FRESH_WAYS slots. A new entry evicts the oldest of those.
  *
- * Owner: the apply thread; readers look under the shared lock.
+ * Owner: the apply thread; readers hold the shared lock.
  */
 #pragma once
 
@@ -30,17 +29,17 @@ struct fresh {
 int fresh_init(struct fresh *f, uint32_t slots);
 void fresh_fini(struct fresh *f);
 
-/* The under file system was asked at requested_ns, and the inode agrees with its response. */
+/* Record that the inode agrees with a query to its store from requested_ns. */
 void fresh_note(struct fresh *f, uint64_t inode, uint64_t requested_ns);
-/* When that was; 0: not known. */
+/* The time of the inode's last query; 0: unknown. */
 uint64_t fresh_at(const struct fresh *f, uint64_t inode);
-/* Nothing is known any more: what was compared was taken back. */
+/* Drop all entries, because imports were undone. */
 void fresh_clear(struct fresh *f);
 void fresh_forget(struct fresh *f, uint64_t inode);
 
-/* Whether a response of a store may be shown (docs/internals/listings.md). */
+/* The inputs of fresh_judge(), which decides whether a store's result may be shown (docs/internals/listings.md). */
 struct fresh_facts {
-    uint64_t requested_ns; /* when the store was asked; 0: never */
+    uint64_t requested_ns; /* when the store was queried; 0: never */
     uint64_t allowed_ns;   /* max_staleness, but not "never" */
     uint64_t now_ns;
     uint64_t age_ns;  /* of the call */
@@ -50,9 +49,9 @@ struct fresh_facts {
 struct fresh_verdict {
     bool fresh;
     bool expiring;      /* it is within its margin: uses pay for the next listing */
-    uint64_t oldest_ns; /* a response will do that was asked for at this time, or later */
+    uint64_t oldest_ns; /* the result of a query from this time or later will do */
     uint64_t left_ns;   /* for so long it is fresh for calls that begin later */
-    uint64_t margin_ns; /* the end of allowed_ns, in which the next listing has to begin */
+    uint64_t margin_ns; /* the last part of allowed_ns, in which the next listing has to begin */
 };
 
 struct fresh_verdict fresh_judge(struct fresh_facts f);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A notice may overtake a response. Both carry the leader's stamp, so the holder keeps no response that is older than a notice.
+ * Grants leases, queues notices, and decides when a change may respond (meta_leases.h). A notice may overtake a
+ * response. Both carry the leader's stamp, so the holder keeps no response that is older than a notice.
  *
- * Leases are not replicated: under a new leader, changes wait until every holder has reconnected or its lease has run out.
+ * Leases are not replicated: under a new leader, changes wait until every holder has reconnected or its lease has run
+ * out.
  *
  * After a failover, the new leader waits for the leases of clients that do not reconnect. It does not wait again if a
  * second failover follows.
@@ -31,11 +33,11 @@ struct lease {
     struct list of_age;
     uint64_t name;        /* the hash of a name lease; otherwise 0 */
     uint64_t since;       /* the stamp at which its name was created, or 0; of ALL_NAMES: that of its last grant */
-    uint64_t until_ns;    /* of its last grant, or of being hot */
+    uint64_t until_ns;    /* the end of its last grant, or of being hot */
     uint64_t hot_stamp;   /* shared-hot: nobody gets it, and a NOTICE_ALL with this stamp has ended its grants */
     struct grant *grants; /* sorted by session */
     uint32_t count, capacity;
-    uint64_t notices; /* that a lease on ALL_NAMES has cost */
+    uint64_t notices; /* how many a lease on ALL_NAMES has cost */
 };
 
 struct lease_call {
@@ -61,7 +63,7 @@ static struct lease_holder *living_holder(const struct leases *t, uint64_t sessi
     return h && now_ns < h->until_ns ? h : NULL;
 }
 
-/* May an earlier change still wait for it? */
+/* May an earlier change still wait for this holder? */
 static bool is_awaited(const struct lease_holder *h, uint64_t now_ns)
 {
     return h->seen < h->awaited || now_ns < h->untracked_until_ns;
@@ -93,7 +95,7 @@ uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, 
     if (!h)
         return 0;
     if (h->line != line || now_ns >= h->until_ns) {
-        /* A mount's kernel still has pages of open files. The mount checks those, and then acknowledges its new number. */
+        /* A mount's kernel still has pages of open files. The mount checks them, then acknowledges its new number. */
         bool checks =
             listens == LISTENS_LEASES && now_ns >= h->shown_until_ns && (h->inherited || now_ns < h->until_ns);
         h->lost = h->awaited;
@@ -138,7 +140,7 @@ void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns)
 {
     struct lease_holder *h = holder_get(t, session);
     struct lease_absent *absent = silent_ns ? &t->silent : &t->inherited;
-    absent->count++; /* without memory it never comes back, and changes wait for the whole lease */
+    absent->count++; /* without a holder, changes just wait for the whole lease */
     absent->until_ns = max(absent->until_ns, silent_ns + t->session_ns);
     if (h)
         h->inherited = absent;
@@ -382,7 +384,7 @@ static void notify_grants(struct leases *t, struct lease_change *c, const struct
         leases_notify(t, c, l->grants[i].session);
 }
 
-/* Each change would call too many: call them one last time. Their kernels keep the names for a while. */
+/* Each change would notify too many holders, so notify them one last time. Their kernels keep the names for a while. */
 static void make_hot(struct leases *t, const struct lease_change *cause, struct lease *l)
 {
     struct lease_change last = *cause;
@@ -396,7 +398,7 @@ static void make_hot(struct leases *t, const struct lease_change *cause, struct 
         leases_grant_name(t, l->grants[i].session, directory, TEXT(""), NAME_MOVED, cause->now_ns);
 }
 
-/* A new leader does not know which kernel has which name. The maker's own kernel sees the change. */
+/* A new leader does not know which kernel has which name, so a removal waits for all but the remover's own. */
 static bool waits_for_kernels(const struct leases *t, const struct lease_barrier *barrier, uint64_t now_ns)
 {
     return barrier->removes_inherited && now_ns < t->untracked_until_ns &&
@@ -430,7 +432,7 @@ static void wait_until(struct leases *t, struct lease_barrier *barrier, uint64_t
     barrier->deadline_ns = max(barrier->deadline_ns, until_ns);
 }
 
-/* If thousands of them each remove a name, it is cheaper to wait once than to tell all about all. */
+/* If thousands of former holders each remove a name, waiting once is cheaper than notifying all of each removal. */
 static void notify_former_holders(struct leases *t, struct lease_change *c, struct lease *all)
 {
     all->notices += all->count;
@@ -484,7 +486,7 @@ void leases_acknowledge(struct leases *t, struct lease_holder *h, uint64_t stamp
     end_inheritance(h);
 }
 
-/* A holder without leases has nothing to show once its connection is lost: it asks for its files again. */
+/* A holder without leases caches nothing once its connection is lost, so it counts as having responded. */
 static bool has_responded(const struct leases *t, const struct lease_call *call, bool removes, uint64_t now_ns)
 {
     const struct lease_holder *h = living_holder(t, call->session, now_ns);
@@ -507,7 +509,7 @@ bool leases_settled(const struct leases *t, struct lease_barrier *barrier, uint6
     return !barrier->blind && !leases_inheriting(t, now_ns) && !waits_for_kernels(t, barrier, now_ns);
 }
 
-/* ---- life ---- */
+/* ---- init and fini ---- */
 
 int leases_init(struct leases *t, uint32_t lease_ms, void (*due)(struct lease_holder *h, bool urgent))
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of open queries about directories that mounts may hold (meta_mounted.h). */
 #include "meta/table/meta_mounted.h"
 
 #include <stdlib.h>

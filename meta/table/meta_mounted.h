@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which directories no mount has. A kernel may keep a directory as a root, a working directory or a descriptor, and does not say so.
- * So before the leader forgets a directory, it asks all mounts whether their kernels have it (MSG held_directories).
+ * The leader's queries to mounts about the directories that their kernels hold. A kernel may keep a directory as a
+ * root, a working directory or a descriptor, and does not say so. So before the leader forgets a directory, it asks all
+ * mounts whether their kernels have it (MSG held_directories).
  *
- * Each query gets the next *stamp*, and a mount responds to all queries up to a stamp at once. A query is cancelled if a mount has
- * the directory, or gets it from the leader. The directory may go when all mounts have responded to a query that still stands.
+ * Each query gets the next *stamp*, and a mount responds to all queries up to a stamp at once. A query is cancelled if
+ * a mount has the directory, or gets it from the leader. The directory may go when all mounts have responded to a query
+ * that still stands.
  *
- * The table is only in the leader's memory. Owner: the apply thread. Readers cancel and list queries under the shared lock.
+ * The table is only in the leader's memory. Owner: the apply thread. Readers cancel and list queries under the shared
+ * lock.
  */
 #pragma once
 
@@ -32,7 +35,7 @@ void mounted_fini(struct mounted *t);
 
 /* Returns true if no mount has the directory. Otherwise it asks the mounts, unless too many queries are open. */
 bool mounted_query(struct mounted *t, uint64_t directory);
-/* Returns whether a query about the directory stood. */
+/* Cancel the query about the directory. Returns whether there was one. */
 bool mounted_cancel(const struct mounted *t, uint64_t directory);
 /* Append the directories of the queries after this stamp, as le64. Errors: -ENOMEM. */
 int mounted_list(const struct mounted *t, uint64_t after, struct buf *to);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps chunks of 2 MiB for huge pages, and hands out pieces of them (meta_pages.h). */
 #include "meta/table/meta_pages.h"
 
 #include <assert.h>
@@ -13,7 +14,7 @@ static uint8_t **chunks_of(const struct pages *p, size_t *ret_count)
     return (uint8_t **)(void *)p->chunks.p;
 }
 
-/* Not from the heap: it would leave a gap beside each chunk, and other allocations would touch all gaps in time. */
+/* Map an aligned chunk. The heap would leave a gap beside each, and other allocations would touch all gaps in time. */
 static uint8_t *chunk_map(void)
 {
     uint8_t *wide = mmap(NULL, 2 * CHUNK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Memory that is read at random and freed all at once: the tree's slabs and hash tables. It lies in huge pages where the kernel gives
- * them, since otherwise most look-ups in a large tree also miss the TLB. All zero is empty.
+ * Allocates memory that is read at random and freed all at once: the tree's slabs and hash tables. It lies in huge
+ * pages where the kernel gives them, since otherwise most lookups in a large tree also miss the TLB. All zero is empty.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 
 struct pages {
     struct buf chunks; /* a pointer each */
-    size_t left;       /* of the last */
+    size_t left;       /* free bytes in the last chunk */
 };
 
 /* n bytes, which are undefined; n divides 2 MiB, and is the same in each call. NULL: no memory. */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * If a worker asks about a file that a catalog or a ticket may have, the leader judges its whole page. The response has the bits of 65,536 ids,
- * and is valid for 10 s. A change of a file clears its bits. Moving a directory between such a file and the top of a subtree clears all. The
- * bits take up to 1/64 of master.memory_bytes. A file without a bit costs one request.
+ * The bitmaps of readable files (meta_readable.h). If a worker asks about a file that a catalog or a ticket may have,
+ * the leader checks its whole page. The response has the bits of 65,536 ids, and is valid for 10 s. A change of a file
+ * clears its bits. Moving a directory between such a file and the top of a subtree clears all. The bits take up to 1/64
+ * of master.memory_bytes. A file without a bit costs one request.
  */
 #include "meta/table/meta_readable.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files that the leader has found readable, for each reader. It judges a file of a data set once, and then gives
- * workers the bits of a whole span. A reader is a text with all that its rights depend on, so equal keys share bits.
- * A missing bit refuses nothing. It is part of the table of leases, and has its lock.
+ * A bitmap of the files that each *reader* may read. The leader checks a file of a data set once, and then gives
+ * workers the bits of a whole span of ids. A reader is a text that encodes all inputs of that check, so equal keys
+ * share bits. A missing bit refuses nothing. The bitmap is part of the table of leases, and shares its lock.
  */
 #pragma once
 
@@ -11,12 +11,12 @@
 #include "wire/access.h"
 
 #define READABLE_SPAN_BYTES (CAPABILITY_SPAN / 8)
-/* The bits of this reader are directories. Each lies between a readable file and the top of its reader's subtree. */
+/* A pseudo-reader whose bits mark the directories between a readable file and the top of its reader's subtree. */
 #define READABLE_WAYS TEXT("ways")
 
 struct readable {
     struct link_table spans;
-    uint64_t clears; /* counts them */
+    uint64_t clears; /* counts the calls of readable_clear() */
     uint64_t made_space_ns;
     bool warned;
 };
@@ -25,11 +25,11 @@ int readable_init(struct readable *t); /* Errors: -ENOMEM. */
 void readable_fini(struct readable *t);
 void readable_clear(struct readable *t);
 
-/* The bits around an inode, lowest first. NULL: its own is not set. */
+/* The bits of the inode's span, lowest first. NULL: the inode's own bit is not set. */
 const uint8_t *readable_span(const struct readable *t, struct text reader, uint64_t inode);
-/* False: no room. */
+/* Set the inode's bit. False: the table is full. */
 bool readable_add(struct readable *t, struct text reader, uint64_t inode, uint64_t spans_max);
-/* For all readers. */
+/* Clear the file's bit for all readers. */
 void readable_forget(struct readable *t, uint64_t file);
-/* Readers come and go, so a full table starts again. If it is soon full once more, it stays so and warns. */
+/* Clear a full table, since readers come and go. If it is soon full again, it stays so and logs a warning. */
 void readable_make_space(struct readable *t, uint64_t spans_max, uint64_t now_ns);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A sorted array of resident rows, each as executed and as committed (meta_registry.h). */
 #include "meta/table/meta_registry.h"
 
 #include <assert.h>
@@ -25,7 +26,7 @@ void registry_fini(struct registry *k)
     *k = (struct registry){0};
 }
 
-/* The first with an id not below this one. */
+/* The index of the first row with this id or a higher one. */
 static uint32_t seek(const struct registry *k, uint64_t id)
 {
     return search_first(i, k->count, k->rows[i]->id >= id);
@@ -60,7 +61,7 @@ static struct registry_row *add(struct registry *k, uint64_t id)
     return r;
 }
 
-static void settle(struct registry *k, struct registry_row *r)
+static void free_if_gone(struct registry *k, struct registry_row *r)
 {
     if (r->now || r->committed)
         return;
@@ -106,7 +107,7 @@ static struct attachment_owner owner_of(const struct meta_attachment_row *row)
     return o;
 }
 
-/* A row of the other table does not decode as an attachment, or as nonsense nobody looks at. */
+/* Decode an attachment's row and parameters. Rows of other tables fail here, or give values that nobody reads. */
 static void decode(struct registry_row *r)
 {
     if (!r->now ||
@@ -136,7 +137,7 @@ int registry_now(struct registry *k, uint64_t id, struct text value, uint32_t ba
     r->batch = batch;
     k->largest = max(k->largest, value.n);
     decode(r);
-    settle(k, r);
+    free_if_gone(k, r);
     return 0;
 }
 
@@ -154,7 +155,7 @@ int registry_committed(struct registry *k, uint64_t id, struct text value)
         return value.p ? -ENOMEM : 0;
     int e = copy(value, &r->committed, &r->committed_n);
     if (e == 0)
-        settle(k, r);
+        free_if_gone(k, r);
     return e;
 }
 

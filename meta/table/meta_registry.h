@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of small tables that are always in memory: attachments, their counter rows, workers. Each row is kept twice, as executed (now) and as
- * committed, so that undoing a batch need not ask the base. Owner: the apply thread; readers look under the shared lock.
+ * Rows of small tables that are always in memory: attachments, their counter rows, workers. Each row is kept twice, as
+ * executed (now) and as committed, so that undoing a batch need not read the base. Owner: the apply thread; readers
+ * hold the shared lock.
  */
 #pragma once
 
@@ -18,24 +19,24 @@ struct registry_row {
     uint64_t id;
     uint8_t *now, *committed; /* values; NULL: there is no such row */
     uint32_t now_n, committed_n;
-    uint32_t batch;                        /* low bits; of now */
-    struct meta_attachment_row attachment; /* now, decoded, of an attachment */
+    uint32_t batch;                        /* low bits of the batch that wrote `now` */
+    struct meta_attachment_row attachment; /* of an attachment: `now`, decoded */
     struct attachment_owner owner;         /* its uid, gid and umask */
-    uint64_t staleness_ns;                 /* its max_staleness; UINT64_MAX: never asked again */
+    uint64_t staleness_ns;                 /* its max_staleness; UINT64_MAX: never stale */
     bool shows_metadata;                   /* attributes=metadata was given */
     struct attachment_writeback writeback;
     struct attachment_replicas replicas;
-    /* The leader's note. Of a counter row: no queued inode is due before it. Of a worker: when it last asked for write-back work.
-     * Of an attachment: when an upload last made progress. */
+    /* The leader's note. Of a counter row: no queued inode is due before it. Of a worker: when it last asked for
+     * write-back work. Of an attachment: when an upload last made progress. */
     uint64_t hint_ns;
     uint64_t awaited_ns; /* of an attachment: when a program last waited for its store */
-    uint64_t served_ns;  /* of a counter row with a ledger: all inodes that were due before it have had their turn */
+    uint64_t served_ns;  /* of a counter row with a ledger: all inodes due before it have been served */
     uint64_t swept;      /* of a counter row: the inode at which writeback_pass_sweep() continues */
-    uint64_t sweep_ns;   /* and when */
+    uint64_t sweep_ns;   /* and when it continues */
     uint64_t indexed;    /* of a counter row: how far this leader has completed the index of rounds_index.h */
     struct {
         uint64_t wanted_bytes, waited_ns, progress_ns;
-        uint64_t large, large_bytes; /* an inode, and its size */
+        uint64_t large, large_bytes; /* the largest file's inode, and its size */
     } eviction;                      /* step/meta_eviction.h */
 };
 
@@ -47,11 +48,11 @@ struct registry {
 };
 
 void registry_fini(struct registry *k);
-/* Also one that only is committed, or only executed: look at now and committed. NULL: none. */
+/* Also finds a row that is only committed or only executed, so check `now` and `committed`. NULL: there is none. */
 struct registry_row *registry_find(const struct registry *k, uint64_t id);
-/* What was executed; p NULL: there is no row any more. Errors: -ENOMEM. */
+/* Set the executed value; value.p NULL: the row is removed. Errors: -ENOMEM. */
 int registry_now(struct registry *k, uint64_t id, struct text value, uint32_t batch);
-/* What was executed is taken back: now is what is committed. */
+/* Reset the executed value to the committed one. */
 int registry_undone(struct registry *k, uint64_t id);
 int registry_committed(struct registry *k, uint64_t id, struct text value);
 void registry_forget_hints(struct registry *k);

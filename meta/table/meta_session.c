@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The hash tables of sessions and open handles, and the slots of each session (meta_session.h). */
 #include "meta/table/meta_session.h"
 
 #include <assert.h>
@@ -11,7 +12,7 @@
 #include "wire/meta_flags.h"
 #include "wire/replica.h"
 
-/* --- sessions -------------------------------------------------------------------------------------------------------- */
+/* --- sessions ----------------------------------------------------------------------------------------------------- */
 
 int session_table_init(struct session_table *t)
 {
@@ -152,7 +153,7 @@ const struct slot *session_slot_peek(const struct session *s, uint32_t slot)
     return slot < s->slot_count + SESSION_EXTRA_SLOTS ? s->slots[slot] : NULL;
 }
 
-/* --- handles --------------------------------------------------------------------------------------------------------- */
+/* --- handles ------------------------------------------------------------------------------------------------------ */
 
 int handle_add(struct session_table *t, struct session *s, uint64_t handle, uint64_t inode, uint32_t flags,
                struct handle **ret)

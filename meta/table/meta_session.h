@@ -3,8 +3,8 @@
  * Sessions, their slots, and open handles: always in memory.
  *
  * Sessions and slots are rows too. Each is kept as executed (now) and as committed, so that undoing a batch need not
- * ask the base. Handles are not rows: the leader holds them, and clients tell them to a new leader. Owner: the apply thread;
- * readers look under the shared lock.
+ * read the base. Handles are not rows: the leader holds them, and clients report them to a new leader. Owner: the apply
+ * thread; readers hold the shared lock.
  */
 #pragma once
 
@@ -16,10 +16,10 @@
 #include "base/pool.h"
 #include "meta/format/meta_format.h"
 
-/* What a slot did last. error, handle-only results and other things without a row live as long as this leader. */
+/* The result of a slot's last request. Results without a row (errors, opens) last only as long as this leader. */
 struct slot {
     struct meta_slot_row now, committed; /* sequence 0: nothing yet */
-    int error;                           /* of now: it failed, so there is no row of it */
+    int error;                           /* of `now`, which then has no row */
     uint32_t batch;                      /* low bits; of now, when it has a row */
     uint64_t paused;                     /* run.paused of its last try */
 };
@@ -36,13 +36,13 @@ struct session {
     bool reported;     /* this leader knows all its handles */
     bool finalizes;    /* OP_FINALIZES, as of its last open or reassert */
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
-    bool opens_again;  /* until it has told, its opens replace handles of an earlier process of this term */
+    bool opens_again;  /* until it has reported, its opens replace handles of an earlier process of this term */
     uint32_t batch;    /* low bits; of the last opening or closing */
     uint32_t slot_count, handle_count;
     uint32_t restarts;     /* of its mount's daemon, as far as this leader knows (meta_op_resume.c) */
     struct slot **slots;   /* each made at first use. After slot_count of them come SESSION_EXTRA_SLOTS */
-    _Atomic bool awaited;  /* somebody has waited for one of its own directories since it last sent changes */
-    uint64_t gave_back_ns; /* when it last gave one back to this leader */
+    _Atomic bool awaited;  /* a request has waited for one of its delegations since it last sent changes */
+    uint64_t gave_back_ns; /* when it last gave a delegation back to this leader */
     uint64_t silent_ns;    /* when this master saw committed_silent begin, by the clock of the leases; 0: not known */
     struct list handles;   /* struct handle.of_session */
     uint8_t *row;          /* encoded, as it was first seen: session_row() */
@@ -53,7 +53,7 @@ struct session {
 
 #define SESSION_ROW_MAX 1024u
 #define SESSION_EXTRA_SLOTS                                                                                            \
-    2u /* that of its log (meta_delegation.h); that of its provisional changes (meta_provisional.h) */
+    2u /* one for its log (meta_delegation.h), one for its provisional changes (meta_provisional.h) */
 
 static inline uint32_t session_provisional_slot(const struct session *s)
 {
@@ -73,16 +73,16 @@ struct handle {
     uint64_t credit;               /* bytes of the file that this unnamed one will replace (meta_quota.h) */
     uint32_t flags;                /* of open(2) */
     bool wrote;                    /* its session has changed the content while it was open */
-    bool rewrites;                 /* it has emptied the file, and has not sealed it since */
+    bool rewrites;                 /* it has emptied the file, and has not finalized it since */
     bool preallocated;             /* its session has extended the file with fallocate (writeback_early.c) */
     bool joined;                   /* another session has written since emptied_ns */
     bool inherited;                /* an earlier leader opened it */
     uint64_t called_ns;            /* since then a truncation waits for it to yield; 0: none does */
-    bool got_write_lease;          /* from this leader, perhaps by its opening */
-    bool needs_write_lease;        /* it was opened beside another writer, and has not had the turn since */
-    bool yielded;                  /* it must not write before it gets the turn */
-    bool lost_write_lease;         /* it did not yield by itself, and its session has not asked or yielded since */
-    bool overwrites;               /* its session may change existing bytes without asking (meta_overwrite.h) */
+    bool got_write_lease;          /* from this leader, perhaps with its open */
+    bool needs_write_lease;        /* it was opened beside another writer, and has not had the lease since */
+    bool yielded;                  /* it must not write before it gets the write lease */
+    bool lost_write_lease;         /* its lease was revoked, and its session has not requested or yielded it since */
+    bool overwrites;               /* its session may change existing bytes unannounced (meta_overwrite.h) */
     bool made;      /* it came with the create of a newborn file (meta_provisional.h), from this leader */
     bool orphan;    /* its inode lost its last name while open */
     bool unclaimed; /* a former daemon of the mount had it, and the present one has not reasserted it */
@@ -102,20 +102,20 @@ struct session_table {
 int session_table_init(struct session_table *t); /* -ENOMEM */
 void session_table_fini(struct session_table *t);
 
-/* Also those closing or opening: look at now_open. NULL: none. */
+/* Also finds a session whose opening or closing is uncommitted, so check now_open. NULL: there is none. */
 struct session *session_find(const struct session_table *t, uint64_t id);
 /* Errors: -ENOMEM. */
 int session_add(struct session_table *t, uint64_t id, struct text row, struct session **ret);
 struct meta_session_row session_row(const struct session *s); /* as executed */
-/* The leader before may have given any of them handles; this one is known to have told all it has. */
+/* A new leader marks all sessions as unreported, since they may have older handles. Each then reports them. */
 void session_forget_reported(struct session_table *t);
 void session_mark_reported(struct session_table *t, struct session *s);
 void session_set_replays(struct session_table *t, struct session *s, bool replays);
 
-/* Free it when it is neither open now nor committed. Its handles must be gone. */
+/* Free the session if it is closed, both as executed and as committed. Its handles must be gone by then. */
 void session_settle(struct session_table *t, struct session *s);
 
-/* Every session there is, until each() returns false; it may not remove any. */
+/* Call each() for all sessions, until it returns false. It must not remove any. */
 void session_each(const struct session_table *t, bool (*each)(void *arg, struct session *s), void *arg);
 
 /* The slot, made if need be. Errors: -CV_SLOT_BAD out of range; -ENOMEM. */
@@ -150,13 +150,13 @@ bool handle_has_made(const struct session_table *t, uint64_t inode, uint64_t ses
 bool handle_writes(const struct handle *h);
 /* Does a handle of another session than this one write to the inode? */
 bool handle_shared(const struct session_table *t, uint64_t inode, uint64_t session);
-/* One such handle; NULL: none. */
+/* A write handle of another session than this one; NULL: none. */
 const struct handle *handle_writer(const struct session_table *t, uint64_t inode, uint64_t session);
-/* Grants. Of the session: from which epoch on rows of the inode are its own; 0: none are known to be. */
+/* The epoch from which on the inode's extent rows are granted to the session; 0: no grant is known. */
 uint64_t handle_granted(const struct session_table *t, uint64_t inode, uint64_t session);
 /* May another session commit blocks that it was granted? */
 bool handle_others_granted(const struct session_table *t, uint64_t inode, uint64_t session);
-/* Those of all other sessions are over (session 0: of all). */
+/* End the grants of all sessions except but_session, which may be 0. */
 void handle_end_grants(struct session_table *t, uint64_t inode, uint64_t but_session);
 /* The inode lost its last name: note it at its handles. */
 void handle_set_orphan(struct session_table *t, uint64_t inode);

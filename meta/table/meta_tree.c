@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The cache of inodes and names: its two hash tables, and its clock eviction (meta_tree.h). */
 #include "meta/table/meta_tree.h"
 
 #include <assert.h>
@@ -17,14 +18,14 @@ static_assert(offsetof(struct name, text) == 28, "a name is 28 bytes and its tex
 static_assert(offsetof(struct directory, row) + META_INODE_MAX <= ARENA_OBJECT_MAX, "rows fit");
 
 #define SEGMENT     4096u /* buckets */
-#define EVICT_SLABS 4     /* slabs looked at before an allocation gives up */
+#define EVICT_SLABS 4     /* slabs to sweep before an allocation gives up */
 
 static struct arena_object *object_at(const struct tree *t, uint32_t handle)
 {
     return arena_at(&t->arena, handle);
 }
 
-/* --- linear hashing ------------------------------------------------------------------------------------------------- */
+/* --- linear hashing ----------------------------------------------------------------------------------------------- */
 
 static uint32_t bucket_of(const struct tree_index *x, uint32_t hash)
 {
@@ -67,7 +68,7 @@ static int index_add_segment(struct tree_index *x)
     return 0;
 }
 
-/* One bucket more: split the one it was folded into. Without memory the chains get longer. */
+/* Add one bucket, by splitting the bucket that had its hashes. Without memory the chains get longer. */
 static int index_grow(const struct tree *t, struct tree_index *x)
 {
     if (x->buckets == 1u << 31 || (x->buckets % SEGMENT == 0 && index_add_segment(x) < 0))
@@ -98,7 +99,7 @@ static void index_insert(const struct tree *t, struct tree_index *x, uint32_t ha
     *bucket = handle;
 }
 
-/* Where the handle stands in its chain. */
+/* The link that points to the handle in its chain. */
 static uint32_t *index_link(const struct tree *t, const struct tree_index *x, uint32_t hash, uint32_t handle)
 {
     uint32_t *link = index_at(x, bucket_of(x, hash));
@@ -140,7 +141,7 @@ void tree_fini(struct tree *t)
     *t = (struct tree){0};
 }
 
-/* --- looking -------------------------------------------------------------------------------------------------------- */
+/* --- reading ------------------------------------------------------------------------------------------------------ */
 
 static void touch(const struct arena_object *o)
 {
@@ -229,7 +230,7 @@ uint64_t tree_bytes(const struct tree *t)
     return arena_bytes(&t->arena) + t->nodes.bytes + t->names.bytes;
 }
 
-/* --- leaving -------------------------------------------------------------------------------------------------------- */
+/* --- eviction ----------------------------------------------------------------------------------------------------- */
 
 static void node_free(struct tree *t, uint32_t handle)
 {
@@ -258,13 +259,13 @@ static void name_free(struct tree *t, uint32_t handle)
     arena_free(&t->arena, handle);
 }
 
-/* May the object leave? Then it does. */
+/* Evict the object, unless it must stay. Returns whether it was evicted. */
 static bool evict_one(struct tree *t, uint32_t handle, struct arena_object *o)
 {
     if (o->kind == TREE_NAME) {
         const struct name *n = (const struct name *)o;
         if (n->object.type == DT_DIR && directory_of(t, name_child(n)))
-            return false; /* the way to a directory that is here */
+            return false; /* it leads to a cached directory */
         if (name_child(n))
             directory_of(t, name_parent(n))->node.flags &= (uint8_t)~NODE_COMPLETE;
         name_free(t, handle);
@@ -280,8 +281,8 @@ static bool evict_one(struct tree *t, uint32_t handle, struct arena_object *o)
 
 struct sweep {
     struct tree *t;
-    bool all;       /* also what was used */
-    uint32_t limit; /* objects that may still leave */
+    bool all;       /* evict used objects too */
+    uint32_t limit; /* objects that may still be evicted */
 };
 
 static bool sweep_object(void *arg, uint32_t handle, struct arena_object *o)
@@ -315,8 +316,8 @@ bool tree_is_full(const struct tree *t)
     return !t->arena.empty && t->arena.slab_count >= slab_limit(t);
 }
 
-/* An object of n bytes, evicting others if need be: first what was not used, then, so that memory can pass from one size
- * to another, everything in the slabs at hand. */
+/* Allocate n bytes, evicting if need be. It first evicts unused objects, and then whole slabs, so that memory can pass
+ * from one size to another. */
 static uint32_t tree_alloc(struct tree *t, uint32_t n, uint8_t kind)
 {
     uint32_t limit = slab_limit(t), handle = arena_alloc(&t->arena, n, limit);
@@ -342,7 +343,7 @@ void tree_evict(struct tree *t, uint32_t n)
     }
 }
 
-/* --- nodes ---------------------------------------------------------------------------------------------------------- */
+/* --- nodes -------------------------------------------------------------------------------------------------------- */
 
 static uint32_t node_size(bool directory, uint32_t row_n)
 {
@@ -359,7 +360,7 @@ static void node_fill(struct node *n, struct text row, uint32_t batch)
         memcpy((uint8_t *)(uintptr_t)node_row(n).p, row.p, row.n);
 }
 
-/* A bigger home for a node. The names of a directory know it by id, so only its bucket has to learn the new handle. */
+/* Reallocate a node for a row of another size. Names refer to it by id, so only its bucket needs the new handle. */
 static void node_move(struct tree *t, uint32_t handle, struct text row, uint32_t batch)
 {
     struct node *old = node_at(t, handle);
@@ -405,7 +406,7 @@ void tree_put_node(struct tree *t, uint64_t id, bool directory, struct text row,
     uint32_t handle = node_find(t, id);
     struct node *n = node_at(t, handle);
     if (n && (n->object.kind == TREE_DIRECTORY) != directory) {
-        if (row.n == 0) { /* absent: of which kind it was does not matter */
+        if (row.n == 0) { /* the kind of an absent inode does not matter */
             directory = !directory;
         } else {
             tree_forget_node(t, id); /* it was cached as absent */
@@ -458,7 +459,7 @@ void tree_set_complete(struct tree *t, uint64_t id, bool complete)
         d->node.flags = (uint8_t)((d->node.flags & ~NODE_COMPLETE) | (complete ? NODE_COMPLETE : 0));
 }
 
-/* --- names ---------------------------------------------------------------------------------------------------------- */
+/* --- names -------------------------------------------------------------------------------------------------------- */
 
 static void name_fill(struct name *n, uint64_t child, uint8_t type)
 {
@@ -475,7 +476,7 @@ void tree_put_name(struct tree *t, uint64_t parent, struct text name, uint32_t h
         struct directory *d = directory_of(t, parent);
         touch(&n->object);
         if (child == 0 && d->node.flags & NODE_COMPLETE)
-            name_free(t, handle); /* what is not here does not exist */
+            name_free(t, handle); /* a complete directory needs no absent names */
         else
             name_fill(n, child, type);
         return;

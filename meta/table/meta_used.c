@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The two bitmaps of recently used inodes (meta_used.h). */
 #include "meta/table/meta_used.h"
 
 #include <errno.h>
@@ -6,7 +7,7 @@
 
 #include "base/hash.h"
 
-/* A listing gives its names consecutive ids. So many of them share a cache line. */
+/* A listing gives its names consecutive ids. A run of so many ids shares one cache line. */
 #define RUN_BITS UINT64_C(512)
 
 int used_next_period(struct used *t, uint64_t bits)
@@ -40,7 +41,7 @@ static bool has_bit(const _Atomic uint64_t *word, uint64_t inode)
     return atomic_load_explicit(word, memory_order_relaxed) >> inode % 64 & 1;
 }
 
-/* Most uses find their bit set. They only read it, so the threads do not fight for the cache lines of busy directories. */
+/* Most uses find their bit set and only read it, so threads do not contend for the cache lines of busy directories. */
 bool used_note(const struct used *t, uint64_t inode)
 {
     _Atomic uint64_t *word = t->current ? &t->current[word_of(t, t->period, inode)] : NULL;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which inodes requests have used lately. The table has one bit for each inode in each of two *periods*, the current and the previous
- * one. Inodes may share a bit, so an unused inode may seem used. A used one never seems unused. Each period shares the bits differently.
+ * A bitmap of the inodes that requests have used lately. The table has one bit for each inode in each of two *periods*,
+ * the current and the previous one. Inodes may share a bit, so an unused inode may seem used. A used one never seems
+ * unused. Each period shares the bits differently.
  *
  * The table is only in the leader's memory. Until its first period has ended, every inode counts as used.
  *
@@ -20,11 +21,12 @@ struct used {
     uint64_t period; /* the number of the current one */
 };
 
-/* Begin the next period. The first call fixes the number of bits, which it rounds up. Errors: -ENOMEM the current period goes on. */
+/* Begin the next period. The first call fixes the number of bits, which it rounds up. Errors: -ENOMEM the current
+ * period goes on. */
 int used_next_period(struct used *t, uint64_t bits);
 void used_fini(struct used *t);
 
-/* Returns false if the current period had its bit already. */
+/* Mark the inode as used. Returns false if the current period had its bit already. */
 bool used_note(const struct used *t, uint64_t inode);
 /* False: nobody has used it for at least one whole period. */
 bool used_lately(const struct used *t, uint64_t inode);
