@@ -19,7 +19,7 @@ static void map_caller(struct meta_caller *c, const struct meta_rights *rights)
         c->group_count = 0;
 }
 
-/* Root's supplementary groups go with root. */
+/* Squashing root also drops its supplementary groups. */
 void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights)
 {
     bool all = rights->squash == SQUASH_ALL;
@@ -52,7 +52,7 @@ int may(const struct meta_caller *c, const struct meta_inode *i, int mask)
 {
     if (mask & MAY_WRITE && i->flags & INODE_IMMUTABLE)
         return -EPERM;
-    if (is_privileged(c)) /* everything, but executing a file needs one x at least */
+    if (is_privileged(c)) /* may do everything, but executing a file needs at least one x bit */
         return mask & MAY_EXEC && !S_ISDIR(i->mode) && !(i->mode & 0111) ? -EACCES : 0;
     if (i->acl.n && c->uid != i->uid && i->mode & S_IRWXG) /* Linux ignores an ACL whose mask is empty */
         return acl_allows(c, i, (uint32_t)mask) ? 0 : -EACCES;
@@ -77,7 +77,7 @@ int may_delete(const struct meta_caller *c, const struct meta_inode *parent, con
     return !is_dir && S_ISDIR(victim->mode) ? -EISDIR : 0;
 }
 
-/* --- after a write --------------------------------------------------------------------------------------------------------- */
+/* --- after a write ------------------------------------------------------------------------------------------------ */
 
 uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *i)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An attachment in mode cache changes between read-only and writable by an attachment_update with ATTACHMENT_WRITEBACK. Its flag
- * ATTACHMENT_WRITABLE says which. The row keeps ATTACHMENT_WRITEBACK once it has had it, and with that its counter row and its fences.
+ * An attachment in mode cache changes between read-only and writable by an attachment_update with ATTACHMENT_WRITEBACK.
+ * Its flag ATTACHMENT_WRITABLE says which. The row keeps ATTACHMENT_WRITEBACK once it has had it, and with that its
+ * counter row and its fences.
  */
 #pragma once
 
@@ -18,7 +19,7 @@ static inline uint32_t meta_access_flags(const struct meta_attachment_row *row, 
     return (row->flags ^ ATTACHMENT_WRITABLE) | ATTACHMENT_WRITEBACK;
 }
 
-/* Must its store take writes then? */
+/* Must the store accept writes after this update? */
 static inline bool meta_access_writes(const struct meta_attachment_row *row, uint32_t update)
 {
     const uint32_t flags = meta_access_flags(row, update);

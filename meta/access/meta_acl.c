@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks, inherits, validates and translates POSIX access control lists (meta_acl.h). */
 #include "meta/access/meta_acl.h"
 
 /* A value is a u32 version, then entries of u16 tag, u16 rights and u32 id, sorted by tag. */
@@ -149,9 +150,10 @@ static int check_value(struct text acl)
     return tags && needed & ~tags ? -EINVAL : 0;
 }
 
-/* Linux lets a caller with CAP_FSETID keep the bit, but its request does not say whether the caller has that. A caller who passed the kernel's
- * check without being the owner has capabilities. An owner may lack them, and so keeps the bit only if the mode stays, and if the ACL lets nobody
- * else run the program. cp -a sets such an ACL after its chmod. */
+/* Linux lets a caller with CAP_FSETID keep the set-gid bit, but its request does not say whether the caller has that. A
+ * caller who passed the kernel's check without being the owner has capabilities. An owner may lack them, and so keeps
+ * the bit only if the mode stays, and if the ACL lets nobody else run the program. cp -a sets such an ACL after its
+ * chmod. */
 static bool keeps_set_group_id(const struct meta_caller *c, const struct meta_inode *i, struct text acl)
 {
     const bool is_harmless =

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds out whether a directory has a quota or a key's subtree at or below it (meta_reserved.h). */
 #include "meta/access/meta_reserved.h"
 
 #include <errno.h>
@@ -6,10 +7,11 @@
 
 #include "meta/meta_record.h"
 
-#define CHECKS_MAX 1024 /* at keys, and at quotas, for one directory: the apply thread holds the namespace meanwhile */
+#define CHECKS_MAX 1024 /* keys or quotas checked per directory, all under the exclusive lock */
 
-/* so_far: of earlier calls. It goes on after a missing row, so that all are fetched at once. */
-static int holds(struct run *u, const struct meta_inode *dir, uint64_t reserved, int so_far)
+/* Is `reserved` at or below dir? so_far: the result of earlier calls. They continue after a missing row, so that all
+ * are fetched at once. */
+static int contains_reserved(struct run *u, const struct meta_inode *dir, uint64_t reserved, int so_far)
 {
     struct meta_inode i;
     if (so_far != 0 && so_far != -CV_NOT_PREPARED)
@@ -37,12 +39,12 @@ int reserved_check(struct run *u, const struct meta_inode *dir)
         if (key.subtree == dir->id || (has_directories && ++checks > CHECKS_MAX))
             return 1;
         if (has_directories)
-            r = holds(u, dir, key.subtree, r);
+            r = contains_reserved(u, dir, key.subtree, r);
     }
     for (uint32_t k = 0; has_directories && quotas->count && k <= quotas->mask; k++)
         for (struct link *l = quotas->buckets[k]; l; l = l->next) {
             const uint64_t directory = container_of(l, struct quota, link)->now.directory;
-            r = directory ? holds(u, dir, directory, r) : r;
+            r = directory ? contains_reserved(u, dir, directory, r) : r;
         }
     return r;
 }

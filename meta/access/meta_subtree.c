@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Confines requests to the sessions and the subtree of their key (meta_subtree.h). */
 #include "meta/access/meta_subtree.h"
 
 #include <stdatomic.h>
@@ -37,7 +38,7 @@ int subtree_check_sessions(const struct run *u)
 
 /* --- where an inode is --- */
 
-/* Follow the parents from `id`, which counts itself. Returns INSIDE if `top` is among them; OUTSIDE; UNSURE one of them is gone. */
+/* Follow the parents from `id`. INSIDE: `top` is `id` or one of them. UNSURE: one is gone. Otherwise OUTSIDE. */
 static int climb(struct run *u, uint64_t id, uint64_t top)
 {
     struct meta_inode i;
@@ -95,7 +96,7 @@ static int place_of(struct run *u, uint64_t id)
     if (S_ISDIR(i.mode))
         return place_of_directory(u, id);
     int place = climb(u, i.parent, u->q->rights.subtree);
-    /* In an own directory the mount answers lookups itself, so -ESTALE would not bring one. */
+    /* In a delegated directory the mount serves lookups itself, so -ESTALE would not cause a new one. */
     if (place == UNSURE && i.delegation_root && i.delegation_session == u->q->caller.session)
         place = climb(u, i.delegation_root, u->q->rights.subtree);
     if (place < 0 || place == INSIDE)
@@ -123,7 +124,7 @@ int subtree_check_inode(struct run *u, uint64_t inode)
 
 /* --- messages --- */
 
-/* Of a directory above. Other names get the same answer whether they exist or not. */
+/* Above the subtree, only the name that leads to it passes. Others get the same error whether they exist or not. */
 static int check_way(struct run *u, uint64_t directory, struct text name)
 {
     struct meta_dentry d;
@@ -218,7 +219,7 @@ bool subtree_begins_at(const struct meta *m, uint64_t directory)
 
 int subtree_check_message(struct run *u, uint16_t type)
 {
-    if (!u->q->rights.subtree || type == MSG_close) /* it may always let go */
+    if (!u->q->rights.subtree || type == MSG_close) /* a close is always allowed */
         return 0;
     return check_record(u, type, message_desc(type), &u->q->message);
 }

@@ -2,9 +2,10 @@
 /*
  * Keeps a request within its rights (struct meta_rights): its own sessions, and the subtree of its key.
  *
- * An inode is in the subtree if its parents lead there. The directories above may be passed: their attributes are shown, and the one name
- * that leads on. A file with several names has only one parent, which may be elsewhere or gone. So the leader remembers which such files
- * were reached by a name in the subtree. When it has forgotten, it answers -ESTALE, and the client looks the name up again.
+ * An inode is in the subtree if its parents lead there. A path may pass the directories above. They show their
+ * attributes, and the one name that leads to the subtree. A file with several names has only one parent, which may be
+ * elsewhere or gone. So the leader remembers which such files were reached by a name in the subtree. When it has
+ * forgotten, it returns -ESTALE, and the client looks the name up again.
  *
  * Errors of all functions: those of read_inode().
  */
@@ -12,34 +13,34 @@
 
 #include "meta/meta_core.h"
 
-/* Check the sessions that the request names. Errors: -CV_SESSION_ENDED one is another's. */
+/* Check the sessions that the request names. Errors: -CV_SESSION_ENDED one belongs to another holder. */
 int subtree_check_sessions(const struct run *u);
 
-/* Check the inodes and the attachment that q->message names, which is of this type. Errors: -CV_OUTSIDE_SUBTREE; -ESTALE; -EEXIST it
- * would make a directory that is on the way. */
+/* Check the inodes and the attachment that q->message names, which is of this type. Errors: -CV_OUTSIDE_SUBTREE;
+ * -ESTALE; -EEXIST it would make a directory that is on the way. */
 int subtree_check_message(struct run *u, uint16_t type);
 
 /* Check one inode; one that does not exist passes. Errors: -ESTALE. */
 int subtree_check_inode(struct run *u, uint64_t inode);
 
-/* A walk looks this name up. Errors: -CV_OUTSIDE_SUBTREE. */
+/* Check that a walk may look this name up. Errors: -CV_OUTSIDE_SUBTREE. */
 int subtree_check_step(struct run *u, uint64_t directory, struct text name);
 
 /* Do the parents of this directory lead to the subtree? 1 or 0. */
 int subtree_holds(struct run *u, uint64_t directory);
-/* The same, or does it lie above the subtree? */
+/* Does the directory lie in the subtree, or above it? 1 or 0. */
 int subtree_meets(struct run *u, uint64_t directory);
 
-/* Of a table that all share, keys for subtrees leave the last quarter to others. */
+/* The caller's limit in a shared table of `most` entries. Keys for subtrees leave the last quarter to others. */
 static inline uint64_t subtree_share(const struct run *u, uint64_t most)
 {
     return u->q->rights.subtree ? most - most / 4 : most;
 }
 
-/* The request has found this inode under a name in the directory. */
+/* Remember that the request has found this inode under a name in the directory. */
 void subtree_reached(const struct run *u, uint64_t directory, const struct meta_inode *i);
 
-/* The request is about the session. If that belongs to nobody yet, it belongs to the request's key from now on. */
+/* May a request with these rights use the session? If that has no holder yet, it gets the request's key from now on. */
 bool session_is_of(struct session *s, const struct meta_rights *rights);
 
 /* Is any key confined to this directory? */
