@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Attachments: under file systems attached to directories. The directory's inode and everything made or imported below it
- * name the attachment. Attachments do not nest. Neither an attachment's directory nor one above it can be renamed or removed, so its
- * path stays true.
+ * Attachments: under file systems attached to directories. The directory's inode and everything made or imported below
+ * it name the attachment. Attachments do not nest. Neither an attachment's directory nor one above it can be renamed or
+ * removed, so its path stays true.
  *
- * Dirty: the row says that something below was changed since attaching, content or names. It may say so without need,
- * never the reverse.
+ * The row's flag `written` says that content or names below have changed since attaching. It may be set needlessly, but
+ * is never missing.
  */
 #include "meta/meta_core.h"
 #include "meta/meta_staleness.h"
@@ -30,7 +30,7 @@ bool writes_back(const struct run *u, uint32_t attachment)
     return r && r->now && r->attachment.mode == ATTACHMENT_FS;
 }
 
-/* A local directory answers at once. Within a tier or a share, a guess would evict though the worker has free room. */
+/* A local directory needs no prefetch. Within a tier or a share, a prefetch would evict despite free space. */
 bool allows_prefetch(const struct run *u, uint32_t attachment)
 {
     if (!has_ufs(u, attachment))

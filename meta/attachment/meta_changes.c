@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the differences between a store and the namespace, for MSG compare (meta_changes.h). */
 #include "meta/attachment/meta_changes.h"
 
 #include "wire/message.h"

@@ -16,9 +16,9 @@ struct meta_changes {
     uint32_t named;
     uint64_t counts[STORE_CHANGES];
     uint64_t newest_ns; /* see MSG compare_response */
-    int error;          /* -ENOMEM: the list is not whole */
+    int error;          /* -ENOMEM: the list is incomplete */
 };
 
-void meta_changes_fini(struct meta_changes *c); /* and empty again */
+void meta_changes_fini(struct meta_changes *c); /* leaves it empty and reusable */
 void meta_changes_add(struct meta_changes *c, enum store_change what, bool directory, struct text name);
 void meta_changes_append(struct meta_changes *to, const struct meta_changes *from);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Moves an attachment through the states of a freeze (meta_freeze.h). */
 #include "meta/attachment/meta_freeze.h"
 #include "attachment/object_growth.h"
 
@@ -44,7 +45,7 @@ struct rec_freeze meta_freeze_of(const struct meta_attachment_row *row)
                                .digest = row->freeze_digest};
 }
 
-/* The token keeps a command from ending a round that it has not seen whole. */
+/* The token ensures that only the command which began a freeze's listing may close and finish it. */
 static int check_step(const struct meta_attachment_row *row, const struct rec_freeze *f)
 {
     const bool is_own = f->token == row->freeze_token;

@@ -5,18 +5,18 @@
 #include "meta/meta_core.h"
 #include "wire/freeze.h"
 
-/* No import changes its rows. */
+/* Is the attachment closed to imports? */
 bool freeze_is_closed(const struct run *u, uint32_t attachment);
 
-/* May an import or a sweep go on in this directory? Errors: -ECANCELED its rows stay, and are all there is; -CV_BUSY wait until
- * the freeze lists again. */
+/* May an import or a sweep change this directory? Errors: -ECANCELED its rows are final and complete; -CV_BUSY wait
+ * until the freeze lists again. */
 int freeze_admits(const struct run *u, const struct meta_inode *dir, const struct meta_import *what);
 
 /* The version of its object that a file is read from; empty: the current one. */
 struct text freeze_version_of(const struct run *u, const struct meta_inode *i);
 
-/* For ATTR_LACKS_VERSION. */
+/* Does a file lack the object version that its freeze should have pinned (ATTR_LACKS_VERSION)? */
 bool freeze_lacks_version(const struct run *u, const struct meta_inode *i);
 
-/* MSG attachment_update with `freezes`, of an administrator, for this attachment. */
+/* Execute one step of a freeze: MSG attachment_update with `freezes`. The caller has checked the rights. */
 int freeze_step(struct run *u, const struct meta_attachment_row *attachment);

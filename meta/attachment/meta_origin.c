@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts together the key of a file or directory in its under file system, on the way up the tree. ufs_at is its name
- * within its parent's key, "/" when that is empty ("a//b", "a/"). After a move to another directory it is '/' and the
- * whole key within the attachment, since the object was moved here and not there.
+ * Builds the key of a file or directory in its under file system, by following its parents. ufs_at is its name within
+ * its parent's key, or "/" if that name is empty ("a//b", "a/"). After a move to another directory, ufs_at is '/' and
+ * the whole key within the attachment, since the object has not moved.
  */
 #include "meta/meta_core.h"
 #include "wire/objects.h"
@@ -11,7 +11,7 @@
 
 #define KEY_DEPTH_MAX 1024u
 
-/* Put the part in front of what stands at *at. */
+/* Write the part before key[*at], and move *at back. False: it does not fit. */
 static bool prepend(char *key, uint32_t *at, struct text part, bool slash)
 {
     if (*at < part.n + slash)
@@ -39,7 +39,7 @@ int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_K
         struct text part = n.ufs_at;
         bool whole = is_whole(part);
         if (!part.n)
-            return -ENODATA; /* made here */
+            return -ENODATA; /* it was created here */
         if (part.p[0] == '/')
             part = (struct text){part.p + 1, part.n - 1};
         if (depth > KEY_DEPTH_MAX || !prepend(key, &at, part, depth > 0))
@@ -83,7 +83,7 @@ bool origin_is_plain(const struct run *u, uint32_t attachment)
            !registry_find(&u->m->attachments, attachment)->shows_metadata;
 }
 
-/* The row has a version, and the inode's `change` at the time. */
+/* The row begins with a version byte, and the inode's `change` at the time of writing. */
 int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret)
 {
     const uint32_t head = 1 + sizeof(uint64_t);

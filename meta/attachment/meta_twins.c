@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the same file in other commits of a repository of hf:// (meta_twins.h). */
 #include "meta/attachment/meta_twins.h"
 
 #include <strings.h>
@@ -13,10 +14,10 @@ struct search {
     const struct meta_inode *file;
     struct text path;                 /* below a commit */
     struct rec_twin found[TWINS_MAX]; /* inode 0: none */
-    int error;                        /* it goes on after one, so that the rows of all commits are fetched together */
+    int error; /* the search continues after an error, to fetch the rows of all commits together */
 };
 
-/* Up to the separator, after which *rest then begins. */
+/* Return the text before the separator, and move *rest past it. */
 static struct text take_until(struct text *rest, char separator)
 {
     const char *end = memchr(rest->p, separator, rest->n);
@@ -61,7 +62,7 @@ static void search_commit(struct search *s, uint64_t directory)
     texts_release(s->u, mark);
 }
 
-/* hf:// has the other commits beside this one. */
+/* In an attachment of the whole hub, the other commits are sibling directories. */
 static int search_snapshots(struct search *s, uint64_t top)
 {
     struct meta_inode commit;
@@ -95,7 +96,7 @@ static struct text endpoint_of(const struct meta_attachment_row *row)
     return TEXT("");
 }
 
-/* hf://ORG/NAME has them in other attachments. Nobody verifies a digest, so another endpoint's word does not count. */
+/* With hf://ORG/NAME, each commit is an attachment. Nobody verifies a digest, so only the same endpoint counts. */
 static void search_attachments(struct search *s, const struct meta_attachment_row *own)
 {
     const struct registry *all = &s->u->m->attachments;

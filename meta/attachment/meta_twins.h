@@ -7,5 +7,5 @@
 
 #include "meta/meta_core.h"
 
-/* Append the twins that were imported last (REC twin), and return how many. key: of the file. Errors: of seeing. */
+/* Append the most recently imported twins (REC twin), and return their number. key: the file's. Errors: of read_*(). */
 int twins_find(struct run *u, const struct meta_inode *file, struct text key, struct buf *out);
