@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bytes of rows and redo records. Encoders append to a bare pointer, and the caller provides the space; decoders walk a cursor
- * that remembers its first error, so that they look at it once, at the end. Notation: meta_format.h.
+ * Helpers that encode and decode the bytes of rows and redo records. Encoders append to a bare pointer, and the caller
+ * provides the space; decoders walk a cursor that remembers its first error, so that they check it once, at the end.
+ * Notation: meta_format.h.
  *
  * In a header because a row is decoded for every name that is looked up.
  */
@@ -16,7 +17,7 @@
 #include "base/text.h"
 #include "meta/format/meta_format.h"
 
-/* --- varints ------------------------------------------------------------------------------------------------------- */
+/* --- varints ------------------------------------------------------------------------------------------------------ */
 
 /* Max: 10 bytes. */
 static inline uint8_t *varint_put(uint8_t *p, uint64_t v)
@@ -29,7 +30,7 @@ static inline uint8_t *varint_put(uint8_t *p, uint64_t v)
     return p;
 }
 
-/* Advances *p. Errors: -CV_BAD_FORMAT: cut, longer than 64 bits, or not the shortest form. */
+/* Advances *p. Errors: -CV_BAD_FORMAT: truncated, longer than 64 bits, or not the shortest form. */
 static inline int varint_get(const uint8_t **p, const uint8_t *end, uint64_t *ret)
 {
     uint64_t v = 0;

@@ -6,7 +6,7 @@
 #include "wire/meta_flags.h"
 #include "attachment/tier.h"
 
-/* Bytes; 0: it does not evict. */
+/* The attachment's limit in bytes; 0: it does not evict. */
 static inline uint64_t eviction_limit_of(const struct meta_attachment_row *row)
 {
     struct attachment_cache cache = {0};

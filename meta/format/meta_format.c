@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds row keys, and generates the encoders and decoders of values from meta_rows.def (meta_format.h). */
 #include "meta/format/meta_format.h"
 
 #include <assert.h>
@@ -6,7 +7,7 @@
 #include "base/cleanup.h"
 #include "meta/format/meta_cursor.h"
 
-/* --- tables -------------------------------------------------------------------------------------------------------- */
+/* --- tables ------------------------------------------------------------------------------------------------------- */
 
 static const struct {
     const char *name;
@@ -44,7 +45,7 @@ enum meta_family meta_table_family(enum meta_table table)
     return tables[table].family;
 }
 
-/* --- keys ---------------------------------------------------------------------------------------------------------- */
+/* --- keys --------------------------------------------------------------------------------------------------------- */
 
 uint32_t meta_key_inode(uint64_t inode, uint8_t *out)
 {
@@ -142,7 +143,7 @@ bool meta_key_fits(enum meta_table table, struct text key)
     return !tables[table].letter || (uint8_t)key.p[0] == tables[table].letter;
 }
 
-/* --- values: meta_rows.def ------------------------------------------------------------------------------------------- */
+/* --- values: meta_rows.def ---------------------------------------------------------------------------------------- */
 
 uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value)
 {
@@ -172,7 +173,7 @@ uint32_t meta_attachment_bytes(const struct meta_attachment_row *m)
 }
 
 // clang-format off
-/* The optional fields of a row that are there, as bits; all that are known; and the newest version. */
+/* For each row: the bits of its present optional fields, the bits of all known ones, and the newest version. */
 #define WHEN(name, bit, rule, fields) | ((rule) ? (bit) : 0)
 #define ROW(name, tag, fields, optional)                                                                               \
     static inline uint32_t name##_which(const struct tag *row)                                                         \
@@ -364,7 +365,7 @@ static uint32_t take_parts(struct cursor *c, uint32_t known)
 #include "meta/format/meta_rows.def"
 // clang-format on
 
-/* --- values that are one thing ----------------------------------------------------------------------------------- */
+/* --- values with a single field ----------------------------------------------------------------------------------- */
 
 uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out)
 {

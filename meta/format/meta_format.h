@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the namespace looks like on disk and in the log: the tables of the metadata database, row keys and row values (in
+ * The format of the namespace on disk and in the log: the tables of the metadata database, row keys and row values (in
  * the log they stand in a redo record: meta_redo.h). Exact: an unknown version, table or presence bit is
- * -CV_FORMAT_TOO_NEW, a cut or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
+ * -CV_FORMAT_TOO_NEW, a missing or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
  *
  * Notation: u8, u16, u32, u64 little-endian in values, big-endian in keys (be), so that bytewise order is numeric
  * order. v = varint: 7 bits a byte, low bits first, at most 10 bytes, shortest form only. z = varint of a signed
@@ -21,7 +21,7 @@
  *      record     'R' kind u8, key                       counter row       'Y' attachment be64
  *      trash      'T' attachment be32, removed ns be64   quota_walk  'q' directory be64
  *
- * Values: meta_rows.def has a line for each field. Those that are one thing only begin with a version byte, too:
+ * Values: meta_rows.def has a line for each field. Values with a single field begin with a version byte, too:
  *
  *      xattr, inline                the bytes after the version
  *      orphan   since u64 (ns)
@@ -38,10 +38,9 @@
 
 #define META_ROW_VERSION 1
 
-/* Records of a level are written only when it is committed (META_OP level, cv upgrade finish).
- *      1  the beginning
- *      2  ack modes of attachments: redo kinds level and attachment_set, an ack mode among the flags of an attachment row
- *      3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
+/* Records of a level are written only when it is committed (MSG upgrade, cv upgrade finish).
+ *      1  the beginning 2  ack modes of attachments: redo kinds level and attachment_set, an ack mode among the flags
+ *      of an attachment row 3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
  *   4..   what the META_LEVEL_* names below say
  * A row that needs nothing of a later level looks as it always did, so a program of version 0.1 reads whatever a
  * cluster holds whose level was not raised. */
@@ -66,7 +65,7 @@
 #define META_LEVEL_DELEGATION                                                                                          \
     5 /* META_HAS_DELEGATION of an inode row, version 2 of a slot row, the redo kind changes */
 #define META_LEVEL_MARKS       6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
-#define META_LEVEL_KEYS        7 /* records of the kinds KEY and ACCESS, version 3 of a session row, sealed parameters */
+#define META_LEVEL_KEYS        7 /* KEY and ACCESS records, version 3 of a session row, encrypted parameters */
 #define META_LEVEL_GATEWAY     8 /* INODE_STAGED, and the extended attribute OBJECT_XATTR */
 #define META_LEVEL_OBJECTS     6 /* parameters for markers, and for what is set on objects */
 #define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
@@ -160,7 +159,7 @@ uint32_t meta_key_attachment(uint32_t attachment, uint8_t *out);
 uint32_t meta_key_state(uint8_t *out);
 uint32_t meta_key_record(uint8_t kind, struct text key, uint8_t *out);
 
-/* Has the key the shape its table gives it? */
+/* Is the key well-formed for its table? */
 bool meta_key_fits(enum meta_table table, struct text key);
 
 /* --- values. Encoders return the length written to out (its max is stated there). Decoders: -CV_BAD_FORMAT,
@@ -176,12 +175,12 @@ enum meta_present {
 
 /* flags of an inode row; also in rec_attr.flags */
 enum inode_flag {
-    INODE_HAS_XATTR = 1,   /* xattr_count > 0: without it a client need not ask (CURVINE_HAS_XATTR) */
+    INODE_HAS_XATTR = 1,   /* xattr_count > 0. Without it, a client needs no request (CURVINE_HAS_XATTR) */
     INODE_HAS_EXTENTS = 2, /* extent rows may exist */
     INODE_HAS_INLINE = 4,  /* an inline row may exist */
     INODE_ORPHAN = 8,      /* without a name, kept for open handles or until its rows are purged */
     INODE_DIRTY = 16,      /* holds data the UFS does not have */
-    /* A directory of a UFS: some of its names, or none, are known here. Neither: what is here is all there is. */
+    /* Only some names of this UFS directory are imported, or none. Without either flag, all are. */
     INODE_LISTING_PARTIAL = 32,
     INODE_LISTING_UNKNOWN = 64,
     INODE_LOCAL_ATTRS = 128, /* modes, owners, times, links the UFS cannot hold: ours are the truth */
@@ -225,7 +224,7 @@ struct meta_charge {
 
 /* flags of an extent row */
 enum extent_flag {
-    EXTENT_TRACKED = 1,   /* it has the other flags if they apply. Without this, several replicas may differ */
+    EXTENT_TRACKED = 1,   /* the other flags are reliable. Without this, several replicas may differ */
     EXTENT_UNSETTLED = 2, /* its replicas may differ below the valid length */
     EXTENT_SUSPECT = 4,   /* one of them may be damaged */
     EXTENT_FLAGS_ALL = 7,

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes, reads and validates redo records, the payloads of log entries (meta_redo.h). */
 #include "meta/format/meta_redo.h"
 
 #include "base/bytes.h"
@@ -123,7 +124,7 @@ int redo_next_row(struct redo_reader *r, struct redo_row *ret)
     return c.error;
 }
 
-/* Rows whose decoding nobody here needs yet still say their version. */
+/* For tables without a decoder here, check only the version byte. */
 static int check_version(struct text value)
 {
     struct cursor c = cursor_of(value);

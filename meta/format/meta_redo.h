@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The redo record: the payload of one log entry, one batch of operations as the rows they result in. As exact as the rows
- * (meta_format.h, where the notation is): an unknown version, kind, table or flag is -CV_FORMAT_TOO_NEW, a cut or trailing
- * byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
+ * The redo record: the payload of one log entry, one batch of operations as the rows they result in. As exact as the
+ * rows (meta_format.h, where the notation is): an unknown version, kind, table or flag is -CV_FORMAT_TOO_NEW, a missing
+ * or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
  *
  *      header   REDO_HEADER_SIZE bytes, fixed (below)
  *      ops      op count x { kind u8, uid v, session v, inode v, other v, extra v }       for people, audit and effects
@@ -54,7 +54,8 @@ const char *redo_kind_name(uint8_t kind);
  *      create, mkdir, mknod, symlink,
  *      link                              the new one      its parent
  *      unlink, rmdir                     the one          its parent            0 it has other names, 1 it is gone, 2 it is an
- *                                                                               orphan, 3 gone and never was at a worker
+ *                                                                               orphan, 3 gone and never was at a
+ *                                                                               worker
  *      rename                            the moved one    its new parent        replaced inode (its unlink or rmdir follows)
  *      truncate                          the file         new size              its epoch after that
  *      setattr                           the inode        what was set: the message's `valid`
@@ -111,9 +112,9 @@ int redo_next_op(struct redo_reader *r, struct redo_op *ret);     /* -ENODATA af
 int redo_next_row(struct redo_reader *r, struct redo_row *ret);   /* -ENODATA after the last, when nothing trails; ops
                                                                    not read yet are passed over unchecked */
 
-/* Is the value what the row's table says? Errors as decoding it. */
+/* Does the value decode as a row of its table? Errors: those of its decoder. */
 int redo_row_check(const struct redo_row *row);
 
-/* Decode everything in it: header, ops, rows, and the value of each row. What fuzzing and a receiver of doubtful bytes
- * use; 0 means that applying it cannot fail. */
+/* Decode a whole payload: header, ops, rows and their values. For fuzzing, and for untrusted bytes. 0 means that
+ * applying it cannot fail. */
 int redo_check(struct text payload);
