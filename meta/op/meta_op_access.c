@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Switches an attachment between read-only and writable (meta_op_access.h). */
 #include "meta/op/meta_op_access.h"
 
 #include <errno.h>
@@ -15,7 +16,8 @@ static int refuse_within(struct run *u, uint64_t inode, uint32_t attachment, int
     return r == -ENOENT ? 0 : r < 0 ? r : i.attachment == attachment ? refusal : 0;
 }
 
-/* Mounts take a file that was opened read-only for one that never changes. And a writer could not commit any more. */
+/* Open files block the switch. Mounts assume that a file of a read-only attachment never changes, and a writer could no
+ * longer commit. */
 static int check_handles(struct run *u, uint32_t attachment, bool also_readers)
 {
     const struct link_table *handles = &u->m->sessions.handles;
@@ -29,7 +31,7 @@ static int check_handles(struct run *u, uint32_t attachment, bool also_readers)
     return r;
 }
 
-/* No quota counts what a read-only attachment has (quota_within()). */
+/* Quotas block the switch, because they do not count the files of a read-only attachment (quota_within()). */
 static int check_quotas(struct run *u, const struct meta_attachment_row *row)
 {
     const struct link_table *quotas = &u->m->quotas.all;
@@ -45,7 +47,8 @@ static int check_quotas(struct run *u, const struct meta_attachment_row *row)
     return r;
 }
 
-/* The default of the parameter attributes follows write-back. The names that are known were listed under the old one. */
+/* The update must set the parameter `attributes`. Its default depends on write-back, and the known names were listed
+ * under the old value. */
 static bool names_attributes(const struct msg_attachment_update *msg)
 {
     rec_for_each (attachment_param, p, &msg->params)

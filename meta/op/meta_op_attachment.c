@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Attaching under file systems to directories, detaching them (the directory becomes an orphan with all that is below it,
- * purged in steps), listing them; and the rows of workers. What an attachment means to other operations: meta_attachment.c.
+ * Operations that add, remove, change and list attachments, and that put the rows of workers. A detached directory
+ * becomes an orphan, whose tree is purged in steps. Other operations query attachments through meta_attachment.c.
  */
 #include <errno.h>
 
@@ -23,9 +23,9 @@
 #include "attachment/tier.h"
 #include "attachment/store_usage.h"
 
-/* --- attaching ------------------------------------------------------------------------------------------------------------ */
+/* --- attaching ---------------------------------------------------------------------------------------------------- */
 
-/* The directory: *exists, or the name is free. */
+/* Read the attachment's top directory. It must be empty, or else *exists is false and the name is free. */
 static int read_attachment_root(struct run *u, const struct msg_attachment_add *msg, struct meta_inode *parent,
                                 struct meta_inode *dir, bool *exists)
 {
@@ -86,7 +86,7 @@ static int check_attachment(const struct run *u, const struct msg_attachment_add
     return u->m->attachments.count >= subtree_share(u, META_ATTACHMENTS_MAX) ? -ENOSPC : 0;
 }
 
-/* Programs of version 0.1 refuse an attachment with a parameter that they do not know: it would be lost to them. */
+/* Each parameter has a feature level, because older programs refuse an attachment with an unknown parameter. */
 static int check_param(const struct run *u, struct text name, bool with_writeback)
 {
     static const char *const first[] = {"endpoint",      "region",     "access_key", "secret_key",
@@ -126,7 +126,7 @@ static int check_param(const struct run *u, struct text name, bool with_writebac
     return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
 }
 
-/* Params as the row has them, in at most `capacity` bytes. */
+/* Validate the parameters, and encode them for the row into at most `capacity` bytes at p. */
 static int pack_params(const struct run *u, const struct wire_list *params, uint8_t *p, uint32_t capacity,
                        struct meta_attachment_row *row)
 {
@@ -164,7 +164,7 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
     return meta_attachment_bytes(row) > META_ATTACHMENT_MAX ? -E2BIG : 0;
 }
 
-/* The directory itself is part of what its uid, gid and umask are for. Returns whether it looks otherwise now. */
+/* Apply the parameters uid, gid and umask to the top directory too. Returns whether it has changed. */
 static bool take_owner(const struct meta_attachment_row *row, struct meta_inode *dir)
 {
     struct text left = row->params, name, value;
@@ -179,7 +179,7 @@ static bool take_owner(const struct meta_attachment_row *row, struct meta_inode 
     return dir->uid != old.uid || dir->gid != old.gid || dir->mode != old.mode;
 }
 
-/* Scratch space with a TTL or a limit, or in memory, is for what nobody wants back. */
+/* Scratch space with a TTL, a limit or a memory tier gets no trash, since nobody wants its files back. */
 static bool begins_with_trash(const struct meta_attachment_row *row)
 {
     struct text left = row->params, name, value;
@@ -197,7 +197,7 @@ static void attachment_add_put(struct run *u, struct meta_inode *parent, struct 
     if (!exists) {
         const struct new_node n = {.name = row->name, .mode = S_IFDIR | 0755};
         put_new_node(u, parent, &n, dir);
-        /* An administrator may be anybody who runs the masters, and speaks for root here: it belongs where it is. */
+        /* Any user who runs the masters acts as root here. So the directory gets its parent's owner, not the caller. */
         dir->uid = parent->uid;
         dir->gid = parent->gid;
     }
@@ -261,7 +261,7 @@ int op_attachment_add(struct run *u)
     return 0;
 }
 
-/* --- detaching ------------------------------------------------------------------------------------------------------------ */
+/* --- detaching ---------------------------------------------------------------------------------------------------- */
 
 int op_attachment_remove(struct run *u)
 {
@@ -283,7 +283,7 @@ int op_attachment_remove(struct run *u)
         return -CV_DIRTY;
     if ((writeback_has_fences(u, msg->attachment) || writeback_may_keep_copies(u, msg->attachment)) &&
         !(msg->flags & ATTACHMENT_FORCE))
-        return -CV_STORE_WORKS; /* the next attachment would not know of them */
+        return -CV_STORE_WORKS; /* the next attachment would not know of these fences and copies */
     int r = writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE)
                 ? trash_has_entries(u, msg->attachment)
                 : 0;
@@ -307,12 +307,12 @@ int op_attachment_remove(struct run *u)
     int left = drop_link(u, &dir);
     put_op(u, REDO_rmdir, dir.id, parent.id, (uint64_t)left);
     writeback_detached(u, msg->attachment);
-    put_no_row(u, META_TABLE_attachment, key_of(key, meta_key_attachment(msg->attachment, key))); /* k is gone */
+    put_no_row(u, META_TABLE_attachment, key_of(key, meta_key_attachment(msg->attachment, key))); /* k is freed */
     u->result.inode = dir.id;
     return 0;
 }
 
-/* --- changing ------------------------------------------------------------------------------------------------------------- */
+/* --- changing ----------------------------------------------------------------------------------------------------- */
 
 int op_attachment_set(struct run *u)
 {
@@ -354,14 +354,14 @@ static int update_params(struct run *u, const struct msg_attachment_update *msg,
         (row->mode == ATTACHMENT_SCRATCH && !are_for_scratch(&msg->params)))
         return -EINVAL;
     if (u->m->level < META_LEVEL_ACKS)
-        return -CV_LEVEL_TOO_LOW; /* its redo kind */
+        return -CV_LEVEL_TOO_LOW; /* for REDO_attachment_set */
     int r = access_change(u, msg, row) ?: meta_params_merge(row, &msg->params, &texts, &all);
     if (r == 0 && all.count > META_PARAMS_MAX)
         r = -E2BIG;
     return r < 0 ? r : pack_params(u, &all, p, capacity, row);
 }
 
-/* And flags. The order does not matter. */
+/* Are the parameters and flags equal? The order of parameters does not matter. */
 static bool same_params(const struct meta_attachment_row *a, const struct meta_attachment_row *b)
 {
     struct rec_attachment_param p, q;
@@ -388,7 +388,7 @@ int op_attachment_update(struct run *u)
     struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
     struct meta_inode dir;
     int r = update_params(u, msg, params, sizeof(params), &row);
-    if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment)) /* its files were written to stay */
+    if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment)) /* its files were meant to stay */
         r = -EINVAL;
     if (r == 0)
         r = read_inode(u, row.inode, &dir);
@@ -410,7 +410,7 @@ int op_attachment_update(struct run *u)
     return 0;
 }
 
-/* --- listing -------------------------------------------------------------------------------------------------------------- */
+/* --- listing ------------------------------------------------------------------------------------------------------ */
 
 static int list_attachment(struct buf *to, struct buf *params, const struct meta_attachment_row *row)
 {
@@ -488,7 +488,7 @@ int op_attachment_list(struct run *u)
     return r;
 }
 
-/* --- workers -------------------------------------------------------------------------------------------------------------- */
+/* --- workers ------------------------------------------------------------------------------------------------------ */
 
 /* A temporary worker that has gone leaves no row, so any number of them may come and go. If it returns, it is new. */
 static int forget_worker(struct run *u, const struct registry_row *k, uint64_t worker)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG capability: what a client of a worker may do with the content of files. The request runs with that client's rights. */
+/* MSG capability: what a worker's client may do with the content of files. It runs with that client's rights. */
 #include "meta/access/meta_acl.h"
 #include "meta/format/meta_job.h"
 #include "meta/lease/meta_catalog.h"
@@ -11,7 +11,7 @@
 #define ALL_RIGHTS (FILE_STAT | FILE_READ | FILE_WRITE)
 #define NO_ID      UINT32_MAX
 
-/* Its files in own directories have blocks before they have rows. */
+/* Is the id reserved for the caller's delegations? Such files have blocks before they have rows. */
 static bool is_unreported(struct run *u, uint64_t inode)
 {
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
@@ -21,7 +21,7 @@ static bool is_unreported(struct run *u, uint64_t inode)
     return inode >= log.ids_from && inode < log.ids_to;
 }
 
-/* What the client gets when it tries to act as this user and group of the cluster. A local user stays himself. */
+/* The caller that results if the client tries to act as this user and group. A local user cannot act as another. */
 static struct meta_caller acting_as(const struct run *u, uint32_t uid, uint32_t gid)
 {
     const struct meta_rights *rights = &u->q->rights;
@@ -37,7 +37,7 @@ static struct meta_caller acting_as(const struct run *u, uint32_t uid, uint32_t 
     return c;
 }
 
-/* The owner could change the mode. */
+/* The owner has all rights, since an owner could change the mode. */
 static uint8_t rights_as(const struct run *u, const struct meta_inode *i, uint32_t uid, uint32_t gid)
 {
     const struct meta_caller c = acting_as(u, uid, gid);
@@ -46,7 +46,7 @@ static uint8_t rights_as(const struct run *u, const struct meta_inode *i, uint32
     return FILE_STAT | (may(&c, i, MAY_READ) == 0 || may(&c, i, MAY_EXEC) == 0 ? FILE_READ : 0);
 }
 
-/* A key has the rights of everybody for whom it can speak. */
+/* A key has the rights of every user that it can act as. */
 static uint8_t rights_by_mode(const struct run *u, const struct meta_inode *i)
 {
     uint8_t rights = rights_as(u, i, i->uid, i->gid);
@@ -84,17 +84,17 @@ static int read_rights(struct run *u, uint64_t inode, uint8_t *ret)
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 
-/* ---- data sets: an epoch reads all neighbours of a file too, so one response covers many ---- */
+/* ---- data sets: a training epoch also reads a file's neighbours, so one response covers many files ---- */
 
 struct survey {
     struct text reader;
     uint64_t begun;
     uint32_t attachment;
     uint64_t parent; /* of the last file */
-    int inside;      /* as note_way() said of it */
+    int inside;      /* the result of mark_ancestors() for that parent */
 };
 
-/* All that rights_by_mode() and the subtree depend on. */
+/* Encode all inputs of rights_by_mode() and of the subtree check. Callers with equal bytes share their bits. */
 static int describe_reader(const struct run *u, struct buf *to)
 {
     const struct meta_rights *rights = &u->q->rights;
@@ -106,8 +106,9 @@ static int describe_reader(const struct run *u, struct buf *to)
     return buf_append(to, facts, sizeof(facts)) ?: ids.n ? buf_append(to, ids.p, ids.n) : 0;
 }
 
-/* Returns 1 if the directory is in the subtree, and we will hear when it leaves. Own directories send no notices. */
-static int note_way(struct run *u, const struct survey *s, uint64_t directory)
+/* Mark the directories up to the subtree's top, so that moving one clears the bits. Returns 1 if the directory is in
+ * the subtree and all were marked. Delegated directories send no notices, so they return 0. */
+static int mark_ancestors(struct run *u, const struct survey *s, uint64_t directory)
 {
     const uint64_t top = u->q->rights.subtree;
     int r = subtree_holds(u, directory);
@@ -122,8 +123,8 @@ static int note_way(struct run *u, const struct survey *s, uint64_t directory)
     return r;
 }
 
-/* Returns 1 if the file may get a bit. */
-static int judge_file(struct run *u, struct survey *s, uint64_t inode)
+/* Returns 1 if the file may be marked as readable. */
+static int check_readable(struct run *u, struct survey *s, uint64_t inode)
 {
     struct meta_inode i;
     texts_release(u, 0);
@@ -132,20 +133,21 @@ static int judge_file(struct run *u, struct survey *s, uint64_t inode)
         !(rights_by_mode(u, &i) & FILE_READ))
         return r;
     if (i.parent != s->parent)
-        s->inside = note_way(u, s, i.parent);
+        s->inside = mark_ancestors(u, s, i.parent);
     s->parent = i.parent;
     return s->inside;
 }
 
-/* The wanted file gets its bit last, since a request that lacks rows runs again. Damaged neighbours get none. */
+/* Mark the readable files in the page of `wanted`, except damaged ones. `wanted` comes last, since a request that lacks
+ * rows runs again. */
 static int survey_page(struct run *u, struct survey *s, uint64_t wanted)
 {
     const uint64_t first = wanted - wanted % CATALOG_PAGE_INODES;
-    int missing = 0, r = judge_file(u, s, wanted);
+    int missing = 0, r = check_readable(u, s, wanted);
     if (r <= 0)
         return r;
     for (uint64_t inode = first; inode < min(first + CATALOG_PAGE_INODES, u->m->next_id); inode++) {
-        r = !inode || inode == wanted ? 0 : judge_file(u, s, inode);
+        r = !inode || inode == wanted ? 0 : check_readable(u, s, inode);
         if (r == -CV_NOT_PREPARED)
             missing = r;
         else if (r > 0 && !catalog_readable_add(u, s->begun, s->reader, inode))
@@ -182,7 +184,7 @@ static bool owns_job(const struct run *u, uint64_t id)
     const struct meta_rights *rights = &u->q->rights;
     struct rec_job job;
     if (!id || !meta_job_next(u->m, id - 1, &job) || job.id != id)
-        return true; /* there is nothing to drive */
+        return true; /* no such job exists */
     return !rights->confined ||
            (holder_is_key(rights->holder) ? job.holder == rights->holder : !job.holder && job.uid == u->q->caller.uid);
 }

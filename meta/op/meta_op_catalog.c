@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pages and single entries for the catalogs of clients, objects for their tickets, and how fresh the directories are. No request
- * here waits for a store.
+ * Operations that fill the catalogs of clients with pages and single entries, and that renew directories and tickets.
+ * No request here waits for a store.
  *
- * Pages leave out ETags, symlinks, escaped names, files that are unsaved or open for writing, and directories that the caller may not read.
- * They bring the inline content of saved files, 512 KiB at a time, while the catalog is less than half full. A file that only a HEAD has found
- * serves opens but not look-ups, because a directory may have the same name.
+ * Pages leave out ETags, symlinks, escaped names, files that are unsaved or open for writing, and directories that the
+ * caller may not read. They bring the inline content of saved files, 512 KiB at a time, while the catalog is less than
+ * half full. A file that only a HEAD has found serves opens but not lookups, because a directory may have the same
+ * name.
  */
 #include "base/clock.h"
 #include "meta/lease/meta_catalog.h"
@@ -39,7 +40,7 @@ static void directories_fini(struct directories *d)
 
 /* ---- directories ---- */
 
-/* Returns 1 if the caller may have its names. */
+/* Read a directory. Returns 1 if the caller may cache its names. */
 static int read_readable(struct run *u, uint64_t id, struct meta_inode *ret)
 {
     int r = read_inode(u, id, ret);
@@ -51,7 +52,7 @@ static int read_readable(struct run *u, uint64_t id, struct meta_inode *ret)
     return subtree_holds(u, id);
 }
 
-/* A directory may be moved out of the caller's subtree, and its files hear nothing of that. */
+/* A directory may leave the caller's subtree without a notice about its files. So confined callers renew each lease. */
 static uint64_t fresh_max_ns(const struct run *u, const struct meta_inode *dir)
 {
     return u->q->rights.confined && !read_only(u, dir->attachment) ? LEASE_TERM_MS * NS_PER_MS : FRESH_MAX_NS;
@@ -62,7 +63,7 @@ static uint32_t use_listing(struct run *u, const struct meta_inode *dir, uint64_
     const uint64_t left_ns = fresh_left_ns(u, dir, child);
     const struct meta_catalog_use use = {u->q->expiring, (uint32_t)min(uses, USES_MIN + dir->entries / NAMES_A_USE)};
     if (uses && use.listing.directory)
-        (void)buf_append(&u->q->catalog_uses, &use, sizeof(use)); /* or a reader waits for the listing */
+        (void)buf_append(&u->q->catalog_uses, &use, sizeof(use)); /* on failure a reader just waits for the listing */
     u->q->expiring.directory = 0;
     if (uses)
         forget_note_use(u, dir);
@@ -90,7 +91,7 @@ static int add_if_fresh(struct run *u, struct directories *to, const struct meta
     return rec_catalog_directory_append(&to->list, &d);
 }
 
-/* Returns as read_readable(). */
+/* Add a directory if it is readable and fresh. Returns the same as read_readable(). */
 static int add_directory(struct run *u, struct directories *to, struct rec_catalog_use use)
 {
     struct meta_inode dir;
@@ -102,7 +103,7 @@ static int add_directory(struct run *u, struct directories *to, struct rec_catal
     return r;
 }
 
-/* Move them to the end of the response's data. */
+/* Append the directories to the response's data. */
 static int append_directories(struct run *u, const struct directories *d, struct wire_list *ret)
 {
     struct buf *data = &u->q->data;
@@ -134,8 +135,8 @@ static bool is_for_mount(const struct run *u)
     return s && s->is_mount;
 }
 
-/* Pages have directories, and files at rest with one name that are exactly their object. */
-static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
+/* Why pages omit an inode. They have directories, and saved files with one name, no writer and an equal object. */
+static enum catalog_left_out left_out_reason(struct run *u, const struct meta_inode *i)
 {
     const bool is_object = !(i->flags & INODE_HAS_INLINE) && i->base_bytes == i->size && !object_grows(i->ufs_version);
     if (i->writeback_due_ns || i->flags & INODE_DIRTY)
@@ -151,7 +152,7 @@ static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
     return CATALOG_HAS_IT;
 }
 
-/* Returns 1, or 0 if its inline content is damaged: its open then says what is wrong. */
+/* Fill in an entry. Returns 1, or 0 if the inline content is damaged. An open then reports the error. */
 static int read_entry(struct run *u, const struct meta_inode *i, struct rec_catalog_entry *ret)
 {
     struct text data;
@@ -183,10 +184,10 @@ static bool knows_writes_of_caller(const struct run *u, uint32_t attachment)
 static bool is_readable_object(struct run *u, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) && catalog_covers(u, i->attachment) && knows_writes_of_caller(u, i->attachment) &&
-           judge(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
+           left_out_reason(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
 }
 
-/* The next change of a file that catalogs have needs a recall anyway, so a further entry costs its writer nothing more. */
+/* A file that catalogs have needs a recall before its next change anyway, so a further entry costs no more. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
 {
     struct buf record cleanup(buf_fini) = {0};
@@ -208,8 +209,8 @@ int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalo
 
 /* ---- paths for tickets ---- */
 
-/* As a walk to a file in that directory, but by the names that are here. The state says how fresh they are. */
-static int follow(struct run *u, struct rec_catalog_path use, struct catalog_path *p)
+/* Walk to a directory through the current rows, without querying the store. The granted state has their age. */
+static int walk_cached_path(struct run *u, struct rec_catalog_path use, struct catalog_path *p)
 {
     struct meta_dentry next = {.child = META_ROOT};
     while (next.child) {
@@ -233,7 +234,7 @@ static int follow(struct run *u, struct rec_catalog_path use, struct catalog_pat
     return 0;
 }
 
-/* *ret stays as it is for a file that can have no ticket. The directory's state covers only files that have it as their parent. */
+/* *ret stays as it is for a file that can have no ticket. A directory's state covers only files with that parent. */
 static int read_object(struct run *u, uint64_t directory, struct text name, struct rec_catalog_object *ret)
 {
     struct meta_dentry d;
@@ -263,7 +264,7 @@ static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
     struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
     p.refused = false;
     p.count = 0;
-    int r = follow(u, use, &p) ?: read_object(u, p.steps[p.count - 1].directory, use.name, &state.object);
+    int r = walk_cached_path(u, use, &p) ?: read_object(u, p.steps[p.count - 1].directory, use.name, &state.object);
     if (r < 0)
         return r;
     const struct catalog_state s = catalog_grant_directory(u, &p);
@@ -272,7 +273,7 @@ static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
     return rec_catalog_path_state_append(&u->q->data, &state);
 }
 
-/* A path that fails gets no state, and its walk will tell why. */
+/* A path that fails gets no state. The client's own walk will report the error. */
 static int renew_paths(struct run *u, const struct wire_list *paths, struct wire_list *ret)
 {
     uint32_t index = 0, count = 0;
@@ -325,7 +326,7 @@ struct page {
     uint32_t attachment, count;
     uint32_t flags, inline_bytes; /* of the request; the bytes that are left */
     uint64_t parent;              /* of the last inode */
-    int readable;                 /* as read_readable() said of it */
+    int readable;                 /* the result of read_readable() for that parent */
 };
 
 /* No worker stands between a client and inline content, so the page itself needs the right to read it. */
@@ -338,7 +339,7 @@ static bool is_wanted(const struct run *u, const struct page *p, const struct me
 static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
 {
     struct rec_catalog_entry e;
-    p->inline_bytes -= is_inline(i) ? (uint32_t)i->size : 0; /* first: only so many rows are fetched */
+    p->inline_bytes -= is_inline(i) ? (uint32_t)i->size : 0; /* before the read, to limit the rows fetched */
     int r = read_entry(u, i, &e);
     if (r <= 0)
         return r;
@@ -353,7 +354,7 @@ static int add_inode(struct run *u, struct page *p, uint64_t id)
     struct meta_dentry d;
     texts_release(u, 0);
     int r = read_inode(u, id, &i);
-    if (r < 0 || i.attachment != p->attachment || judge(u, &i) != CATALOG_HAS_IT || !is_wanted(u, p, &i))
+    if (r < 0 || i.attachment != p->attachment || left_out_reason(u, &i) != CATALOG_HAS_IT || !is_wanted(u, p, &i))
         return r;
     if (i.parent != p->parent)
         p->readable = add_directory(u, p->fresh, (struct rec_catalog_use){i.parent});
@@ -364,12 +365,12 @@ static int add_inode(struct run *u, struct page *p, uint64_t id)
     return r < 0 || d.child != id ? r : add_entry(u, p, &i);
 }
 
-/* Returns an enum catalog_left_out. */
-static int explain(struct run *u, const struct meta_inode *i)
+/* Why do pages lack this inode? Returns an enum catalog_left_out. */
+static int explain_left_out(struct run *u, const struct meta_inode *i)
 {
     struct meta_inode dir;
     struct meta_dentry d;
-    const enum catalog_left_out verdict = catalog_covers(u, i->attachment) ? judge(u, i) : CATALOG_NO_STORE;
+    const enum catalog_left_out verdict = catalog_covers(u, i->attachment) ? left_out_reason(u, i) : CATALOG_NO_STORE;
     if (verdict != CATALOG_HAS_IT)
         return (int)verdict;
     int r = read_readable(u, i->parent, &dir);
@@ -391,7 +392,7 @@ int op_catalog_page(struct run *u)
     struct meta_inode wanted;
     int missing = 0, r = read_target(u, msg->inode, &wanted);
     if (r == 0 && msg->flags & CATALOG_EXPLAIN) {
-        r = explain(u, &wanted);
+        r = explain_left_out(u, &wanted);
         a->left_out = (uint8_t)max(r, 0);
         return min(r, 0);
     }

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG changes: executes a session's log, takes its claim, and gives it new terms (meta_delegation.h).
+ * MSG changes: a mount sends the log of changes that it made in its delegated directories (meta_delegation.h). The
+ * leader executes the log, grants a claimed directory, and returns new terms.
  *
- * Each change runs as the ordinary operation that it is. The message stops at one that lacks a row or memory, and the client sends the
- * rest again. A change that fails, or a gap in the numbers, ends the session: what stays is always a prefix of the log.
+ * Each change runs as an ordinary operation. The message stops at a change that lacks a row or memory, and the client
+ * resends the rest. A failed change, or a gap in the numbers, ends the session. So the namespace always has a prefix of
+ * the log.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -32,11 +34,11 @@
 
 struct changes_run {
     struct run *u;
-    struct msg_changes msg; /* the request's own copy is replaced by each change */
+    struct msg_changes msg; /* a copy, since each change overwrites q->message */
     struct session *session;
     struct meta_slot_row log;
     struct msg_changes_response response;
-    bool hidden[DELEGATION_QUOTAS_MAX]; /* of msg.quotas: it lies outside the subtree of the key */
+    bool hidden[DELEGATION_QUOTAS_MAX]; /* by msg.quotas: the quota lies outside the key's subtree */
 };
 
 static bool is_passing(int r)
@@ -92,7 +94,7 @@ static const struct change_kind *kind_of(const struct changes_run *t, const stru
     return NULL;
 }
 
-/* Supplementary groups do not count: the client answers nothing that depends on them. */
+/* Supplementary groups are ignored, because the client acknowledges no change that depends on them. */
 static int run_as_request(struct changes_run *t, struct run *u)
 {
     struct meta_request *q = u->q;
@@ -131,8 +133,8 @@ static int run_change(struct changes_run *t, const struct rec_change *c)
     return 0;
 }
 
-/* The first change needs the database, so those after it are likely to. Without their rows, each would take a message
- * of its own. They may depend on each other, so only their needs count. */
+/* The first change needs the database, so later ones probably do too. Collect their missing rows now, or each would
+ * take another message. They may depend on each other, so their errors are ignored. */
 static int find_later_needs(struct changes_run *t, uint64_t first, int result)
 {
     rec_for_each (change, c, &t->msg.changes) {
@@ -171,15 +173,14 @@ static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
 {
     const struct run *u = t->u;
     const struct meta *m = u->m;
-    return !m->full && !u->q->rights.squash /* the mount would not answer as we do */ &&
-           u->now_ns >= m->no_claims_until_ns && t->log.ids_to && is_plain_and_empty(d) &&
-           attachment_allows_early(u, d->attachment) && !writeback_is_at_cutoff(u, d->attachment) &&
-           !eviction_limit(m, d->attachment) && (!u->q->one_user || d->uid == t->msg.head.uid) &&
-           (t->msg.budgets || !quota_within(u, d)) && !handle_any(&m->sessions, d->id) &&
-           !notice_others_know(u, d->id) && !catalog_has(u, d);
+    return !m->full && !u->q->rights.squash /* a mount does not squash */ && u->now_ns >= m->no_claims_until_ns &&
+           t->log.ids_to && is_plain_and_empty(d) && attachment_allows_early(u, d->attachment) &&
+           !writeback_is_at_cutoff(u, d->attachment) && !eviction_limit(m, d->attachment) &&
+           (!u->q->one_user || d->uid == t->msg.head.uid) && (t->msg.budgets || !quota_within(u, d)) &&
+           !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id) && !catalog_has(u, d);
 }
 
-/* A claim that comes again gets the same answer, unless the directory was given back. */
+/* Grant the claimed directory, if possible. A retry gets the same response, unless the directory was given back. */
 static void claim(struct changes_run *t)
 {
     struct run *u = t->u;
@@ -212,7 +213,7 @@ static void give_ids(struct changes_run *t)
     t->log.ids_to = m->next_id += min(bound(meta_own_ids), m->id_limit - m->next_id);
 }
 
-/* The ids make each response choose other workers. */
+/* Choose the workers for the mount's next blocks. The changing ids make each response choose other ones. */
 static struct text choose_workers(const struct changes_run *t)
 {
     const struct meta *m = t->u->m;
@@ -266,7 +267,7 @@ static uint8_t *headroom_put(uint8_t *p, uint64_t quota, struct quota_headroom h
     return p + DELEGATION_HEADROOM_BYTES;
 }
 
-/* They follow the workers of the terms in the request's data. */
+/* Encode the headroom of each quota. In the request's data, they follow the workers of the terms. */
 static struct text headrooms(const struct changes_run *t)
 {
     uint8_t *first = t->u->q->data.p + WORKERS_BYTES, *p = first;
@@ -281,7 +282,7 @@ static struct text headrooms(const struct changes_run *t)
 
 /* --- the message --- */
 
-/* Every put_reserve() also reserves a slot. */
+/* Put the slot row of the log. Every put_reserve() includes a slot row. */
 static void put_log(struct changes_run *t, const struct meta_slot_row *before)
 {
     uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];
@@ -308,7 +309,7 @@ static int execute_logged_changes(struct changes_run *t)
     if (!u->dry &&
         ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
         return r;
-    if (!u->dry && !before.ids_to && ids_left(u, 1) < 0) /* the row of a log has ids */
+    if (!u->dry && !before.ids_to && ids_left(u, 1) < 0) /* a log's row needs a range of ids */
         return -CV_BUSY;
     r = run_changes(t);
     if (u->dry || (is_passing(r) && t->log.sequence == before.sequence))
@@ -343,7 +344,7 @@ int op_changes(struct run *u)
         return 0;
     }
     q->barrier.refused = true;
-    q->as_of_ns = 0; /* no store is asked */
+    q->as_of_ns = 0; /* query no store */
     q->caller.session = t.msg.session;
     int r = execute_logged_changes(&t);
     q->caller = sender;

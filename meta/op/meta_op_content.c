@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations on content: where it is, who may write which block, and what was written.
+ * Operations on file content: read a layout, grant blocks to a writer, and commit its writes.
  *
- * A grant gives each block a row with a new version and the file's next epoch, unless the session has it already. What
- * a session has is kept with its open handles: rows from an epoch on are its own, until another session is granted
- * anything of the file or the size is set. So an undone epoch that is given to another session does no harm. The memory
- * may hold less than the truth, never more: a session that asks again for what it has gets a new epoch, and workers
+ * A grant gives each block a row with a new version and the file's next epoch, unless the session has that block
+ * already. Open handles record a session's grants: all rows from some epoch on are its own, until another session gets
+ * a grant of the file or the size is set. So an undone epoch that is given to another session does no harm. Handles may
+ * record fewer grants than exist, never more. A session that repeats a request then gets a new epoch, and workers
  * refuse older ones.
  *
  * A block's row also lists its replicas. The leader refuses a commit that does not name the row's version and epoch.
@@ -43,7 +43,7 @@ int op_layout(struct run *u)
     return 0;
 }
 
-/* --- grants --------------------------------------------------------------------------------------------------------------- */
+/* --- grants ------------------------------------------------------------------------------------------------------- */
 
 struct grant {
     struct run *u;
@@ -51,8 +51,8 @@ struct grant {
     struct text inlined;
     struct {
         uint32_t block;
-        bool old, ours;  /* there is a row; and it may stay as it is */
-        uint64_t before; /* its epoch, if it had one and is granted now */
+        bool old, ours;  /* the block has a row; the session has its grant already */
+        uint64_t before; /* the row's previous epoch, if it is granted anew */
         struct meta_extent row;
     } blocks[GRANT_BLOCKS_MAX + 1];
     uint32_t count, fresh; /* fresh: those whose row changes */
@@ -86,13 +86,13 @@ static int grant_read(struct grant *g, struct run *u, const struct msg_write_gra
     r = inline_read(u, &g->inode, &g->inlined);
     if (r < 0)
         return r;
-    if (g->inlined.n && msg->first_block) /* what is inline is to be written there */
+    if (g->inlined.n && msg->first_block) /* the writer moves inline content into block 0 */
         missing = grant_read_block(g, 0);
     for (uint32_t k = 0; k < msg->count; k++) {
         r = grant_read_block(g, msg->first_block + k);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
-        missing = r < 0 ? r : missing; /* ask for all at once */
+        missing = r < 0 ? r : missing; /* fetch all missing rows at once */
     }
     return missing;
 }
@@ -114,7 +114,7 @@ static void grant_spread(struct grant *g, uint32_t k, uint32_t wanted, uint64_t 
     row->replica_count = s.count;
 }
 
-/* The others stay. Returns whether a worker on another host takes its place. */
+/* Replace the worker `avoid` with one on another host, and keep the others. Returns whether there was one. */
 static bool grant_replace(struct grant *g, uint32_t k, uint64_t avoid)
 {
     struct meta_extent *row = &g->blocks[k].row;
@@ -130,13 +130,13 @@ static bool grant_replace(struct grant *g, uint32_t k, uint64_t avoid)
     return false;
 }
 
-/* Scratch space that evicts is spread over all workers. Its whole limit would displace the cache beside one writer. */
+/* Scratch space that evicts prefers no worker, or its whole limit would displace the cache on the writer's host. */
 static uint64_t grant_near(const struct grant *g, const struct msg_write_grant *msg)
 {
     return eviction_limit(g->u->m, g->inode.attachment) ? 0 : msg->near;
 }
 
-/* Name other workers in the copy of an empty block's row, if the writer asks for that. Returns whether there are enough. */
+/* Move an empty block off the worker that the writer avoids, in the decoded row only. Returns whether it moved. */
 static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
     struct meta *m = g->u->m;
@@ -159,7 +159,7 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     return true;
 }
 
-/* A writer that cannot mark a replica stale would fail with any of them. So it gets one, and the repair adds the others. */
+/* A writer that cannot mark replicas stale would fail with any of them. So it gets one, and the repair adds more. */
 static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
     struct meta *m = g->u->m;
@@ -177,7 +177,7 @@ static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_gra
         *row = first;
 }
 
-/* Who keeps the blocks that have no row yet; nothing is changed here. */
+/* Choose workers for the blocks that have no row yet. This puts nothing. */
 static int grant_place(struct grant *g, const struct msg_write_grant *msg)
 {
     for (uint32_t k = 0; k < g->count; k++) {
@@ -205,7 +205,7 @@ static bool grant_unchecked(const struct grant *g)
     return false;
 }
 
-/* Older writers do not say when they overwrite. */
+/* An overwrite unsettles the row. Older writers do not announce overwrites, so all their grants do. */
 static uint32_t grant_flags(const struct grant *g, uint32_t k)
 {
     const struct msg_write_grant *msg = &g->u->q->message.write_grant;
@@ -213,7 +213,7 @@ static uint32_t grant_flags(const struct grant *g, uint32_t k)
     return overwrites || !(msg->flags & GRANT_MARKS) ? EXTENT_UNSETTLED : 0;
 }
 
-/* The writer has committed the block's length: the first contact under the new epoch cuts off the rest. */
+/* Does the writer want a new epoch? It has committed the block's length, so workers may truncate the rest. */
 static bool grant_renews(const struct grant *g, uint32_t k)
 {
     const struct msg_write_grant *msg = &g->u->q->message.write_grant;
@@ -237,7 +237,7 @@ static void grant_put_row(struct grant *g, uint32_t k)
     }
     extent_flag(g->u->m, row, grant_flags(g, k));
     row->writer = g->u->m->level >= META_LEVEL_WRITERS ? g->u->q->caller.session : 0;
-    for (uint32_t w = 0; w < row->replica_count; w++) /* an empty block may have moved to one */
+    for (uint32_t w = 0; w < row->replica_count; w++) /* an empty block may have moved to a stale worker */
         extent_forget_stale(row, row->replicas[w]);
     if (!g->blocks[k].ours) {
         g->blocks[k].before = g->blocks[k].old ? row->epoch : 0;
@@ -255,7 +255,7 @@ static void grant_put(struct grant *g)
     const bool overwrites = overwrite_by_grant(u, i, &u->q->message.write_grant);
     if (overwrites)
         overwrite_count(u, i);
-    if (g->fresh && !was_acknowledged(u) && !u->provisional) /* such a file has its epoch from birth */
+    if (g->fresh && !was_acknowledged(u) && !u->provisional) /* else the file has its epoch since its creation */
         i->epoch = next_epoch(u, i);
     else if (g->fresh && !u->logged)
         assert(is_newborn(u, i));
@@ -294,7 +294,8 @@ static int grant_fill_response(struct grant *g)
     return 0;
 }
 
-/* Writers of other sessions wait for the turn meanwhile, and their deadlines do not move. */
+/* A grant waits for an upload only if the file has no other writer. That one would wait for the write lease meanwhile,
+ * and its deadline does not move. */
 static int grant_await_upload(struct grant *g, const struct msg_write_grant *msg)
 {
     struct run *u = g->u;
@@ -311,7 +312,7 @@ int op_write_grant(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, msg->inode);
-    if (!h && !was_acknowledged(u)) /* a log comes to a new leader before its handles */
+    if (!h && !was_acknowledged(u)) /* a new leader gets a log before its handles */
         return -EBADF;
     if (h && handle_lacks_write_lease(u, h))
         return -CV_STALE_EPOCH;
@@ -350,7 +351,7 @@ int op_write_grant(struct run *u)
     return grant_fill_response(&g);
 }
 
-/* The same request came again: its rows, unless somebody else was given one of them meanwhile. */
+/* Respond to a retry with the granted rows, unless one of them has got a later epoch meanwhile. */
 int write_grant_again(struct run *u)
 {
     const struct msg_write_grant *msg = &u->q->message.write_grant;
@@ -364,11 +365,11 @@ int write_grant_again(struct run *u)
     return grant_fill_response(&g);
 }
 
-/* --- grants of sessions that ended ------------------------------------------------------------------------------------- */
+/* --- grants of sessions that ended -------------------------------------------------------------------------------- */
 
 #define FENCE_ROWS 1000u
 
-/* See, or if `put` put under a new epoch, the rows of an ended session. */
+/* Count the rows of an ended session, or with `put` give them the inode's epoch. */
 static int fence_rows(struct run *u, const struct meta_inode *i, bool put, uint32_t *rows)
 {
     const struct meta_fence *f = &u->q->fence;
@@ -392,7 +393,7 @@ static int fence_rows(struct run *u, const struct meta_inode *i, bool put, uint3
     return r == -ENODATA ? 0 : r;
 }
 
-/* The new epoch refuses what it still commits. Workers of 0.3, which know no fences, learn it from readers. */
+/* The new epoch refuses the ended session's late commits. Workers of 0.3 know no fences, and learn it from readers. */
 int inner_fence(struct run *u)
 {
     struct meta_inode i;
@@ -417,9 +418,9 @@ int inner_fence(struct run *u)
     return 0;
 }
 
-/* --- commits -------------------------------------------------------------------------------------------------------------- */
+/* --- commits ------------------------------------------------------------------------------------------------------ */
 
-/* All rows there, with the versions and epochs they were written under. */
+/* Check that each committed block has a row, with the version and epoch that it was written under. */
 static int lengths_read(struct run *u, const struct meta_inode *i, const struct msg_write_commit *msg)
 {
     bool block_0 = false;
@@ -436,7 +437,7 @@ static int lengths_read(struct run *u, const struct meta_inode *i, const struct 
             missing = r;
             continue;
         }
-        /* Others were granted the block since: what was written over content that is still there stays. */
+        /* After another grant, the commit is still valid if it only overwrote existing content. */
         bool other = r == 0 && (row.version != w.version || row.epoch != w.epoch);
         if (r == -ENOENT || (other && (w.holes || w.valid_length > row.valid_length)))
             return -CV_STALE_EPOCH;
@@ -446,7 +447,7 @@ static int lengths_read(struct run *u, const struct meta_inode *i, const struct 
     return missing < 0 ? missing : i->flags & INODE_HAS_INLINE && !block_0 ? -EINVAL : 0;
 }
 
-/* Blocks of an inline file do not count yet. They are in the way only while another session may still commit them. */
+/* Do blocks rule out inline content? Those of an inline file do only while another session may still commit them. */
 static bool has_blocks(const struct run *u, const struct meta_inode *i)
 {
     if (i->base_bytes || !(i->flags & INODE_HAS_EXTENTS))
@@ -546,7 +547,7 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     uint64_t size = v & COMMIT_INLINE ? msg->inline_data.n : i->size;
     if (v & COMMIT_SIZE)
         size = max(size, msg->size);
-    content_changed(u, i); /* always: what was written over what was there says nothing but when */
+    content_changed(u, i); /* always: a commit of an overwrite may carry only a time */
     if (v & COMMIT_LENGTHS)
         lengths_put(u, i, msg);
     if (v & COMMIT_INLINE)
@@ -623,7 +624,7 @@ int op_write_commit(struct run *u)
     return 0;
 }
 
-/* The first time may have been under another leader, to whom the handle was closed but not to us. */
+/* Close the handle on a retry too. An earlier leader may have executed the commit, and we still have the handle. */
 void write_commit_again(struct run *u)
 {
     const struct msg_write_commit *msg = &u->q->message.write_commit;

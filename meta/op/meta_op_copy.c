@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's part of the copy operation, which repairs, settles and moves blocks (worker/repair/copy_block.h has the worker's).
+ * The leader's part of the copy operation, which repairs, settles and moves blocks (worker/repair/copy_block.h has the
+ * worker's).
  *
- *      repair_scan   which rows need it, and which worker should run it
+ *      repair_scan   which rows need a copy, and which worker should run it
  *      copy_begin    the row gets a new version; a worker makes its replicas and a target equal under it, and syncs them
  *      copy_end      if the row is still as it was, the equal ones are its replicas
  *
- * Every grant, cut and copy_begin changes the epoch, and every stale mark the number of replicas. So copy_end never accepts an
- * outdated copy, and the leader keeps no state of one.
+ * Every grant, truncation and copy_begin changes the epoch, and every stale mark the number of replicas. So copy_end
+ * never accepts an outdated copy, and the leader keeps no state of one.
  *
- * A writer may have acknowledged bytes that the row does not count yet, and the first contact under a new version would cut them off.
- * So a copy first pauses the file's writers (meta_pause.h).
+ * A writer may have acknowledged bytes that the row does not count yet, and a worker would truncate them at the first
+ * request under a new version. So a copy first pauses the file's writers (meta_pause.h).
  */
 #include "base/bound.h"
 #include "meta/step/meta_move.h"
@@ -21,7 +22,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
 
-/* --- what can be done now ---------------------------------------------------------------------------------------------------- */
+/* --- planning ----------------------------------------------------------------------------------------------------- */
 
 struct plan {
     struct repair_need need;
@@ -29,7 +30,7 @@ struct plan {
     enum repair_state state;
 };
 
-/* A writer that cannot be asked to yield. */
+/* A writer that no notice reaches, so that it cannot be made to yield. */
 static const struct handle *deaf_writer(const struct run *u, uint64_t inode)
 {
     return active_writer(u, inode, REACHABLE_NEVER) ?: active_writer(u, inode, REACHABLE_NO_MORE);
@@ -53,7 +54,7 @@ static uint64_t choose_target(const struct meta *m, uint64_t inode, uint32_t ind
     return s.count == s.wanted ? s.workers[s.count - 1] : 0;
 }
 
-/* Writers pause only for a replica that is missing, damaged or leaving: the next overwrite would unsettle the row again. */
+/* Writers pause only for a missing, damaged or leaving replica: the next overwrite would unsettle the row again. */
 static enum repair_state state_of(const struct run *u, const struct meta_inode *i, const struct meta_extent *row,
                                   const struct plan *p)
 {
@@ -73,7 +74,7 @@ static enum repair_state state_of(const struct run *u, const struct meta_inode *
     return urgent && !extent_has_unreported_writer(u->m, i->id, row) && can_pause ? REPAIR_DUE : REPAIR_WRITER;
 }
 
-/* Returns whether there is something to do, or to say. */
+/* Plan the repair of a row. Returns whether there is something to do or to report. */
 static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t index, const struct meta_extent *row,
                      struct plan *p)
 {
@@ -88,7 +89,7 @@ static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t i
     return true;
 }
 
-/* --- the scan ---------------------------------------------------------------------------------------------------------------- */
+/* --- the scan ----------------------------------------------------------------------------------------------------- */
 
 static uint64_t choose_runner(const struct meta *m, const struct plan *p)
 {
@@ -134,7 +135,7 @@ int op_repair_scan(struct run *u)
     return r;
 }
 
-/* --- one block of a batch ------------------------------------------------------------------------------------------------------ */
+/* --- one block of a batch ----------------------------------------------------------------------------------------- */
 
 struct copied {
     struct meta_inode inode;
@@ -142,7 +143,7 @@ struct copied {
     struct meta_extent row;
 };
 
-/* Errors: -ENOENT it is gone. */
+/* Errors: -ENOENT the block or its file is gone. */
 static int copied_read(struct run *u, uint64_t inode, uint32_t index, struct copied *c)
 {
     texts_release(u, 0);
@@ -156,7 +157,7 @@ static int copied_read(struct run *u, uint64_t inode, uint32_t index, struct cop
     return r < 0 ? r : missing;
 }
 
-/* All at once, so that one trip to the disk brings what is missing. */
+/* Keep the first real error. Reads go on after a missing row, so that one fetch gets all. */
 static int combine_read_errors(int r, int so_far)
 {
     return so_far < 0 && so_far != -CV_NOT_PREPARED ? so_far : r == 0 || r == -ENOENT ? so_far : r;
@@ -179,9 +180,9 @@ static int copied_put(struct run *u, struct copied *c, bool new_version)
     return 0;
 }
 
-/* --- the beginning ---------------------------------------------------------------------------------------------------------------- */
+/* --- copy_begin --------------------------------------------------------------------------------------------------- */
 
-/* Returns whether all writers have yielded. Those that have not are called. */
+/* Pause the file's writers. Returns whether all have yielded. The others get a notice. */
 static bool take_write_lease(struct run *u, uint64_t inode)
 {
     if (!pause_begin(u, inode, PAUSE_COPY))
@@ -201,7 +202,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
         return 0;
     }
     int r = buf_reserve(&u->q->data, 512);
-    extent_flag(u->m, &c->row, 0); /* before its version hides its age */
+    extent_flag(u->m, &c->row, 0); /* before the new version hides that the row is old */
     if (r < 0 || (r = copied_put(u, c, true)) < 0)
         return r;
     handle_end_grants(&u->m->sessions, c->inode.id, 0);
@@ -214,7 +215,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
     return 0;
 }
 
-/* What finds no memory is left for the next time. */
+/* Blocks for which memory runs out are left for the next request. */
 int op_copy_begin(struct run *u)
 {
     const struct wire_list *blocks = &u->q->message.copy_begin.blocks;
@@ -232,7 +233,7 @@ int op_copy_begin(struct run *u)
     return u->q->changed ? 0 : r;
 }
 
-/* --- the end ------------------------------------------------------------------------------------------------------------------------ */
+/* --- copy_end ----------------------------------------------------------------------------------------------------- */
 
 static bool stays(const struct meta *m, const struct copied *c, uint64_t worker)
 {
@@ -240,7 +241,7 @@ static bool stays(const struct meta *m, const struct copied *c, uint64_t worker)
            (replica_state(m, worker) & (META_WORKER_IN | META_WORKER_DRAINS)) == META_WORKER_IN;
 }
 
-/* The last ones of a surplus are given up. So those come first that a new block would get: on other racks. */
+/* Surplus replicas are dropped from the end. So put those first that a new block would get, on different racks. */
 static void order_surplus(const struct meta *m, const struct copied *c, uint64_t *equal, uint32_t count)
 {
     struct meta_spread s = {.inode = c->inode.id,
@@ -298,7 +299,7 @@ static int end_one(struct run *u, struct copied *c, const struct rec_copy_result
         return 0;
     order_surplus(u->m, c, equal, count);
     take_equal(u->m, c, equal, count);
-    int r = copied_put(u, c, false); /* the higher epoch makes the copies that left orphans (blocks_check) */
+    int r = copied_put(u, c, false); /* the higher epoch lets blocks_check delete the dropped replicas */
     if (r < 0)
         return r;
     extent_note(u, &c->inode, &c->row);
@@ -323,9 +324,10 @@ int op_copy_end(struct run *u)
     return u->q->changed ? 0 : r;
 }
 
-/* --- a stale replica, when nothing else is left ------------------------------------------------------------------------------------ */
+/* --- accepting a stale replica, as the last resort ---------------------------------------------------------------- */
 
-/* The block keeps its length: what the replica lacks at its end gives errors, never zeros. The content may change, so an upload begins anew. */
+/* The block keeps its length, so bytes that the replica lacks at its end give errors, never zeros. The content may
+ * change, so an upload begins anew. */
 static int accept_stale(struct run *u, struct copied *c, uint64_t worker)
 {
     const struct meta_extent before = c->row;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations that take a worker out of the cluster. The repair moves the blocks of a worker that drains (meta_op_copy.c).
- * Earlier releases of cv copy the data themselves, with move_begin and move_end.
+ * Operations that take a worker out of the cluster. The repair moves the blocks of a worker that drains
+ * (meta_op_copy.c). Earlier releases of cv copy the data themselves, with move_begin and move_end.
  *
  *      worker_duty(DRAINING)    the worker gets no new blocks
  *      worker_blocks            which rows still name it
@@ -9,9 +9,9 @@
  *      move_end                 if the row still has that epoch, it names the new worker
  *      worker_duty(REMOVED)     the worker leaves the map and cannot register again
  *
- * Every grant, every cut of the block and every other move_begin changes the epoch, so move_end never accepts an outdated copy. A
- * file that is open for writing does not move: its worker may have acknowledged bytes that the row does not count yet, and the
- * first contact under a new epoch would cut them off.
+ * Every grant, every truncation of the block and every other move_begin changes the epoch, so move_end never accepts an
+ * outdated copy. A file that is open for writing does not move: its worker may have acknowledged bytes that the row
+ * does not count yet, and the first request under a new epoch would truncate them.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -64,7 +64,7 @@ int op_worker_duty(struct run *u)
     return 0;
 }
 
-/* --- what a worker keeps ------------------------------------------------------------------------------------------------ */
+/* --- the blocks of a worker --------------------------------------------------------------------------------------- */
 
 static int list_if_held(struct run *u, struct text key, struct text value, uint32_t *count)
 {
@@ -101,7 +101,7 @@ int op_worker_blocks(struct run *u)
     return r == -ENODATA ? 0 : r;
 }
 
-/* --- what a stop would take away --- */
+/* --- blocks that stopping workers would make unreadable --- */
 
 static bool is_stopped(struct text stopped, uint64_t worker)
 {
@@ -149,7 +149,7 @@ int op_stop_check(struct run *u)
     return r;
 }
 
-/* --- moving a block ----------------------------------------------------------------------------------------------------- */
+/* --- moving a block ----------------------------------------------------------------------------------------------- */
 
 struct move {
     struct meta_inode inode;
@@ -181,7 +181,7 @@ static int move_put(struct run *u, struct move *m)
     return 0;
 }
 
-/* A new leader knows the open files only when all sessions have told it. */
+/* A new leader knows the open files only when all sessions have reported them. */
 static bool may_be_written(const struct meta *m, uint64_t inode)
 {
     return m->sessions.unreported || handle_writer(&m->sessions, inode, 0);
@@ -250,5 +250,5 @@ int op_move_end(struct run *u)
         if (m.row.replicas[k] == msg->from)
             m.row.replicas[k] = msg->to;
     extent_forget_stale(&m.row, msg->to);
-    return move_put(u, &m); /* the higher epoch makes the old copy an orphan (blocks_check) */
+    return move_put(u, &m); /* the higher epoch lets blocks_check delete the old copy */
 }

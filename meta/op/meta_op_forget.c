@@ -5,17 +5,21 @@
  *
  *      forget_scan     the leader offers files that it could forget, in the order of their rows
  *                      the worker leaves out those that any worker has blocks of
- *      forget          the leader judges the others again, and forgets them
+ *      forget          the leader checks the others again, and forgets them
  *
  * A file stays
- * - unless it is just what a listing would bring back: its attachment has mode cache and is not frozen, and nobody has changed it here;
+ * - unless it is just what a listing would bring back: its attachment has mode cache and is not frozen, and nobody has
+ *   changed it here;
  * - while write-back has work in its attachment, because write-back relies on complete listings;
  * - while it is open, and for one to two periods after its last use (meta_used.h);
- * - while its directory is being listed, or is completely listed and in use. A program may be going through that listing;
- * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the worker asks again.
+ * - while its directory is being listed, or is completely listed and in use. A program may be going through that
+ *   listing;
+ * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the
+ *   worker asks again.
  *
- * An empty directory goes by the same rules, in a later pass than its files. It also stays while the kernel of a mount holds it, because it
- * may be a working directory. So `forget` first asks the mounts (meta_mounted.h), and forgets it when the worker asks again.
+ * An empty directory goes by the same rules, in a later pass than its files. It also stays while the kernel of a mount
+ * holds it, because it may be a working directory. So `forget` first asks the mounts (meta_mounted.h), and forgets it
+ * when the worker asks again.
  */
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -28,7 +32,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
-#define LOW_TENTHS      9  /* of the bound: forgetting ends there */
+#define LOW_TENTHS      9  /* forgetting stops at so many tenths of the bound */
 #define MEMORY_A_BIT    32 /* bytes of the tree for each bit of a period. A name in the tree takes about 180 */
 #define RESPONSE_LEASES 3  /* the worker waits so long for the responses of mounts */
 
@@ -90,7 +94,7 @@ uint64_t meta_forget_held_stamp(const struct meta *m)
     return meta_forget_is_due(m) && t->responded < t->stamp ? t->stamp : 0;
 }
 
-/* ---- what may go ---- */
+/* ---- which files may be forgotten ---- */
 
 /* A web server cannot list all its files. The cached models of a hub must stay complete while the hub is away. */
 static bool can_list_again(const struct run *u, uint32_t attachment)
@@ -99,7 +103,8 @@ static bool can_list_again(const struct run *u, uint32_t attachment)
     return !row->freeze_state && (attachment_is_bucket(row->uri) || attachment_has_directories(row->uri));
 }
 
-/* A quota would lose the bytes of forgotten files, and let writers take them again. */
+/* A writable directory must have no write-back work, delegation or quota. A quota would lose the bytes of forgotten
+ * files, and let writers use them again. */
 static bool is_at_rest(struct run *u, const struct meta_inode *dir)
 {
     return u->m->level >= META_LEVEL_LEDGER && writeback_is_idle(u, dir->attachment, UINT64_MAX) && !dir->quota &&
@@ -121,7 +126,8 @@ static bool may_lose_files(struct run *u, const struct meta_inode *dir)
     return read_only(u, dir->attachment) || is_at_rest(u, dir);
 }
 
-/* A new import may take its owner from the directory. Extended attributes of a writable attachment may have been set here. */
+/* Would a new import restore this inode exactly? It may take its owner from the directory. Extended attributes in a
+ * writable attachment may have been set here. */
 static bool is_as_imported(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     if (i->flags & ~(uint32_t)(INODE_UNCHECKED | ATTR_INCOMPLETE) || i->epoch || i->writeback_due_ns)
@@ -136,7 +142,7 @@ static bool is_as_imported(const struct run *u, const struct meta_inode *dir, co
            (i->ctime_ns == i->btime_ns && !i->xattr_count);
 }
 
-/* Returns 1 if it may go. */
+/* Returns 1 if the inode may be forgotten. */
 static int may_forget(struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     const struct forgetting *f = &u->m->forgetting;
@@ -151,16 +157,16 @@ static int may_forget(struct run *u, const struct meta_inode *dir, const struct 
     return r < 0 ? r : !r;
 }
 
-/* Both operations go through names by directory. */
+/* The state of forget_scan and forget, which both visit names directory by directory. */
 struct visit {
     struct run *u;
     uint64_t id; /* of the last directory */
     struct meta_inode dir;
     bool may_lose_files;
-    int missing; /* -CV_NOT_PREPARED once a row was not in memory. The visit goes on, so that all are fetched at once */
+    int missing; /* -CV_NOT_PREPARED once a row was missing. The visit goes on, to fetch all at once */
 };
 
-/* Returns 1 if it has read the row. */
+/* Returns 1 if the read has succeeded, and 0 if the row is absent or not fetched yet. */
 static int outcome_of_read(struct visit *v, int r)
 {
     if (r == -CV_NOT_PREPARED)
@@ -168,7 +174,7 @@ static int outcome_of_read(struct visit *v, int r)
     return r == -CV_NOT_PREPARED || r == -ENOENT ? 0 : r ?: 1;
 }
 
-static int enter(struct visit *v, uint64_t directory)
+static int enter_directory(struct visit *v, uint64_t directory)
 {
     if (directory == v->id)
         return 0;
@@ -179,14 +185,14 @@ static int enter(struct visit *v, uint64_t directory)
     return min(r, 0);
 }
 
-/* Returns 1 if this file of the last directory may go. */
+/* Read a file of the current directory. Returns 1 if it may be forgotten. */
 static int read_file(struct visit *v, uint64_t inode, struct meta_inode *ret)
 {
     const int r = v->may_lose_files ? outcome_of_read(v, read_inode(v->u, inode, ret)) : 0;
     return r > 0 ? may_forget(v->u, &v->dir, ret) : r;
 }
 
-/* No period comes twice, not even under another leader. */
+/* A unique id of the current period, also across leaders. */
 static uint64_t period_of(const struct meta *m)
 {
     return (uint64_t)m->epoch << 32 | (uint32_t)m->forgetting.used.period;
@@ -194,7 +200,7 @@ static uint64_t period_of(const struct meta *m)
 
 /* ---- forget_scan ---- */
 
-static int offer(struct visit *v, struct text name, struct text value, uint32_t *count)
+static int offer_file(struct visit *v, struct text name, struct text value, uint32_t *count)
 {
     struct meta_dentry d;
     struct meta_inode i;
@@ -236,10 +242,10 @@ int op_forget_scan(struct run *u)
         }
         last = (struct text){memcpy(name, k.p + 8, k.n - 8), k.n - 8};
         value.p = memcpy(row, value.p, value.n);
-        r = enter(&v, get_be64(k.p)) ?: offer(&v, last, value, &count);
+        r = enter_directory(&v, get_be64(k.p)) ?: offer_file(&v, last, value, &count);
     }
     scan_fini(&s);
-    if (r == -CV_NOT_PREPARED && last.n) /* what is there is a page */
+    if (r == -CV_NOT_PREPARED && last.n) /* the rows so far make a page */
         r = 0;
     if ((r < 0 && r != -ENODATA) || v.missing)
         return v.missing ?: r;
@@ -282,7 +288,7 @@ int op_held_directories(struct run *u)
 
 /* ---- forget ---- */
 
-/* Returns 1 if it may go. */
+/* Returns 1 if the name still leads to this file, and the file may be forgotten. */
 static int read_named_file(struct visit *v, const struct rec_file_name *f, struct meta_inode *ret)
 {
     struct meta_dentry d;
@@ -303,7 +309,7 @@ static int read_all(struct run *u, struct plan *p)
     struct meta_inode i;
     uint32_t k = 0;
     rec_for_each (file_name, f, &u->q->message.forget.files) {
-        int r = enter(&v, f.directory);
+        int r = enter_directory(&v, f.directory);
         const uint32_t mark = texts_mark(u);
         if (r < 0 || (r = read_named_file(&v, &f, &i)) < 0)
             return r;
@@ -314,7 +320,7 @@ static int read_all(struct run *u, struct plan *p)
     return v.missing;
 }
 
-/* An interrupted listing would go on after its bookmark, and take the names before it for granted. */
+/* An interrupted listing would resume after its bookmark, and assume that the names before it are still here. */
 static void erase_bookmark(struct run *u, uint64_t directory)
 {
     const char slot = (char)directory;
@@ -341,7 +347,8 @@ static void put_directory(struct visit *v, uint32_t files)
     f->files += files;
 }
 
-/* Mounts are not asked about a directory that none has got. A guess can import thousands of those for one look-up. */
+/* Mounts are queried only about directories that one has got. A speculative listing can import thousands of others for
+ * one lookup. */
 static bool may_be_in_a_kernel(struct meta *m, uint64_t directory)
 {
     return forget_mount_may_have(m, directory) && !mounted_query(&m->forgetting.mounted, directory);
@@ -361,7 +368,7 @@ int op_forget(struct run *u)
         return -E2BIG;
     if (!meta_forget_is_due(u->m))
         return 0;
-    /* Workers have said that they lack these files. We must still know of each use since then. */
+    /* Workers have reported that they lack these files. We must still know of each use since then. */
     if (period_of(u->m) - msg->period > 1)
         return -ESTALE;
     int r = read_all(u, &p);
@@ -375,7 +382,7 @@ int op_forget(struct run *u)
             put_directory(&v, in_directory);
             in_directory = 0;
         }
-        r = enter(&v, f.directory);
+        r = enter_directory(&v, f.directory);
         const uint32_t mark = texts_mark(u);
         const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0; /* it may be named twice */
         if (may_go && !catalog_withdraw(u, &i)) {

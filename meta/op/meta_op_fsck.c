@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG fsck_scan: a page of rows, each with the damage that it shows by itself (meta_fsck.h). */
+/* MSG fsck_scan: returns a page of rows, each with the damage that a check of this row alone finds (meta_fsck.h). */
 #include <dirent.h>
 
 #include "base/bound.h"
 #include "meta/step/meta_fsck.h"
 #include "meta/op/meta_op.h"
 
-#define TREE_NAMES_MAX 4096u /* the tree has them in no order, so each page looks at all */
+#define TREE_NAMES_MAX 4096u /* of a compared directory. The tree is unordered, so each page visits all */
 
 struct page {
     struct run *u;
     enum meta_table table;
-    uint8_t key[META_KEY_MAX]; /* of the row in hand; a copy, since fetched rows move when a need is noted */
+    uint8_t key[META_KEY_MAX]; /* of the current row; a copy, since noting a need moves fetched rows */
     uint32_t key_n;
     uint32_t count;            /* rows in the response */
-    struct rec_fsck_row owner; /* the inode in the key of the row before */
+    struct rec_fsck_row owner; /* the inode in the previous row's key */
     uint32_t in_tree;          /* names of the page that the tree has, too */
     bool tree_differs;
 };
 
-static int add(struct page *p, const struct rec_fsck_row *row)
+static int add_row(struct page *p, const struct rec_fsck_row *row)
 {
     p->count++;
     return rec_fsck_row_append(&p->u->q->data, row);
@@ -30,7 +30,7 @@ static struct text name_in(struct text key)
     return key.n > 8 ? (struct text){key.p + 8, key.n - 8} : TEXT("");
 }
 
-/* --- one directory ---------------------------------------------------------------------------------------------------- */
+/* --- one directory ------------------------------------------------------------------------------------------------ */
 
 static void compare_name(struct page *p, const struct rec_fsck_row *row, struct text value)
 {
@@ -63,10 +63,10 @@ static int take_entry(struct page *p, struct text value)
     struct rec_fsck_row row = {.parent = get_be64(p->key), .name = name_in(key_of(p->key, p->key_n))};
     compare_name(p, &row, value);
     int r = fsck_judge_name(p->u, value, &row);
-    return r < 0 ? r : add(p, &row);
+    return r < 0 ? r : add_row(p, &row);
 }
 
-/* --- whole tables ----------------------------------------------------------------------------------------------------- */
+/* --- whole tables ------------------------------------------------------------------------------------------------- */
 
 static int take_name(struct page *p, struct text value)
 {
@@ -78,14 +78,14 @@ static int take_name(struct page *p, struct text value)
     if (!p->owner.damage && !S_ISDIR(p->owner.inode.mode))
         row.damage =
             p->owner.inode.mode || row.parent >= p->u->m->next_id ? DAMAGE_NAME_DANGLING : DAMAGE_DIRECTORY_MISSING;
-    return r < 0 ? r : add(p, &row);
+    return r < 0 ? r : add_row(p, &row);
 }
 
 static int take_inode(struct page *p, struct text value)
 {
     struct rec_fsck_row row = {0};
     int r = fsck_judge_inode(p->u, get_be64(p->key), value, &row);
-    return r < 0 ? r : add(p, &row);
+    return r < 0 ? r : add_row(p, &row);
 }
 
 static int take_owned(struct page *p, struct text value)
@@ -96,7 +96,7 @@ static int take_owned(struct page *p, struct text value)
     int r = fsck_read_inode(p->u, id, &p->owner);
     if (r < 0 || !fsck_is_leftover(p->table, &p->owner))
         return r;
-    return add(p, &(struct rec_fsck_row){.damage = DAMAGE_ROWS_STRAY, .inode = p->owner.inode});
+    return add_row(p, &(struct rec_fsck_row){.damage = DAMAGE_ROWS_STRAY, .inode = p->owner.inode});
 }
 
 static int take_keyed(struct page *p, struct text value)
@@ -104,7 +104,7 @@ static int take_keyed(struct page *p, struct text value)
     const struct fsck_keyed *keyed = fsck_keyed_by_table(p->table);
     struct rec_fsck_row row = {.damage = (uint8_t)keyed->damage, .name = key_of(p->key, p->key_n)};
     int r = keyed->is_damaged(p->u, row.name, value, &row.inode.inode);
-    return r <= 0 ? r : add(p, &row);
+    return r <= 0 ? r : add_row(p, &row);
 }
 
 static const struct range {
@@ -125,7 +125,7 @@ static const struct range {
     [FSCK_JOBS] = {META_TABLE_record, 1, take_keyed},
 };
 
-/* A scan does not see the deltas of a table that they keep in no order. */
+/* A scan misses the deltas of an unordered table, so look for a newer row there. */
 static int take_newest(struct page *p, const struct range *range, struct text value)
 {
     struct text key = key_of(p->key, p->key_n);
@@ -136,7 +136,7 @@ static int take_newest(struct page *p, const struct range *range, struct text va
     return newer && newer->deleted ? 0 : range->take_row(p, newer ? row_value(newer) : value);
 }
 
-/* Leaves the last key in p, or none at the end of the range. It notes the needs of all rows before it gives up. */
+/* Check one page. Leaves its last key in p, or none at the end of the range. It notes all missing rows at once. */
 static int take_page(struct page *p, const struct range *range, struct text from)
 {
     struct scan s;

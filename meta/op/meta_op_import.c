@@ -1,28 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Imports names that an under file system has, as the daemon lists them, up to META_IMPORT_NAMES at a time.
+ * Imports the names of an under file system, up to META_IMPORT_NAMES at a time, and sweeps those that it has lost.
+ * Below, "here" is the namespace, and "there" is the store.
  *
- *      not here                             made: base_version 1, base_bytes all of it, ufs_at its key in the directory's
- *      here, the same object                left alone
- *      here, and has only grown there       the inode gets the new length (attachment/object_growth.h)
- *      here, another object                 a new inode takes over the name, the old one is treated as unlinked
- *      here, changed or made here           left alone, counted: whose content wins is not decided here
- *      here, and seen there later           left alone: this answer is older than what we know
- *      here as a directory                  left alone by a response that has only looked for an object
- *      here, gone there (meta_sweep)        removed, if it came from there and was not changed here
+ *   not here                          created: base_version 1, base_bytes its size, ufs_at its name in the key
+ *   here, the same object             left alone
+ *   here, and has only grown there    the inode gets the new length (attachment/object_growth.h)
+ *   here, another object              a new inode takes the name, and the old one is unlinked
+ *   changed or created here           left alone and counted: an import does not decide whose content wins
+ *   here, confirmed by a later query  left alone: this result is outdated
+ *   here as a directory               left alone by a query that has only looked for an object
+ *   here, gone there (a sweep)        removed, if it came from there and was not changed here
  *
- * In an attachment of mode fs names are only added, and only until the directory is known wholly. What was removed here stays
- * there for a while, and what was lost there must not be lost here. Only cv refresh treats it like any other, if it writes back.
+ * In mode fs, names are only added, and only until the directory is completely listed. A name that was removed here
+ * stays there for a while, and a file that was lost there must not be lost here. Only cv refresh treats such an
+ * attachment like any other, if it has write-back.
  *
- * A directory that is replaced or removed goes with everything below it, unless something in its attachment was ever written
- * here. Then it stays, since looking through everything below it has no bound. cv sync takes it if nothing at all is unsaved.
+ * A directory that is replaced or removed goes with its whole tree, unless its attachment was ever written here. Then
+ * it stays, since searching its tree for changes has no bound. cv sync removes it if nothing at all is unsaved.
  *
- * In a read-only attachment, a directory that a mount may have becomes *vacant* instead of being removed. It loses its names, and
- * look-ups and listings hide it. But it keeps its inode, so mounts of it, bind mounts and working directories show the objects that come
- * later. No kernel tells us which directories it needs. So a vacant one goes only after a week, and only if it was not used lately.
+ * In a read-only attachment, a directory that a mount may have becomes *vacant* instead of being removed. It loses its
+ * names, and lookups and listings hide it. But it keeps its inode, so mounts of it, bind mounts and working directories
+ * show the objects that come later. No kernel tells us which directories it needs. So a vacant one goes only after a
+ * week, and only if it was not used lately.
  *
- * A directory with a quota or a key stays, with its parents. With over 1,024 of those, any directory stays until its subdirectories were
- * listed again.
+ * A directory with a quota or a key stays, with its parents. With over 1,024 of those, any directory stays until its
+ * subdirectories were listed again.
  */
 #include <dirent.h>
 
@@ -56,7 +59,7 @@ struct import {
     struct meta_inode dir;
     bool written; /* the attachment was ever written to */
     const struct attachment_owner *owner;
-    bool truth; /* its mode is fs: once a directory is known, what is here counts, unless a user compares */
+    bool truth; /* mode fs: a listed directory ignores the store, unless a user compares */
     bool was_unlisted, is_bucket;
     bool follows_growth, is_freezing;
     uint64_t bytes;
@@ -69,13 +72,13 @@ struct import {
 
 static struct text etag_of(const struct meta_import_name *n)
 {
-    return n->etag.n <= META_ETAG_MAX ? n->etag : (struct text){NULL, 0}; /* then times and lengths must do */
+    return n->etag.n <= META_ETAG_MAX ? n->etag : (struct text){NULL, 0}; /* without it, times and sizes are compared */
 }
 
 static bool same_object(const struct meta_inode *i, const struct meta_import_name *n)
 {
     struct text etag = etag_of(n);
-    if (i->ufs_length != n->size) /* also with the same ETag: it may have been taken in the middle of a change */
+    if (i->ufs_length != n->size) /* even with the same ETag, which may date from the middle of a change */
         return false;
     /* The same bytes were written again, perhaps with other headers than the record has. A HEAD gives whole seconds. */
     if (i->xattr_count && i->ufs_mtime_ns && n->mtime_ns >= i->ufs_mtime_ns + REWRITTEN_NS)
@@ -85,7 +88,7 @@ static bool same_object(const struct meta_inode *i, const struct meta_import_nam
     return i->ufs_mtime_ns == n->mtime_ns;
 }
 
-/* A directory, a file or a symlink, as there. */
+/* Are both directories, both files, or both symlinks with one target? */
 static bool same_kind(const struct meta_inode *i, const struct meta_import_name *n)
 {
     if (S_ISDIR(i->mode) || n->directory)
@@ -95,13 +98,13 @@ static bool same_kind(const struct meta_inode *i, const struct meta_import_name 
     return S_ISLNK(i->mode) ? text_equal(i->target, n->target) : n->target.n == 0;
 }
 
-/* A file that a HEAD alone has found gives its name to a directory, also in mode fs and after an older answer. */
+/* A file that only a HEAD has found loses its name to a directory, even in mode fs or to an older result. */
 static bool gives_way(const struct meta_inode *i, const struct meta_import_name *n)
 {
     return n->directory && (i->flags & (INODE_UNCHECKED | INODE_LOCAL_ATTRS)) == INODE_UNCHECKED;
 }
 
-/* May what is here go because of what is there? n is NULL if that is nothing. */
+/* May the import remove or replace i? n: the store's entry, or NULL if it has none. */
 static bool may_go(const struct import *m, const struct meta_inode *i, const struct meta_import_name *n)
 {
     const bool is_truth = m->truth && !(n && gives_way(i, n));
@@ -139,7 +142,7 @@ static int import_read_dir(struct import *m, uint64_t id)
     return freeze_admits(m->u, &m->dir, m->what);
 }
 
-/* Which names are here: first all of them, then their inodes, each in one order. */
+/* Look up all names of the import. Their inodes are read afterwards, so each table is fetched in one pass. */
 static int import_read_names(struct import *m)
 {
     const struct meta_import *w = m->what;
@@ -167,13 +170,13 @@ static int import_read_names(struct import *m)
     return missing;
 }
 
-/* Was this name seen there after what is being taken in was asked for? */
+/* Has a later query than this import's confirmed the child's name? */
 static bool seen_later(const struct import *m, uint64_t child)
 {
     return fresh_at(&m->u->m->looked_up, child) > m->what->requested_ns;
 }
 
-/* A HEAD gives whole seconds, and a listing may give more. The time must not depend on which of them has found the object. */
+/* A HEAD gives whole seconds, and a listing may give more. The time must not depend on which one found the object. */
 static int64_t time_of(const struct import *m, const struct meta_import_name *n)
 {
     if (n->directory && m->is_bucket) /* only the marker of a file system has a time */
@@ -191,14 +194,14 @@ static bool is_uploaded_again(const struct import *m, const struct meta_import_n
            (uint64_t)i->mtime_ns / NS_PER_S == known_s;
 }
 
-/* The time of a directory follows its names here, unless only the store changes it and keeps its time. */
+/* Does the store supply this entry's time? For a directory, only a read-only store that is no bucket does. */
 static bool has_time(const struct import *m, const struct meta_import_name *n)
 {
     return n->directory ? !m->is_bucket && (n->time_ns || n->mtime_ns) && read_only(m->u, m->dir.attachment)
                         : n->time_ns;
 }
 
-/* Owner, permissions and time, if the attachment or the store says them; else *i keeps its own. Returns whether *i was changed. */
+/* Apply the owner, permissions and time that the attachment or the store sets. Returns whether *i has changed. */
 static bool take_owner(const struct import *m, const struct meta_import_name *n, struct meta_inode *i)
 {
     const struct attachment_owner *o = m->owner;
@@ -217,7 +220,8 @@ static bool take_owner(const struct import *m, const struct meta_import_name *n,
     return i->uid != uid || i->gid != gid || i->mode != mode || i->mtime_ns != time;
 }
 
-/* A lifecycle rule changes only the class. The time of an object that a gateway has put is not known at first. */
+/* Must the storage class or the object's time be updated? A lifecycle rule changes only the class. The time of an
+ * object that a gateway has put is unknown at first. */
 static bool has_new_facts(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
     return m->u->m->level >= META_LEVEL_PUBLISH && S_ISREG(i->mode) &&
@@ -225,7 +229,8 @@ static bool has_new_facts(const struct import *m, const struct meta_import_name 
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* The ufs_etag of a directory tells whether it has an object. One with a mode is a file system's, and the gateway does not list it. */
+/* The ufs_etag of a directory, which tells whether it has a marker object. A marker with a mode is a file system's, and
+ * the gateway does not list it. */
 static struct text marker_of(const struct import *m, const struct meta_import_name *n)
 {
     const uint32_t attachment = m->dir.attachment;
@@ -243,10 +248,11 @@ static bool has_new_marker(const struct import *m, const struct meta_import_name
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* The version for inode i; NULL: for a new one. Mounts may believe that an older inode never changes. */
+/* The ufs_version for inode i, or for a new inode if i is NULL. An existing inode does not become growable, since
+ * mounts may believe that it never changes. */
 static struct text version_for(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
-    if (is_change_stamp(n->version) && !m->is_freezing) /* the next freeze compares the one of the last */
+    if (is_change_stamp(n->version) && !m->is_freezing) /* the next freeze compares the last freeze's stamp */
         return i && read_only(m->u, i->attachment) ? i->ufs_version : TEXT("");
     const bool may_grow = m->follows_growth && (!i || text_equal(i->ufs_version, n->version));
     return may_grow || !object_grows(n->version) ? n->version : TEXT("");
@@ -258,7 +264,7 @@ static bool has_grown(const struct import *m, const struct meta_import_name *n, 
            read_only(m->u, i->attachment) && !m->written;
 }
 
-static int import_judge(struct import *m, uint32_t k)
+static int import_choose_action(struct import *m, uint32_t k)
 {
     const struct meta_import_name *n = &m->what->names[k];
     struct meta_inode i;
@@ -272,7 +278,7 @@ static int import_judge(struct import *m, uint32_t k)
     const bool vacant = is_vacant(m->u, &i);
     if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same)
                             : n->unchecked && S_ISDIR(i.mode) && (n->gone || !vacant)) {
-        m->children[k] = 0; /* the response says nothing of it */
+        m->children[k] = 0; /* this result does not apply to the inode */
         texts_release(m->u, mark);
         return 0;
     }
@@ -311,7 +317,7 @@ static int import_read(struct import *m)
     if (r < 0)
         return r;
     for (uint32_t k = 0; k < m->what->count; k++) {
-        r = m->children[k] ? import_judge(m, k) : 0;
+        r = m->children[k] ? import_choose_action(m, k) : 0;
         bool is_news = r == 0 && (m->actions[k] == CREATE || (m->actions[k] == KEEP && m->what->changes));
         if (is_news && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->requested_ns)) > 0)
             m->actions[k] = LEAVE;
@@ -400,7 +406,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
     u->m->now.bytes += i.size;
 }
 
-/* Clients hear what they would hear of a removal. */
+/* Make a directory vacant. Clients get the same notices as for a removal. */
 static void vacate(struct import *m, struct text name, struct meta_inode *dir)
 {
     dir->ufs_flags |= UFS_FLAG_VACANT;
@@ -440,8 +446,9 @@ static void take_length(const struct import *m, const struct meta_import_name *n
     i->change++;
 }
 
-/* Its content, and what is cached of it, stays. A client that still sees INODE_UNCHECKED only asks us, so CHECK needs no notice. */
-static void import_own(struct import *m, const struct meta_import_name *n, uint64_t child, enum action action)
+/* Update an inode in place, which keeps its cached content. CHECK needs no notice: a client that still sees
+ * INODE_UNCHECKED just sends a request. */
+static void import_update(struct import *m, const struct meta_import_name *n, uint64_t child, enum action action)
 {
     struct meta_inode i;
     uint32_t mark = texts_mark(m->u);
@@ -503,7 +510,7 @@ static void import_put(struct import *m)
             continue; /* named twice */
         w->replaced += m->actions[k] == REVIVE;
         if (m->actions[k] >= GROW) {
-            import_own(m, n, m->children[k], m->actions[k]);
+            import_update(m, n, m->children[k], m->actions[k]);
             continue;
         }
         if (m->actions[k] == REPLACE || m->actions[k] == REMOVE) {
@@ -522,7 +529,7 @@ static void import_put(struct import *m)
     }
 }
 
-/* A guess that renews a listing in time counts as that listing. */
+/* Record whether the listing was speculative. One that renews a requested listing in time counts as requested. */
 static void note_guess(const struct import *m)
 {
     const struct meta_import *w = m->what;
@@ -533,7 +540,7 @@ static void note_guess(const struct import *m)
         fresh_note(&m->u->m->guessed, w->directory, m->was_unlisted ? UINT64_MAX : w->requested_ns);
 }
 
-/* From three quarters on, the table displaces many. */
+/* Record the listing's time. Warn when the table is three quarters full, since it then evicts many entries. */
 static void note_listed(struct meta *m, const struct meta_import *w)
 {
     const uint32_t crowded = m->listed.sets_max * FRESH_WAYS / 4 * 3, before = m->listed.count;
@@ -545,7 +552,7 @@ static void note_listed(struct meta *m, const struct meta_import *w)
                  crowded);
 }
 
-/* A key proves the directories above it. */
+/* An existing key also confirms the directories above it. */
 static void note_parents(const struct import *m)
 {
     const struct meta_import *w = m->what;
@@ -559,7 +566,7 @@ static void note_parents(const struct import *m)
     }
 }
 
-/* What was found there as it is here needs no row, but is known to be so. */
+/* Record in memory when the names and the listing were confirmed. Unchanged names need no row for that. */
 static void import_note(const struct import *m)
 {
     const struct meta_import *w = m->what;
@@ -572,13 +579,13 @@ static void import_note(const struct import *m)
         note_guess(m);
     if (w->took_ns)
         fresh_forget(&m->u->m->took, w->directory);
-    if (w->took_ns > max_staleness_ns(m->u, m->dir.attachment) / 8) /* others fit into the usual margin */
+    if (w->took_ns > max_staleness_ns(m->u, m->dir.attachment) / 8) /* faster ones fit the usual margin */
         fresh_note(&m->u->m->took, w->directory, w->took_ns);
     if (w->complete && !w->more_here)
         note_listed(m->u->m, w);
 }
 
-/* For who wants to know what is otherwise there. */
+/* Collect the differences in w->changes, if the caller wants them. */
 static void import_report(const struct import *m)
 {
     static const enum store_change says[] = {[KEEP] = STORE_UNSAVED, [CREATE] = STORE_ADDED, [REPLACE] = STORE_CHANGED,
@@ -617,7 +624,8 @@ static bool has_new_date(const struct import *m)
     return date_follow(m->u, &dir, m->what->date, false);
 }
 
-/* The names that we find in an incomplete directory were there before. A notice would stop all its files in each catalog. */
+/* New names in an incomplete directory are no change, and send no notice. A notice would invalidate all its files in
+ * each catalog. */
 static void put_directory(struct import *m, uint32_t flags)
 {
     const struct meta_import *w = m->what;
@@ -629,7 +637,8 @@ static void put_directory(struct import *m, uint32_t flags)
     put_inode(m->u, &m->dir);
 }
 
-/* With --rw, a directory that only waits for its own object must not hide what others write into it. */
+/* May the directory take names from the store? With --rw, one that only waits for its own object must not hide the
+ * files that others write into it. */
 static bool takes_names(const struct import *m)
 {
     const uint32_t harmless =
@@ -641,7 +650,7 @@ static bool takes_names(const struct import *m)
     return writeback_is_settled(m->u, &dir, m->what->requested_ns);
 }
 
-/* Dates that requests wait for. Their directories may have gone or changed meanwhile. */
+/* Import the dates that requests wait for. Their directories may have gone or changed meanwhile. */
 static int import_dates(struct run *u, struct text dated)
 {
     const uint32_t count = dated.n / sizeof(struct dated_directory), mark = texts_mark(u);
@@ -673,8 +682,7 @@ int inner_import(struct run *u)
     const uint32_t unlisted = INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN;
     w->created = w->replaced = w->removed = 0;
     int r = import_read_dir(&m, w->directory);
-    bool late =
-        fresh_at(&u->m->listed, w->directory) > w->requested_ns; /* a listing that was asked for later was quicker */
+    bool late = fresh_at(&u->m->listed, w->directory) > w->requested_ns; /* a later listing has finished first */
     w->more_here = false;
     if (r == 0 && (late || ((m.truth || !takes_names(&m)) && !(m.dir.flags & unlisted)))) {
         w->unsaved = w->count;
@@ -721,7 +729,7 @@ int inner_import(struct run *u)
     return 0;
 }
 
-/* --- what is gone there ----------------------------------------------------------------------------------------------------- */
+/* --- sweeping names that the store has lost ----------------------------------------------------------------------- */
 
 static bool may_sweep(const struct import *m, const struct meta_inode *i)
 {
@@ -731,7 +739,7 @@ static bool may_sweep(const struct import *m, const struct meta_inode *i)
     return may_go(m, i, NULL) && !seen_later(m, i->id) && !(is_vacant(m->u, i) && stays_vacant(m, i));
 }
 
-/* One page of names: those the listing did not have and that may go. */
+/* Read one page of names, and collect those that the listing lacked and that may be removed. */
 static int sweep_read(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t *lengths)
 {
     struct run *u = m->u;
@@ -771,7 +779,7 @@ static int sweep_read(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t
     return r < 0 && r != -ENODATA ? r : missing;
 }
 
-/* After its last page the directory is as the listing had it. */
+/* After the last page of a sweep, the directory matches the listing. */
 static void sweep_note(const struct run *u)
 {
     const struct meta_import *w = u->q->import;
@@ -798,7 +806,7 @@ int inner_sweep(struct run *u)
     w->removed = 0;
     int r = import_read_dir(&m, w->directory);
     if (r == 0 && fresh_at(&u->m->listed, w->directory) > w->requested_ns) {
-        w->end = true; /* another listing was quicker */
+        w->end = true; /* a later listing has finished first */
         return 0;
     }
     if (r == 0)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations on sessions, and those that the master asks of itself: creating the root, granting ids, purging orphans.
+ * Operations that open and close sessions, and the master's inner ones: create the root, grant ids, purge orphans.
  */
 #include <errno.h>
 
@@ -15,7 +15,7 @@
 #define PURGE_PAGE  64u
 #define PURGE_NAMES 250u
 
-/* --- sessions --------------------------------------------------------------------------------------------------------------- */
+/* --- sessions ----------------------------------------------------------------------------------------------------- */
 
 int op_session_open(struct run *u)
 {
@@ -51,7 +51,7 @@ int op_session_open(struct run *u)
     return 0;
 }
 
-/* The session's row and those of its slots go; its handles when that is committed. */
+/* Remove the rows of the session and of its slots. Its handles close when that is committed. */
 int end_session(struct run *u, uint64_t id)
 {
     struct meta *m = u->m;
@@ -84,7 +84,7 @@ int op_evict(struct run *u)
 {
     const uint64_t session = u->q->message.evict.session;
     int r = !is_root(&u->q->caller) ? -EPERM : session == u->q->caller.session ? -EINVAL : end_session(u, session);
-    return r == -CV_SESSION_ENDED || r == -CV_SESSION_UNKNOWN ? -ENOENT : r; /* those would mean the caller's */
+    return r == -CV_SESSION_ENDED || r == -CV_SESSION_UNKNOWN ? -ENOENT : r; /* not the caller's own session */
 }
 
 int inner_end_session(struct run *u)
@@ -92,7 +92,7 @@ int inner_end_session(struct run *u)
     return end_session(u, u->q->arg);
 }
 
-/* --- the beginning ------------------------------------------------------------------------------------------------------------ */
+/* --- formatting, restores, upgrades and ids ----------------------------------------------------------------------- */
 
 int inner_format(struct run *u)
 {
@@ -111,7 +111,7 @@ int inner_format(struct run *u)
     put_inode(u, &root);
     tree_set_complete(&m->tree, META_ROOT, true);
     put_op(u, REDO_format, META_ROOT, u->q->arg, 0);
-    /* Of a later incarnation: an earlier one may have had a namespace that this log knows nothing of. */
+    /* Start above the ids of earlier incarnations, which may have had a namespace that this log knows nothing of. */
     m->next_id = m->id_requested = max(max(m->id_requested, m->next_id), incarnation_base((uint32_t)u->q->arg));
     put_grant(u);
     m->now = (struct totals){.inodes = 1, .directories = 1};
@@ -121,8 +121,8 @@ int inner_format(struct run *u)
     return 0;
 }
 
-/* The state is of an earlier incarnation: it may have lost what came after it. No id and no epoch given then is given
- * again; epochs: next_epoch(). */
+/* Begin a new incarnation, after a restore. The backup lacks later changes, so skip all ids that they may have used.
+ * next_epoch() does the same for epochs. */
 int inner_incarnation(struct run *u)
 {
     struct meta *m = u->m;
@@ -141,7 +141,7 @@ int inner_incarnation(struct run *u)
     return 0;
 }
 
-/* The batch this is in is of that level already: who does not know it stops there. */
+/* The batch with this operation already has the new level, so a master that does not know that level stops there. */
 int op_upgrade(struct run *u)
 {
     const struct msg_upgrade *msg = &u->q->message.upgrade;
@@ -157,7 +157,7 @@ int op_upgrade(struct run *u)
     if (r < 0)
         return r;
     m->level = msg->level;
-    put_grant(u); /* a batch has rows */
+    put_grant(u); /* a batch must have a row */
     put_op(u, REDO_level, 0, 0, msg->level);
     return 0;
 }
@@ -173,7 +173,7 @@ int inner_grant(struct run *u)
     return r;
 }
 
-/* --- orphans -------------------------------------------------------------------------------------------------------------------- */
+/* --- orphans ------------------------------------------------------------------------------------------------------ */
 
 /* Find orphans nobody holds open, a page at a time. */
 static int purge_walk(struct run *u)
@@ -204,7 +204,7 @@ static int purge_walk(struct run *u)
     return 0;
 }
 
-/* See, or if `remove` remove, up to *left rows of a table that belong to the inode; *left: what remains of that. */
+/* Count, or with `remove` remove, up to *left rows with this prefix. Each one is subtracted from *left. */
 static int purge_rows(struct run *u, enum meta_table table, struct text prefix, bool remove, uint32_t *left)
 {
     struct scan s;
@@ -250,7 +250,7 @@ static void purge_inode(struct run *u, const struct meta_inode *i)
     m->now.orphans--;
 }
 
-/* --- directories that were taken off with all that is below them ------------------------------------------------------------- */
+/* --- detached directories that still have names ------------------------------------------------------------------- */
 
 struct purge_step {
     uint32_t names;
@@ -268,7 +268,7 @@ static void purge_name(struct run *u, const struct meta_inode *dir, struct text 
     put_op(u, S_ISDIR(child->mode) ? REDO_rmdir : REDO_unlink, child->id, dir->id, (uint64_t)left);
 }
 
-/* See, or if `remove` remove, the next names of an orphan directory; its directories become orphans themselves. */
+/* Read, or with `remove` remove, the next names of an orphan directory. Its subdirectories become orphans. */
 static int purge_names(struct run *u, const struct meta_inode *dir, bool remove, struct purge_step *step)
 {
     struct scan s;
@@ -292,7 +292,7 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
         if (r == -CV_NOT_PREPARED)
             missing = r;
         if (r == -ENOENT)
-            child = (struct meta_inode){0}; /* a name of nothing: damage, but it has to go */
+            child = (struct meta_inode){0}; /* a dangling name is damage, but it has to go too */
         if (r == -CV_NOT_PREPARED || r == -ENOENT)
             r = 0;
         if (r == 0 && remove)

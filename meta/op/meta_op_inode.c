@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Inodes: attributes, access, the target of a symlink, the file system's figures. */
+/* Operations on one inode: getattr, access, readlink, statfs, setattr, and updates of atime. */
 #include "meta/lease/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
@@ -54,7 +54,8 @@ int op_readlink(struct run *u)
     return r;
 }
 
-/* statfs(2) cannot say "no limit", and programs refuse to write more than it offers. */
+/* An attachment whose write-back frees space has no limit. statfs(2) cannot say so, and programs refuse to write more
+ * than it offers. */
 static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
 {
     const uint64_t unlimited_bytes = 1ull << 50;
@@ -77,7 +78,7 @@ int op_statfs(struct run *u)
     return store_statfs(u, u->q->message.statfs.inode, a) ?: quota_statfs(u, u->q->message.statfs.inode, a);
 }
 
-/* --- setattr -------------------------------------------------------------------------------------------------------------- */
+/* --- setattr ------------------------------------------------------------------------------------------------------ */
 
 static int check_size(struct run *u, const struct msg_setattr *msg, const struct meta_inode *i)
 {
@@ -113,7 +114,7 @@ static int check_times(const struct meta_caller *c, const struct msg_setattr *ms
         return 0;
     if (given)
         return -EPERM;
-    return v & SETATTR_SIZE ? 0 : may(c, i, MAY_WRITE); /* to now: whoever may write */
+    return v & SETATTR_SIZE ? 0 : may(c, i, MAY_WRITE); /* any writer may set the current time */
 }
 
 /* chattr(1). Of an append-only inode, only "touch" is allowed. */
@@ -160,7 +161,7 @@ static void set_times(struct run *u, const struct msg_setattr *msg, struct meta_
         i->mtime_ns = msg->valid & SETATTR_MTIME_NOW ? inode_time(u) : (int64_t)msg->mtime_ns;
 }
 
-/* Returns enum writeback_change, or 0 if the request has only repeated the old values. A new owner may cost the set-id bits. */
+/* Returns enum writeback_change, or 0 if the request only repeats the old values. A new owner may clear set-id bits. */
 static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, const struct meta_inode *old)
 {
     if (i->mode == old->mode && i->uid == old->uid && i->gid == old->gid &&
@@ -171,14 +172,14 @@ static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, const str
            (valid & SETATTR_MTIME ? WRITEBACK_SET_TIME : 0);
 }
 
-/* What stays of the inline content, for the response; before the row is changed. */
+/* Copy the remaining inline content for the response, before its row changes. */
 static int keep_inline(struct run *u, const struct truncation *c)
 {
     u->q->data.n = 0;
     return c->inlined.n ? buf_append(&u->q->data, c->inlined.p, min((uint64_t)c->inlined.n, c->size)) : 0;
 }
 
-/* Where the end lies now. */
+/* Fill in the layout of the block that has the new end. */
 static int fill_size_response(struct run *u, const struct meta_inode *i, const struct truncation *c,
                               struct rec_layout *l)
 {
@@ -193,14 +194,14 @@ static int fill_size_response(struct run *u, const struct meta_inode *i, const s
     return r;
 }
 
-/* ---- reading moves atime ---- */
+/* ---- atime ---- */
 
 static bool atime_moves(const struct run *u, const struct meta_inode *i, int64_t atime_ns, bool strict)
 {
     return !read_only(u, i->attachment) && read_moves_atime(times_of(i), atime_ns, strict);
 }
 
-/* A read-only key moves no time. */
+/* A read-only key updates no atime. */
 static int read_accessed(struct run *u, uint64_t inode, struct meta_inode *ret)
 {
     int r = u->q->rights.read_only ? -ESTALE : subtree_check_inode(u, inode);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations on jobs. The master runs no job: it numbers them, lets only their owners change them, and forgets old ones.
- * Keys of the records: 'j' and the id for a job; 'p', the id and the number for a page. Numbers are big-endian.
+ * Operations on jobs. The master runs no job: it numbers them, lets only their owners change them, and forgets old
+ * ones. Keys of the records: 'j' and the id for a job; 'p', the id and the number for a page. Numbers are big-endian.
  */
 #include "base/bound.h"
 #include "base/bytes.h"
@@ -31,7 +31,7 @@ bool meta_job_next(const struct meta *m, uint64_t after, struct rec_job *ret)
     return false;
 }
 
-/* The newest version, committed or not. */
+/* Read the newest version of a job, committed or not. */
 static int read_job(struct run *u, uint64_t id, struct rec_job *ret)
 {
     uint8_t key[PAGE_KEY_BYTES];
@@ -39,19 +39,19 @@ static int read_job(struct run *u, uint64_t id, struct rec_job *ret)
     return now.revision == RECORD_ABSENT ? -ENOENT : rec_job_decode(now.value.p, now.value.n, ret);
 }
 
-/* What its jobs are marked with, so that workers run them with its key. */
+/* The holder that marks the caller's jobs, so that workers run them with the caller's key. 0: none. */
 static uint64_t job_holder(const struct run *u)
 {
     return u->q->rights.confined && holder_is_key(u->q->rights.holder) ? u->q->rights.holder : 0;
 }
 
-/* Its jobs keep the client's ids: whoever drives them does so with its key, which maps them. */
+/* Has the caller's key an id map? Its jobs then keep the client's ids, since workers run them with that key. */
 static bool is_mapped(const struct run *u)
 {
     return u->q->rights.squash == SQUASH_UNMAPPED;
 }
 
-/* A key that was revoked may have had the same name, and so the same holder. */
+/* Is the job of the caller's key? A revoked key may have had the same name, and so the same holder. */
 static bool is_of_key(const struct run *u, const struct rec_job *job)
 {
     char holder[HOLDER_TEXT_SIZE];
@@ -83,14 +83,14 @@ static uint32_t drop_pages(struct run *u, uint64_t id, uint32_t end, bool only_c
     return count;
 }
 
-/* What a put changes beside its job and page. */
+/* The job that a job_put writes, and the ended jobs that it deletes. */
 struct change {
     struct rec_job job;
     uint64_t forget[FORGET_MAX];
     unsigned forget_count;
 };
 
-/* Give it the next id, and choose ended jobs that make room for it. The newest job always stays, so no id comes back. */
+/* Give a new job the next id, and choose ended jobs to delete. The newest job always stays, so no id is reused. */
 static int check_new(struct run *u, struct change *c)
 {
     const struct record_set *set = &u->m->records[RECORD_JOB];
@@ -112,7 +112,7 @@ static int check_new(struct run *u, struct change *c)
         }
     if (c->job.gid != u->q->caller.gid && !is_root(&u->q->caller) && !is_mapped(u))
         return -EPERM;
-    /* Who is no administrator takes at most half of what the others have left. */
+    /* A confined caller gets at most half of the open jobs that the others leave. */
     return open + (u->q->rights.confined ? own : 0) < subtree_share(u, bound(meta_jobs_open)) ? 0 : -CV_TABLE_FULL;
 }
 
@@ -128,8 +128,8 @@ static int check_next(struct run *u, struct rec_job *job)
     return job->version == before.version + 1 ? 0 : -CV_CONFLICT;
 }
 
-/* Only pages are refused at the limit of records: the number of jobs has its own bounds, and a job must always be able to end. */
-static int check(struct run *u, const struct msg_job_put *msg, struct change *c)
+/* The limit of records refuses only pages. Jobs have their own bounds, and a job must always be able to end. */
+static int check_job_put(struct run *u, const struct msg_job_put *msg, struct change *c)
 {
     const struct record_set *set = &u->m->records[RECORD_JOB];
     if (u->m->level < (c->job.flags >> JOB_TIERS_SHIFT ? META_LEVEL_TIERS : META_LEVEL_RECORDS))
@@ -147,7 +147,7 @@ static int check(struct run *u, const struct msg_job_put *msg, struct change *c)
     return r == 0 && msg->content.n && full && !c->forget_count ? -CV_TABLE_FULL : r;
 }
 
-/* Remove what is no longer needed, or only count its rows. The spec of a job that is done goes, with the keys of its buckets. */
+/* Remove obsolete records, or only count them. A finished job loses its spec, with the keys of its buckets. */
 static uint32_t drop_old(struct run *u, const struct change *c, bool only_count)
 {
     uint8_t key[PAGE_KEY_BYTES];
@@ -174,7 +174,7 @@ int op_job_put(struct run *u)
     c.job.uid = user.uid;
     c.job.gid = user.gid;
     c.job.holder = job_holder(u);
-    int r = check(u, msg, &c);
+    int r = check_job_put(u, msg, &c);
     r = r ? r : rec_job_encode(&c.job, &value);
     r = r ? r : record_reserve(u, 2 + drop_old(u, &c, true), value.n + msg->content.n);
     if (r < 0)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lists a directory, a page at a time, in order of names. The order stays the same while the directory changes, and a
- * page begins after a name, which need not exist any more. A directory that is complete in the tree and not large is
- * answered from there; any other by merging the layers and the base.
+ * MSG readdir and MSG compare. A directory is listed a page at a time, sorted by name. A page begins after a given
+ * name, which need not exist any more, so the order survives changes. A small directory that is complete in the tree is
+ * served from there. Any other takes a scan of the layers and the base.
  */
 #include <dirent.h>
 
@@ -27,7 +27,8 @@
 #define BYTES_PAGE   (256u << 10)
 #define EXTENTS_MAX  256u /* of a listed layout */
 #define SCANS_MAX    128u /* for the extents of one page */
-/* The rest of a directory is a new call. With a shorter max_staleness, it would often need a second listing. */
+/* An *early* page shows imported names before the listing is complete. The rest of the directory is a new call, which
+ * would often need a second listing with a shorter max_staleness than this. */
 #define EARLY_STALENESS_NS 10000000000ull
 
 struct listing {
@@ -41,7 +42,7 @@ struct listing {
     uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
 };
 
-/* layout_read() works in the response's data, where the entries are. */
+/* layout_read() overwrites the response's data, so the entries are set aside meanwhile. */
 static int read_layout(struct listing *l, const struct meta_inode *i, struct buf *out)
 {
     struct meta_request *q = l->u->q;
@@ -68,8 +69,8 @@ static bool is_hidden(struct listing *l, uint64_t child, uint8_t type)
     return r == 0 && is_vacant(l->u, &i);
 }
 
-/* Add an entry; with its attributes, which may have to be fetched: then the rest of the page is gone through for what it
- * needs too. The name must not be touched afterwards: a need moves what it may lie in. */
+/* Add an entry to the page. After a missing row, later calls only collect their own missing rows. `name` is invalid
+ * afterwards, since noting a need may move it. */
 static int list_entry_add(struct listing *l, struct text name, uint64_t child, uint8_t type)
 {
     struct rec_dir_entry e = {.inode = child, .type = type, .name = name};
@@ -162,7 +163,7 @@ static int list_layers(struct listing *l, const struct meta_inode *dir, struct t
             r = list_entry_add(l, (struct text){k.p + 8, k.n - 8}, d.child, d.type);
     }
     if (r == -CV_NOT_PREPARED && l->count && !l->missing) {
-        l->full = true; /* what is there is a page */
+        l->full = true; /* the rows so far make a page */
         r = 0;
     }
     scan_fini(&s);
@@ -186,7 +187,7 @@ static bool may_list_early(const struct listing *l, const struct meta_inode *dir
            read_only(l->u, dir->attachment) && max_staleness_in(l->u, dir) >= EARLY_STALENESS_NS;
 }
 
-/* Errors: -ENODATA it takes the whole listing; *l is unchanged. */
+/* List an early page. Errors: -ENODATA the whole listing is needed; *l is unchanged. */
 static int list_early_page(struct listing *l, struct meta_inode *dir)
 {
     if (!may_list_early(l, dir))
@@ -243,8 +244,8 @@ int op_readdir(struct run *u)
     return 0;
 }
 
-/* What a directory's under file system has otherwise: the daemon lists it, takes that in or only looks, and comes again with what it
- * has found. */
+/* Compare a directory with its store. The first run returns -CV_NOT_LISTED. The daemon then lists the store, imports or
+ * only compares the names, and runs the request again with the differences in q->changes. */
 int op_compare(struct run *u)
 {
     const struct msg_compare *msg = &u->q->message.compare;
@@ -259,7 +260,7 @@ int op_compare(struct run *u)
     if (r == 0 && msg->flags & (COMPARE_TAKE | COMPARE_FORGET) && freeze_is_closed(u, dir.attachment))
         r = -CV_FROZEN;
     if (r == 0 && writes_back(u, dir.attachment) && !writeback_is_on(u, dir.attachment))
-        r = -EOPNOTSUPP; /* of version 0.1: nothing tells its own changes from those of others */
+        r = -EOPNOTSUPP; /* made by version 0.1, which did not track its changes */
     if (r == 0)
         r = require_comparison(u, &dir, msg->flags & COMPARE_KNOWN);
     *a = (struct msg_compare_response){.listed = r != -ENOENT && !(msg->flags & COMPARE_FORGET)};
@@ -277,6 +278,6 @@ int op_compare(struct run *u)
     a->newest_ns = c->newest_ns;
     a->changes = wire_list_of(&c->list, c->named);
     if (msg->flags & (COMPARE_TAKE | COMPARE_FORGET) && a->added + a->changed + a->gone)
-        notice_repeated(u); /* the import has sent the notices, and has waited for none */
+        notice_repeated(u); /* the import has sent the notices, but has not waited for them */
     return 0;
 }

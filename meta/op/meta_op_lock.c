@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages about file locks. Only locks_tell writes to the log; the rules are in src/lock. */
+/* Operations on file locks. Only locks_tell writes to the log. src/lock has the rules. */
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
@@ -17,7 +17,7 @@ int op_lock(struct run *u)
         int r = read_inode(u, msg->lock.inode, &i);
         if (r == 0)
             attr_fill(u, &a->attr, &i);
-        else if (r != -ENOENT) /* a file that is open somewhere can be locked, whatever became of it */
+        else if (r != -ENOENT) /* an open file can be locked even if its inode is gone */
             return r;
     }
     if (u->dry)
@@ -70,7 +70,7 @@ int op_locks_tell(struct run *u)
     struct locker *k = locker_get(t, u->q->caller.session);
     if (!k)
         return -ENOMEM;
-    /* A repetition may come after requests of its round. It must not undo them. */
+    /* A retry may arrive after lock requests of the same round, and must not undo them. */
     bool repeated = k->round == msg->round;
     if (!repeated)
         locker_reset(t, k, msg->round);
@@ -98,7 +98,7 @@ int op_locks_confirm(struct run *u)
     return 0;
 }
 
-/* ---- who holds, who waits ---- */
+/* ---- listing holders and waiters ---- */
 
 static void list_one(struct run *u, const struct locker *k, struct rec_lock l, bool waits)
 {

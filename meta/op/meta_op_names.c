@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names: looking up and making. Removing and renaming have their own files. */
+/* Operations that look up and create names: lookup, parent, walk, mkdir, mknod, symlink and link. */
 #include <dirent.h>
 
 #include "meta/step/meta_quota.h"
@@ -20,8 +20,8 @@ static uint32_t until_renewal_ms(struct fresh_verdict v)
     return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
 }
 
-/* A holder gets a notice when a listing changes the name, so only max_staleness limits its lease. The times of a dated directory also
- * depend on its own listing. */
+/* The lease of a name in a read-only attachment. Its holder gets a notice when a listing changes the name, so only
+ * max_staleness limits it. The times of a dated directory also depend on its own listing. */
 static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment), now = u->q->as_of_ns;
@@ -32,7 +32,8 @@ static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *
     return is_dated(u, i) ? min(name_ms, until_renewal_ms(judge_names(u, i->id, 0, allowed_ns))) : name_ms;
 }
 
-/* A key gets no lease on a directory above its subtree, but each of its paths passes through there. */
+/* How long the client may cache this step of a path. A key gets no lease on a directory above its subtree, but all its
+ * paths pass through there. */
 static uint32_t passable_ms(struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     if (!u->q->message.lookup.single || !u->q->rights.subtree || !u->q->barrier.refused || !S_ISDIR(i->mode) ||
@@ -68,7 +69,7 @@ int op_lookup(struct run *u)
     return catalog_append_single(u, &i, msg->single, &a->single);
 }
 
-/* For file handles, which need no permission to search. */
+/* Find a directory's parent, for exported file handles. It needs no permission to search. */
 int op_parent(struct run *u)
 {
     struct meta_inode dir, above;
@@ -99,7 +100,7 @@ int op_walk(struct run *u)
         return -ENAMETOOLONG;
     int r = read_target(u, msg->start, &i);
     while (r == 0 && next_component(&path, &name)) {
-        if (S_ISLNK(i.mode)) { /* in the middle: the client continues from where it points */
+        if (S_ISLNK(i.mode)) { /* a symlink within the path: the client resolves it and continues */
             path = (struct text){name.p, path.n + (uint32_t)(path.p - name.p)};
             break;
         }
@@ -108,7 +109,7 @@ int op_walk(struct run *u)
         if (!passed.refused)
             catalog_path_add(u, &passed, &i, max_staleness_in(u, &i));
         texts_release(u, 0);
-        u->q->acks = 0; /* of the last directory, and what is there */
+        u->q->acks = 0; /* only the last directory and its child count */
         r = subtree_check_step(u, i.id, name);
         if (r == 0)
             r = read_old_name(u, &i, name, &next);
@@ -128,7 +129,7 @@ int op_walk(struct run *u)
     return 0;
 }
 
-/* --- making --------------------------------------------------------------------------------------------------------------- */
+/* --- creating names ----------------------------------------------------------------------------------------------- */
 
 static int make_here(struct run *u, struct meta_inode *dir, const struct new_node *n, struct meta_inode *ret)
 {
@@ -140,8 +141,8 @@ static int make_here(struct run *u, struct meta_inode *dir, const struct new_nod
     return r < 0 ? r : put_new_node(u, dir, n, ret);
 }
 
-static int make(struct run *u, uint64_t parent, const struct new_node *n, enum redo_kind kind, struct rec_attr *attr,
-                struct rec_attr *parent_attr)
+static int make_node(struct run *u, uint64_t parent, const struct new_node *n, enum redo_kind kind,
+                     struct rec_attr *attr, struct rec_attr *parent_attr)
 {
     struct meta_inode dir, i;
     int r = read_new_name(u, parent, n->name, &dir);
@@ -176,7 +177,7 @@ int op_mkdir(struct run *u)
     const struct new_node n = {
         .name = msg->name, .mode = S_IFDIR | (msg->mode & ~msg->umask & 01777), .masked = msg->mode & msg->umask};
     a->lease_ms = u->m->options.lease_ms;
-    return make(u, msg->parent, &n, REDO_mkdir, &a->attr, &a->parent);
+    return make_node(u, msg->parent, &n, REDO_mkdir, &a->attr, &a->parent);
 }
 
 int op_mknod(struct run *u)
@@ -205,7 +206,7 @@ int op_mknod(struct run *u)
                                .masked = msg->mode & msg->umask,
                                .rdev = device ? msg->rdev : 0};
     a->lease_ms = u->m->options.lease_ms;
-    return make(u, msg->parent, &n, REDO_mknod, &a->attr, &a->parent);
+    return make_node(u, msg->parent, &n, REDO_mknod, &a->attr, &a->parent);
 }
 
 int op_symlink(struct run *u)
@@ -218,10 +219,10 @@ int op_symlink(struct run *u)
         return -ENAMETOOLONG;
     const struct new_node n = {.name = msg->name, .mode = S_IFLNK | 0777, .target = msg->target};
     a->lease_ms = u->m->options.lease_ms;
-    return make(u, msg->parent, &n, REDO_symlink, &a->attr, &a->parent);
+    return make_node(u, msg->parent, &n, REDO_symlink, &a->attr, &a->parent);
 }
 
-/* An older client renames such a name at once, and only that should go to the bucket. */
+/* An older client renames such a name at once, and only the final name should go to the bucket. */
 static bool is_temporary(struct text name)
 {
     return text_equal((struct text){name.p, min(name.n, TEXT(TEMPORARY_NAME).n)}, TEXT(TEMPORARY_NAME));
@@ -260,7 +261,7 @@ int op_link(struct run *u)
     if ((r = writeback_first_admit_name(u, &dir, msg->name)) < 0 || writeback_has_intent(&i))
         return r < 0 ? r : -CV_STORE_FIRST;
     subtree_reached(u, dir.id, &i);
-    r = origin_pin(u, &i, key); /* its first name, and that one's directory, may go */
+    r = origin_pin(u, &i, key); /* its first name, and the directory of that name, may be removed */
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 4, 2 * PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files as objects (attachment/object_record.h). A listing tells little about an object. So the first gateway that serves one has the bucket
- * asked, and the response becomes the file's record. It lasts as long as the inode, which an import replaces with its object.
+ * Shows files as objects, for the gateway (attachment/object_record.h). A listing has few facts about an object. So the
+ * first request for one makes the leader query the bucket, and the result becomes the file's *record*. That lasts as
+ * long as the inode, which an import replaces when the object changes.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -135,7 +136,7 @@ int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf 
     return object_record_with_xattrs(old, old, true, out) ?: out->n > OBJECT_RECORD_MAX ? -ENOSPC : 0;
 }
 
-/* --- asking the bucket --- */
+/* --- querying the bucket --- */
 
 static bool wants_tags(const struct meta_request *q)
 {
@@ -156,8 +157,8 @@ static int query_bucket(struct run *u, const struct meta_inode *i)
     return -CV_NOT_LISTED;
 }
 
-/* A gateway's own record says more than the bucket does, so only its tags and extended attributes follow.
- * Gateways notice a change by the ctime. */
+/* Store the bucket's description. A gateway's own record has more detail, so it takes only the tags and extended
+ * attributes. Gateways notice a change by the ctime. */
 static int take_description(struct run *u, struct meta_inode *i, struct text old, bool had)
 {
     const struct meta_described *d = &u->q->described;
@@ -181,8 +182,8 @@ static int take_description(struct run *u, struct meta_inode *i, struct text old
     return 0;
 }
 
-/* For a file without a record, whose headers and tags only the bucket can tell. -ENODATA: it has none. -CV_BUSY: ask again.
- * -CV_DIRTY: waiting does not help. */
+/* For an unsaved file without a record, whose headers and tags only the bucket knows. Returns -ENODATA it inherits
+ * none; -CV_BUSY retry after the upload; -CV_DIRTY waiting does not help. */
 static int await_upload(struct run *u, const struct meta_inode *i)
 {
     int r = inherits_headers(u, i);
@@ -241,7 +242,7 @@ struct page_level {
     uint32_t uid, gid;
 };
 
-/* The directory as it is here, or else as an import would make it. */
+/* Read the directory, or build the inode that an import would create. */
 static int read_page_directory(struct run *u, const struct attachment_owner *o, const struct page_level *parent,
                                const struct meta_page_directory *d, struct meta_inode *ret)
 {
@@ -262,7 +263,8 @@ static int read_page_directory(struct run *u, const struct attachment_owner *o, 
     return 0;
 }
 
-/* A caller gets a page only if it may read all its directories. It keeps going without a row, so that all are fetched at once. */
+/* A caller gets a page only if it may read all directories in it. The loop continues after a missing row, so that all
+ * are fetched at once. */
 static int may_read_page(struct run *u, const struct meta_inode *top)
 {
     const struct meta_described *page = &u->q->described;

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open files. A handle is the leader's word in memory that a session has an inode open; it keeps an unlinked inode alive.
- * Opening is no mutation unless it creates or truncates. The response says where the content lies.
+ * Operations that open, create and close files, and that reassert handles. A handle records, in the leader's memory
+ * only, that a session has an inode open. It keeps an unlinked inode alive. An open changes no row unless it creates or
+ * truncates. Its response has the file's layout.
  *
- * A client with a catalog opens an unchanged object without a handle. Such an open is a read, so the apply thread has no part in it.
+ * A client with a catalog opens an unchanged object without a handle. Such an open is a read, and bypasses the apply
+ * thread.
  */
 #include <dirent.h>
 #include <fcntl.h>
@@ -22,7 +24,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-/* What opening it so asks for. */
+/* The permissions that these open flags need. */
 static int mask_of(uint32_t flags)
 {
     switch (flags & O_ACCMODE) {
@@ -53,7 +55,7 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
     return r == 0 && overwrites && i->flags & INODE_APPEND ? -EPERM : r;
 }
 
-/* What opening changes: with O_TRUNC the content, otherwise nothing. */
+/* Read the rows for an open: those to truncate with O_TRUNC, and otherwise the layout. */
 static int read_opening(struct run *u, struct meta_inode *i, uint32_t flags, struct truncation *truncation,
                         struct rec_layout *layout)
 {
@@ -75,7 +77,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
         *ret = u->result.handle = u->replayed->handle;
         return 0;
     }
-    do /* after 2^32 of them under one leader the numbers come round; some are still open */
+    do /* the numbers wrap after 2^32 handles under one leader, and some are still open */
         number = (uint64_t)u->m->epoch << 32 | ++t->next_handle;
     while (handle_find(t, number));
     if (u->logged)
@@ -86,7 +88,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
         return u->logged && r == -ENFILE ? 0 : r;
     s->finalizes |= (u->q->message.head.flags & OP_FINALIZES) != 0;
     h->orphan = i->flags & INODE_ORPHAN;
-    h->overwrites = u->logged && handle_writes(h); /* nothing is announced in an own directory */
+    h->overwrites = u->logged && handle_writes(h); /* a mount announces no overwrites under a delegation */
     h->inherited = s->opens_again;
     h->made = u->may_provide;
     h->reopened_ns = reopens ? u->now_ns : 0;
@@ -94,7 +96,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     return 0;
 }
 
-/* Give a handle on an inode that is there, truncated if asked for. */
+/* Create a handle for an existing inode, and truncate the file for O_TRUNC. */
 static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, struct truncation *truncation,
                          uint64_t *handle, struct rec_layout *layout)
 {
@@ -187,7 +189,7 @@ static int create_new(struct run *u, const struct msg_create *msg, struct meta_i
     return 0;
 }
 
-/* The directory of an O_TMPFILE. */
+/* Read and check the directory of an O_TMPFILE. */
 static int read_unnamed(struct run *u, const struct msg_create *msg, struct meta_inode *dir)
 {
     int r = msg->name.n || (msg->flags & O_ACCMODE) == O_RDONLY ? -EINVAL : read_directory(u, msg->parent, dir);
@@ -258,7 +260,7 @@ static int finalize_released(struct run *u, const struct handle *h)
     return 0;
 }
 
-/* Closing what is not open is no error: the first closing may have been answered to nobody. */
+/* Closing an unknown handle is no error, since the response to the first close may have been lost. */
 int op_close(struct run *u)
 {
     const struct msg_close *msg = &u->q->message.close;
@@ -271,11 +273,12 @@ int op_close(struct run *u)
     return r;
 }
 
-/* --- handles of the leader before ----------------------------------------------------------------------------------------- */
+/* --- handles of an earlier leader --------------------------------------------------------------------------------- */
 
 #define REASSERT_MAX 4096u /* in one message: the apply thread's other work waits */
 
-/* A create or open is repeated. If an earlier leader or process executed it, the client never learned the handle and could not tell us. */
+/* A retry of a create or open. If an earlier leader or process executed it, the client never got the handle and could
+ * not reassert it. So register it now. */
 int open_again(struct run *u, uint32_t flags)
 {
     const struct meta_slot_row *first = &u->result;
@@ -294,8 +297,8 @@ static void close_unclaimed(struct run *u, struct session *s)
             close_handle(u, list_entry(e, struct handle, of_session));
 }
 
-/* It was opened with these rights once. Who speaks for himself alone is asked for them again: the owner could give them to
- * himself. */
+/* The caller needs the permissions of the original open again. The owner passes, since an owner could change the
+ * mode. */
 static int check_held(const struct run *u, const struct meta_inode *i, uint32_t flags)
 {
     const struct meta_caller *c = &u->q->caller;
@@ -325,8 +328,7 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         return 0;
     }
     bool numbered_by_client = i.delegation_session == u->q->caller.session && is_delegation_handle(h->handle, i.id);
-    if (h->handle >> 32 >= u->m->epoch &&
-        !numbered_by_client) { /* of this term: it was closed, or a former leader gave it */
+    if (h->handle >> 32 >= u->m->epoch && !numbered_by_client) { /* closed, or from an earlier process of this term */
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
         s->opens_again = !s->reported;
         return -EBADF;
@@ -367,7 +369,7 @@ int op_reassert(struct run *u)
     return missing;
 }
 
-/* What else the response waits for is the daemon's to say. */
+/* The daemon decides what else the response waits for. */
 int op_sync(struct run *u)
 {
     struct meta_inode i;

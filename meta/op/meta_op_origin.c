@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Questions of workers: where the content of a file comes from, and which of their blocks nothing refers to any more. Users ask the
- * first one, too.
+ * MSG origin and MSG object find the object that a file's content comes from, for workers and users. MSG blocks_check
+ * tells a worker which of its blocks are obsolete.
  */
 #include "meta/op/meta_op.h"
 #include "meta/attachment/meta_freeze.h"
@@ -24,7 +24,7 @@ static int find_origin(struct run *u, const struct meta_inode *inode, bool with_
     struct meta_inode i = *inode;
     struct text at;
     char key[META_ORIGIN_KEY_MAX];
-    if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version)) /* of a directory: what its names' keys begin with */
+    if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version)) /* a directory gives its key prefix */
         return -ENODATA;
     *a = (struct msg_origin_response){.attachment = i.attachment,
                                       .version = i.base_version,
@@ -96,42 +96,45 @@ int op_object(struct run *u)
     return 0;
 }
 
-/* --- blocks nobody may want any more ------------------------------------------------------------------------------------------ */
+/* --- obsolete blocks ---------------------------------------------------------------------------------------------- */
 
-/* Of an earlier incarnation, and newer than what we know: given out in the part of the log that was given up. */
+/* Does a version or epoch come from the part of the log that a restore has discarded? Then it is of an earlier
+ * incarnation, and newer than the one that we know. */
 static bool given_up(const struct meta *m, uint64_t held, uint64_t known)
 {
     return held > known && held < incarnation_base(m->incarnation);
 }
 
-/* The same of a block that has a row. Its epoch alone does not tell any more once it was raised in our time, by the end of a
- * session or by a cut; the version is still that of the last grant then. (A grant raises both: it waits, grant_unchecked().) */
+/* As given_up(), for a block with a row. A fence or truncation may have raised the row's epoch since the restore, so
+ * the version, which is still that of the last grant, is compared too. A grant raises both, and therefore waits
+ * (grant_unchecked()). */
 static bool is_given_up(const struct meta *m, const struct rec_held_block *h, const struct meta_extent *row)
 {
     return given_up(m, h->epoch, row->epoch) || (given_up(m, h->epoch, 0) && given_up(m, h->version, row->version));
 }
 
-/* The repair of a stale replica sends only the chunks that differ. */
+/* A stale replica is kept too, because its repair sends only the chunks that differ. */
 static bool is_named(const struct meta_extent *row, uint64_t worker)
 {
     return extent_held_by(row, worker) || workers_have(row->stale, row->stale_count, worker);
 }
 
-/* Of a block without a row. A new leader does not repeat the drops that the former one has not delivered. */
+/* Has a truncation removed this block's row? A new leader does not repeat the former one's undelivered orders to drop
+ * blocks. */
 static bool is_truncated_away(const struct meta *m, const struct rec_held_block *h, const struct meta_inode *i)
 {
     return max(h->version, h->epoch) < i->epoch && !given_up(m, h->epoch, 0);
 }
 
-static int judge(struct run *u, uint64_t worker, const struct buf *unreported, const struct rec_held_block *h,
-                 uint8_t *ret)
+static int decide_block_verdict(struct run *u, uint64_t worker, const struct buf *unreported,
+                                const struct rec_held_block *h, uint8_t *ret)
 {
     const struct meta *m = u->m;
     struct meta_inode i;
     struct meta_extent row;
     uint32_t mark = texts_mark(u);
     *ret = BLOCK_KEEP;
-    if (h->inode >= max(m->next_id, m->id_limit)) /* of a time that was undone: not ours to judge */
+    if (h->inode >= max(m->next_id, m->id_limit)) /* an id from undone batches: keep the block */
         return 0;
     int r = read_inode(u, h->inode, &i);
     texts_release(u, mark);
@@ -155,10 +158,9 @@ static int judge(struct run *u, uint64_t worker, const struct buf *unreported, c
         *ret = wanted || (young && !given_up(m, h->version, i.base_version)) ? BLOCK_KEEP : BLOCK_DROP;
         return 0;
     }
-    if (may_lack_grants && !given_up(m, h->epoch, 0)) /* nothing of this incarnation is judged yet */
+    if (may_lack_grants && !given_up(m, h->epoch, 0)) /* keep all blocks of this incarnation for now */
         return 0;
-    bool drains =
-        meta_worker_duty(m, worker) == WORKER_DRAINING; /* readers may still look here for a block that has moved */
+    bool drains = meta_worker_duty(m, worker) == WORKER_DRAINING; /* readers may still come for a moved block */
     r = i.flags & INODE_HAS_EXTENTS ? extent_read(u, h->inode, h->index, &row) : -ENOENT;
     if (r == -ENOENT)
         *ret = young && !is_truncated_away(m, h, &i) && !given_up(m, h->epoch, i.epoch) ? BLOCK_KEEP : BLOCK_DROP;
@@ -181,7 +183,7 @@ int op_blocks_check(struct run *u)
         return -ENOMEM;
     rec_for_each (held_block, h, &msg->blocks) {
         uint8_t verdict;
-        int r = judge(u, msg->worker, &unreported, &h, &verdict);
+        int r = decide_block_verdict(u, msg->worker, &unreported, &h, &verdict);
         missing = r == -CV_NOT_PREPARED ? r : missing;
         if (r == 0)
             r = buf_append(data, &verdict, 1);

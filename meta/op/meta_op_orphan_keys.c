@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells stray staging keys from owned ones. The daemon lists and deletes them (master/writeback/master_staged.h). */
+/* MSG writeback_strays: finds the staging keys in a bucket that write-back no longer uses. The daemon lists and deletes
+ * them (master/writeback/master_staged.h). */
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 
-/* The first name of a key that write-back hides; empty for any other key. */
+/* The first component of a staging key; empty for any other key. */
 static struct text staging_name(struct text key)
 {
     const struct text staging = TEXT(WRITEBACK_STAGING);
@@ -13,7 +14,7 @@ static struct text staging_name(struct text key)
     return (struct text){key.p, slash ? (uint32_t)(slash - key.p) : key.n};
 }
 
-/* A user may have made a file of such a name, and version 0.4 imported some. 1 or 0. */
+/* 1 or 0. A key with a name here is no orphan: a user may have created it, and version 0.4 imported some. */
 static int is_orphan_key(struct run *u, uint64_t top, struct text key)
 {
     const struct text name = staging_name(key);
@@ -25,7 +26,7 @@ static int is_orphan_key(struct run *u, uint64_t top, struct text key)
     return r < 0 ? r : !r;
 }
 
-/* It keeps going without a row, so that all are fetched at once. */
+/* The loop continues after a missing row, so that all are fetched at once. */
 static int read_orphan_keys(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
 {
     const uint64_t top = registry_find(&u->m->attachments, attachment)->attachment.inode;
@@ -63,5 +64,5 @@ int op_writeback_strays(struct run *u)
     if (r < 0 || staged || msg->command == ORPHAN_KEYS_CHECK)
         return r;
     u->q->unlisted = (struct meta_unlisted){.attachment = msg->attachment};
-    return -CV_NOT_LISTED; /* the daemon deletes those of a->strays */
+    return -CV_NOT_LISTED; /* the daemon lists keys, or deletes those of a->orphan_keys */
 }

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gives a whole file its name in one step: always, if the name is absent, or if it still has the file that the caller knows. Until then the
- * file is a *draft*: open without a name, or staged. With --rw the bucket gets it first and judges the condition, so this runs again and
- * again until the bucket has answered (writeback_first.c). Elsewhere the master decides alone.
+ * MSG publish: atomically gives a complete file its name. A condition may demand that the name is free, or still has a
+ * known file. Until then the file is a *draft*: open without a name, or staged. With --rw, the bucket gets the file
+ * first and checks the condition, so the operation is retried until the bucket has responded (meta/writeback/rw/).
+ * Otherwise the master decides alone.
  */
 #include <dirent.h>
 
@@ -26,9 +27,9 @@ struct publishing {
     const struct msg_publish *msg;
     struct writeback_xattr_change xattr_changes;        /* that come with the copied attributes */
     struct meta_inode draft, staging, source, replaced; /* id 0: there is none */
-    struct meta_inode dir;                              /* the deepest on the way that exists */
+    struct meta_inode dir;                              /* the deepest existing directory of the path */
     struct text rest;                                   /* the path from there */
-    uint32_t missing;                                   /* directories in that */
+    uint32_t missing;                                   /* directories of `rest` to create */
     bool inherits_later, owes_headers;                  /* in mode fs */
     char replaced_at[META_ORIGIN_KEY_MAX], key[META_UFS_AT_MAX];
 };
@@ -49,7 +50,7 @@ static bool take_prefix(struct text *t, struct text prefix)
     return true;
 }
 
-/* What a name is called in its key; "/": nothing. No name becomes "." or "..": a server might resolve those. */
+/* The key component for a name; "/": an empty one. No name becomes "." or "..", which a server might resolve. */
 static struct text component_of(const struct publishing *p, struct text name)
 {
     struct text rest = name;
@@ -61,7 +62,7 @@ static struct text component_of(const struct publishing *p, struct text name)
     return escaped ? rest : name;
 }
 
-/* --- seeing --- */
+/* --- reading and checking --- */
 
 static int read_draft(struct publishing *p)
 {
@@ -159,9 +160,10 @@ static int check_place(struct publishing *p)
     return r < 0 ? r : writeback_read_doomed(u, &p->dir);
 }
 
-/* --- what a replaced file keeps --- */
+/* --- attributes that the draft inherits --- */
 
-/* Whoever may write a file could have given it this content in place. */
+/* The file whose owner, mode and attributes the draft takes, or NULL. That is safe if the caller may write that file,
+ * and so could have changed it in place. */
 static const struct meta_inode *model_of(const struct publishing *p)
 {
     const struct meta_caller *c = &p->u->q->caller;
@@ -176,7 +178,7 @@ static bool takes_xattrs(const struct publishing *p, const struct meta_inode *mo
     return model && model->xattr_count && !p->draft.xattr_count && p->msg->inode;
 }
 
-/* Returns how many rows. */
+/* Count, or with `put` copy, the model's user attributes. Returns the number of rows. */
 static int copy_xattrs(struct publishing *p, const struct meta_inode *model, uint64_t *bytes, bool put)
 {
     struct scan s;
@@ -216,9 +218,9 @@ static void take_rights(struct publishing *p, const struct meta_inode *model)
     writeback_xattr_change_put(p->u, i, &p->xattr_changes);
 }
 
-/* --- putting --- */
+/* --- writing rows --- */
 
-/* It has no bytes until the store has made the copy, and nobody can open it before. */
+/* Create the draft of a copy. It has no bytes until the store has made the copy, and nobody can open it before. */
 static void put_copy(struct publishing *p)
 {
     struct meta_inode *i = &p->draft;
@@ -233,7 +235,7 @@ static void put_copy(struct publishing *p)
     put_op(p->u, REDO_create, i->id, p->dir.id, 0);
 }
 
-/* The draft becomes as it is to be stored. */
+/* Give the draft its final attributes. */
 static void complete_draft(struct publishing *p)
 {
     const struct meta_inode *model = model_of(p);
@@ -288,7 +290,7 @@ static void put_published(struct publishing *p)
     put_directories(p);
     put_reserve_surely(u, 11 + DROP_LINK_ROWS + TRASH_ROWS,
                        TRASH_BYTES + 3 * META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
-    const struct meta_inode replaced = p->replaced; /* as it was */
+    const struct meta_inode replaced = p->replaced; /* a copy from before the changes below */
     if (p->replaced.id) {
         writeback_left(u, &p->replaced, TEXT(""));
         writeback_name_taken(&p->replaced);
@@ -338,7 +340,7 @@ static int check_source(struct publishing *p)
     return r < 0 ? r : r ? may(&p->u->q->caller, i, MAY_READ) : -CV_SOURCE_CHANGED;
 }
 
-/* A local git clone gives up if its link turns out to be another inode. If the link is refused, it copies the file itself. */
+/* A local git clone fails if its link turns out to be another inode. If the link is refused, git copies the file. */
 static int check_link(struct publishing *p)
 {
     struct writeback_item dir;
@@ -434,7 +436,7 @@ int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, 
     int r = read_all(&p);
     if (r == 0 && (!p.draft.nlink || p.staging.id))
         r = name_draft(&p);
-    else if (r == 0) /* it has a name: perhaps this one */
+    else if (r == 0) /* the draft has a name already, perhaps this one */
         r = p.replaced.id != p.draft.id ? -EMLINK : key_condition_error(msg->condition) == -EEXIST ? -EEXIST : 0;
     writeback_xattr_change_fini(&p.xattr_changes);
     if (r < 0 || u->dry)

@@ -19,7 +19,7 @@ static int check_set(const struct run *u, const struct msg_quota_set *msg)
     const uint32_t limits = QUOTA_BYTES | QUOTA_FILES;
     if (!is_root(&u->q->caller))
         return -EPERM;
-    if (msg->inode == u->q->rights.subtree) /* that limit is set by somebody above the key */
+    if (msg->inode == u->q->rights.subtree) /* only a key above the subtree may set its limit */
         return -CV_OUTSIDE_SUBTREE;
     if (u->m->level < META_LEVEL_QUOTAS)
         return -CV_LEVEL_TOO_LOW;
@@ -36,8 +36,8 @@ static void set_limits(const struct msg_quota_set *msg, struct meta_quota_row *r
         row->files_limit = msg->files_limit;
 }
 
-/* A recount makes a new quota with the same limits: what names the old one counts nowhere until the walk meets it. */
-static void replace(struct run *u, const struct msg_quota_set *msg, struct meta_inode *dir, struct quota *old)
+/* A recount creates a new quota with the same limits. The old one's inodes count nowhere until the walk visits them. */
+static void replace_quota(struct run *u, const struct msg_quota_set *msg, struct meta_inode *dir, struct quota *old)
 {
     struct meta_quota_row row = {.directory = dir->id,
                                  .parent = quota_id(quota_find(u->m, old ? old->now.parent : dir->quota))};
@@ -72,7 +72,7 @@ int op_quota_set(struct run *u)
         return -CV_NO_QUOTA;
     if (msg->flags == QUOTA_REMOVE && eviction_limit(u->m, dir.attachment) &&
         registry_find(&u->m->attachments, dir.attachment)->attachment.inode == dir.id)
-        return -EBUSY; /* eviction counts with it */
+        return -EBUSY; /* eviction needs this quota */
     if (!q && u->m->quotas.all.count >= subtree_share(u, bound(meta_quotas)))
         return -CV_TABLE_FULL;
     if (u->dry || (r = ids_left(u, 1)) < 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
@@ -81,16 +81,16 @@ int op_quota_set(struct run *u)
         set_limits(msg, &q->now);
         quota_changed(u->m, q);
     } else {
-        replace(u, msg, &dir, q);
+        replace_quota(u, msg, &dir, q);
     }
     put_op(u, REDO_quota, dir.id, dir.quota, msg->flags);
     quota_put_changed(u);
     return 0;
 }
 
-/* --- looking --- */
+/* --- reading quotas --- */
 
-static struct rec_quota shown(struct run *u, const struct quota *q, const struct meta_inode *dir)
+static struct rec_quota describe_quota(struct run *u, const struct quota *q, const struct meta_inode *dir)
 {
     const struct meta_quota_row *row = &q->now;
     depend_on_batch(u, q->batch);
@@ -131,7 +131,7 @@ int op_quota_get(struct run *u)
 {
     struct msg_quota_get_response *a = &u->q->response.quota_get;
     struct meta_inode dir;
-    int r = read_inode(u, u->q->message.quota_get.inode, &dir); /* an own directory stays with its mount */
+    int r = read_inode(u, u->q->message.quota_get.inode, &dir); /* this recalls no delegation */
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
     const struct quota *q = quota_on(u->m, &dir);
@@ -139,8 +139,8 @@ int op_quota_get(struct run *u)
         return S_ISDIR(dir.mode) ? -CV_NO_QUOTA : -ENOTDIR;
     if ((r = meets_cache(u, &dir)) < 0)
         return r;
-    a->quota = shown(u, q, &dir);
-    if (u->q->message.head.flags & OP_IF_UNUSED) /* the deleter asks */
+    a->quota = describe_quota(u, q, &dir);
+    if (u->q->message.head.flags & OP_IF_UNUSED) /* a request of the deleter */
         a->quota.bytes_used = eviction_counted(u->m, dir.attachment, a->quota.bytes_used);
     a->settled = !u->m->quotas.walking && !q->now.pending;
     a->wanted = eviction_wanted(u->m, dir.attachment);
@@ -158,7 +158,7 @@ static int list_one(struct run *u, uint64_t id, uint32_t *count)
     texts_release(u, 0);
     if (r <= 0)
         return r == -ENOENT ? 0 : r;
-    const struct rec_quota rec = shown(u, q, &dir);
+    const struct rec_quota rec = describe_quota(u, q, &dir);
     ++*count;
     return rec_quota_append(&u->q->data, &rec);
 }
@@ -213,7 +213,7 @@ struct walk {
     uint64_t children[WALK_NAMES_MAX];
 };
 
-/* The next directory that waits. -ENODATA: there is none from walk_from on. */
+/* Read the next directory that the walk must visit. -ENODATA: there is none from walk_from on. */
 static int read_next(struct walk *w, uint64_t *ret)
 {
     uint8_t from[META_KEY_MAX];
@@ -261,8 +261,9 @@ static int read_names(struct walk *w)
     return w->end ? 0 : r;
 }
 
-/* See the inodes of the page, or if `put` give them the quota. Putting may evict some: then the page is done again. */
-static int visit(struct walk *w, bool put)
+/* Read the inodes of the page, or with `put` give them the quota. Putting may evict some from the tree, and the page is
+ * then repeated. */
+static int visit_inodes(struct walk *w, bool put)
 {
     struct run *u = w->u;
     struct meta_inode i;
@@ -318,12 +319,12 @@ int inner_quota_walk(struct run *u)
     if (r == 0 || is_damage(r))
         r = w.dir.entries && !read_only(u, w.dir.attachment) ? read_names(&w) : 0;
     if (r == 0)
-        r = visit(&w, false);
+        r = visit_inodes(&w, false);
     if (r < 0 || u->dry || (r = put_reserve(u, 2, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES)) < 0)
         return r;
     if (has_above)
         (void)quota_follow(u, &w.dir, &w.above);
-    r = visit(&w, true);
+    r = visit_inodes(&w, true);
     if (r < 0 && !u->q->changed && list_empty(&t->changed))
         return r;
     put_reserve_surely(u, 2, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Operations on records (wire/record.h). A change is compared with the newest version, committed or not. Reads show
- * committed records only, which is enough because no change is answered before its commit.
+ * committed records only, which is enough because no change is acknowledged before its commit.
  */
 #include "base/bound.h"
 #include "meta/op/meta_op.h"
@@ -21,7 +21,7 @@ static struct text key_of_record(uint8_t bytes[META_KEY_MAX], uint8_t kind, stru
     return key_of(bytes, meta_key_record(kind, key, bytes));
 }
 
-/* *changed: its row in the overlay, or NULL. */
+/* The newest version of a record. *changed gets its row in the overlay, or NULL. */
 static struct rec_record newest_record(const struct meta *m, uint8_t kind, struct text key, const struct row **changed)
 {
     struct rec_record now = {.revision = RECORD_ABSENT};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Removes names: one, or some hundred of a tree. */
+/* Operations that remove names: unlink and rmdir for one, and remove_below for some hundred of a tree at a time. */
 #include <dirent.h>
 #include <sys/stat.h>
 
@@ -16,13 +16,13 @@
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
 
-/* An administrator has set something that would go with this directory. */
+/* Has the directory a quota, or is it a key's subtree? Its removal would lose that setting. */
 static bool is_managed(struct run *u, const struct meta_inode *dir)
 {
     return quota_on(u->m, dir) || subtree_begins_at(u->m, dir->id);
 }
 
-/* only_here: the store has nothing of ours to delete. */
+/* only_here: the store has no object to delete. */
 static int put_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i, bool only_here)
 {
     const bool is_dir = S_ISDIR(i->mode);
@@ -69,7 +69,7 @@ static int check_implicit(struct run *u, const struct meta_inode *i)
     return r > 0 ? -ENOTEMPTY : r;
 }
 
-/* Nobody has asked for this removal. */
+/* An automatic removal must spare open files and reserved directories. */
 static int check_tidying(struct run *u, const struct meta_inode *i)
 {
     int r = S_ISDIR(i->mode) ? reserved_check(u, i) : handle_any(&u->m->sessions, i->id);
@@ -87,9 +87,9 @@ static int read_name_to_remove(struct run *u, uint64_t parent, struct text name,
     return r == 0 && i->attachment != dir->attachment ? -EBUSY : r; /* an attachment begins there */
 }
 
-/* same: the condition, or NULL. */
-static int removing(struct run *u, uint64_t parent, struct text name, bool is_dir, const struct msg_unlink_same *same,
-                    struct rec_attr *attr, struct rec_attr *parent_attr)
+/* Remove one name. same: the condition of unlink_same, or NULL. */
+static int remove_one_name(struct run *u, uint64_t parent, struct text name, bool is_dir,
+                           const struct msg_unlink_same *same, struct rec_attr *attr, struct rec_attr *parent_attr)
 {
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
@@ -106,7 +106,7 @@ static int removing(struct run *u, uint64_t parent, struct text name, bool is_di
         r = check_tidying(u, &i);
     if (r == 0 && is_dir && u->q->message.head.flags & OP_IF_IMPLICIT)
         r = check_implicit(u, &i);
-    if (r == 0 && is_dir) /* it may have names there */
+    if (r == 0 && is_dir) /* the store may have names in it */
         r = require_listing(u, &i, true);
     const uint32_t flags = u->q->message.head.flags;
     const bool only_here =
@@ -133,21 +133,21 @@ int op_unlink(struct run *u)
 {
     const struct msg_unlink *msg = &u->q->message.unlink;
     struct msg_unlink_response *a = &u->q->response.unlink;
-    return removing(u, msg->parent, msg->name, false, NULL, &a->attr, &a->parent);
+    return remove_one_name(u, msg->parent, msg->name, false, NULL, &a->attr, &a->parent);
 }
 
 int op_unlink_same(struct run *u)
 {
     const struct msg_unlink_same *msg = &u->q->message.unlink_same;
     struct msg_unlink_same_response *a = &u->q->response.unlink_same;
-    return removing(u, msg->parent, msg->name, false, msg, &a->attr, &a->parent);
+    return remove_one_name(u, msg->parent, msg->name, false, msg, &a->attr, &a->parent);
 }
 
 int op_rmdir(struct run *u)
 {
     const struct msg_rmdir *msg = &u->q->message.rmdir;
     struct msg_rmdir_response *a = &u->q->response.rmdir;
-    return removing(u, msg->parent, msg->name, true, NULL, &a->attr, &a->parent);
+    return remove_one_name(u, msg->parent, msg->name, true, NULL, &a->attr, &a->parent);
 }
 
 int op_remove_check(struct run *u)
@@ -161,29 +161,28 @@ int op_remove_check(struct run *u)
         r = require_listing(u, &i, false);
     if (r == 0 && i.entries)
         r = may(&u->q->caller, &i, MAY_WRITE | MAY_EXEC);
-    if (r == 0 && i.entries &&
-        !i.attachment) /* whoever removes the directory around a bucket does not mean to empty the bucket */
+    if (r == 0 && i.entries && !i.attachment) /* removing a parent must not empty a bucket */
         r = is_above_attachment(u, i.id);
     if (r == 0)
         attr_fill(u, &u->q->response.remove_check.attr, &i);
     return r > 0 ? -EBUSY : r;
 }
 
-/* --- all below a directory --- */
+/* --- removing a tree --- */
 
 #define DEPTH_MAX        128
 #define STEP_BYTES       (256u << 10) /* of the batch: a step ends when it has more */
-#define STEP_NEEDS       2048         /* with more, a step asks only for what its first name needs */
+#define STEP_NEEDS       2048         /* with more needs, a step fetches only those of its first name */
 #define UNREAD_DIR_NAMES 8            /* a guess, until its row is fetched */
 #define STEP_FULL        (-EAGAIN)
 
-/* One request. Its dry run walks the same way, and goes on where a row is missing, so that all are fetched at once. Each removal is
- * whole in itself: an error ends the step, and what is done by then is its result. */
+/* One remove_below request. Its dry run walks the same tree, and continues after a missing row, so that all are fetched
+ * at once. Each removal is atomic. An error ends the step, and the removals so far stay. */
 struct step {
     struct run *u;
     uint64_t names; /* removed; in a dry run those that would be, with guesses for what is missing */
     bool missing;
-    struct bookmark at; /* the name in hand, as far as its path fits; each component ends with a '/' */
+    struct bookmark at; /* the path of the current name, as far as it fits; each component ends with '/' */
 };
 
 static int note_missing(struct step *s, uint64_t names)
@@ -202,7 +201,7 @@ static bool is_full(const struct step *s)
            (s->names && !s->u->dry && meta_batch_now(s->u->m).bytes > STEP_BYTES);
 }
 
-/* What is below it has been removed, unless the run is dry. */
+/* Remove one name. The names below it are gone already, unless the run is dry. */
 static int remove_child(struct step *s, uint64_t parent, struct text name, uint64_t child)
 {
     struct run *u = s->u;
@@ -256,8 +255,9 @@ static struct text first_name(struct text *path)
     return name;
 }
 
-/* Returns how long the path was before. What does not fit is left out: the next step then begins earlier. */
-static uint32_t enter(struct bookmark *at, struct text name)
+/* Append a name to the bookmark, and return the old length. A name that does not fit is left out, so the next step
+ * begins earlier. */
+static uint32_t bookmark_push(struct bookmark *at, struct text name)
 {
     const uint32_t before = at->n;
     if (before + META_NAME_MAX < BOOKMARK_PATH_MAX) {
@@ -284,7 +284,7 @@ static int remove_names(struct step *s, uint64_t id, uint32_t attachment, struct
                              (uint32_t)bound(meta_remove_names) + 1, false);
     for (; r == 0 && (e = scan_next(&names, &k, &value)) == 0; met++) {
         const struct text name = {memcpy(key, k.p + 8, k.n - 8), k.n - 8};
-        const uint32_t before = enter(&s->at, name);
+        const uint32_t before = bookmark_push(&s->at, name);
         r = is_full(s) ? STEP_FULL : meta_dentry_decode(value, &d);
         if (r == 0 && d.type == DT_DIR)
             r = remove_names(s, d.child, attachment, text_equal(name, first) ? from : TEXT(""), depth + 1);
@@ -315,7 +315,7 @@ int op_remove_below(struct run *u)
         return s.missing ? -CV_NOT_PREPARED : s.names ? 0 : r;
     if (r == 0 && (r = read_inode(u, top.id, &top)) == 0 && top.entries)
         r = -ENOTEMPTY;
-    const bool passed_over = r == -ENOTEMPTY && from.n; /* names have come in before the bookmark */
+    const bool passed_over = r == -ENOTEMPTY && from.n; /* new names have appeared before the bookmark */
     if (r == 0 || r == -ENOTEMPTY || s.names)
         bookmark_set(&u->m->bookmarks, top.id, (struct text){s.at.path, r == -ENOTEMPTY ? 0 : s.at.n});
     a->removed = (uint32_t)s.names;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rename(2) with RENAME_NOREPLACE, _EXCHANGE and _WHITEOUT. The checks come in the order of Linux (do_renameat2, vfs_rename), so
- * that a call wrong in two ways gives the same error here. Up to four inodes change: the moved one, the replaced (or
- * exchanged) one, and both directories; a row shared by two of these roles is worked on once.
+ * rename(2) with RENAME_NOREPLACE, _EXCHANGE and _WHITEOUT. The checks come in the order of Linux (do_renameat2,
+ * vfs_rename), so that a call with two faults gets the same error. Up to four inodes change: the moved one, the
+ * replaced (or exchanged) one, and both directories; an inode with two of these roles is put once.
  */
 #include <dirent.h>
 
@@ -25,7 +25,7 @@ struct rename {
     bool has_other, exchange;
 };
 
-/* The rename has gone to the bucket, and the name is that of the object which was there first. */
+/* Has the rename gone to the bucket already? Then that decides NOREPLACE, since the target's object was there first. */
 static bool bucket_decides(const struct rename *n)
 {
     return writeback_judges(n->u, n->parent.attachment) && writeback_has_intent(&n->moved) && S_ISREG(n->moved.mode) &&
@@ -61,7 +61,7 @@ static int read_names(struct rename *n)
     return !n->has_other && n->exchange ? -ENOENT : 0;
 }
 
-/* Where the bucket changes first, the name is no longer ours to compare when the rename runs here. */
+/* With --rw, RENAME_IF_SAME cannot work: the bucket has changed before the rename runs here. */
 static int check_condition(const struct rename *n)
 {
     if (!(n->msg->flags & RENAME_IF_SAME))
@@ -71,7 +71,7 @@ static int check_condition(const struct rename *n)
     return n->has_other && n->other.id == n->msg->if_inode && n->other.change == n->msg->if_version ? 0 : -CV_CONFLICT;
 }
 
-/* A directory must not come to lie below itself. */
+/* A directory must not move below itself. */
 static int check_loops(struct rename *n)
 {
     struct run *u = n->u;
@@ -85,7 +85,7 @@ static int check_loops(struct rename *n)
     return 0;
 }
 
-/* Where an attachment begins nothing moves, nor above it: its row says its path. */
+/* Neither the top of an attachment nor a directory above it may move, because the attachment's row stores its path. */
 static int check_attachments(struct rename *n)
 {
     struct run *u = n->u;
@@ -106,7 +106,8 @@ static bool leaves_staging(const struct rename *n)
     return n->moved.flags & ~n->new_parent->flags & INODE_STAGED;
 }
 
-/* Where the bucket changes first, it cannot take a file that has no key yet for the one that it replaces. */
+/* Only a plain file may leave the staging directory, and nothing may enter it. With --rw it may replace no file, since
+ * it has no key yet. */
 static int check_staging(const struct rename *n)
 {
     if (!leaves_staging(n))
@@ -170,7 +171,7 @@ static int check_keys(struct rename *n)
     return r == 0 && n->exchange ? writeback_check_move(n->u, &n->other, &n->parent, n->msg->name) : r;
 }
 
-/* Under another parent, ufs_at must say all of the key. */
+/* Under another parent, ufs_at must hold the whole key. */
 static int pin_origins(struct rename *n)
 {
     int r = writeback_read_leaving(n->u, &n->moved, n->moved_at);
@@ -198,7 +199,7 @@ static void put_whiteout(struct rename *n)
     struct meta_inode i;
     put_new_node(n->u, &n->parent, &(struct new_node){.name = n->msg->name, .mode = S_IFCHR}, &i);
     put_op(n->u, REDO_mknod, i.id, n->parent.id, 0);
-    n->u->result.other = 0; /* of a rename: what it replaced */
+    n->u->result.other = 0; /* a rename keeps the replaced inode here */
 }
 
 static int rename_put(struct rename *n)
@@ -214,7 +215,7 @@ static int rename_put(struct rename *n)
     if (n->exchange)
         notify_removal(u, &n->other,
                        (struct meta_removal){META_RENAMED, n->new_parent->id, n->parent.id, msg->new_name, msg->name});
-    else if (replaced && (other_dir || leaves_staging(n))) /* the first does not tell of this inode, or was not told */
+    else if (replaced && (other_dir || leaves_staging(n))) /* the first report omits it, or was suppressed */
         notify_removal(
             u, &n->other,
             (struct meta_removal){other_dir ? META_IMPLIED : META_REPLACED, n->new_parent->id, .name = msg->new_name});

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG fsck_repair: one repair is one operation. It first looks whether the damage is still there, or whether the inode is still as
- * cv counted it, so a stale or repeated request changes nothing. It writes ordinary rows under ordinary redo kinds, and so works at
- * every feature level. No repair changes an under file system.
+ * MSG fsck_repair: one repair is one operation. It first checks whether the damage is still there, or whether the inode
+ * is still as cv counted it, so a stale or repeated request changes nothing. It writes ordinary rows under ordinary
+ * redo kinds, and so works at every feature level. No repair changes an under file system.
  */
 #include <dirent.h>
 #include <inttypes.h>
@@ -23,12 +23,12 @@
 struct repair {
     struct run *u;
     const struct rec_fsck_row *requested;
-    struct rec_fsck_row now;         /* the same as it is now */
+    struct rec_fsck_row now;         /* the requested row, as it is now */
     struct meta_inode inode, parent; /* mode 0: there is none */
 };
 
-/* Returns 1 when the rows may be put, 0 in a dry run. */
-static int begin(struct run *u)
+/* Reserve the rows of a repair. Returns 1 if they may be put, and 0 in a dry run. */
+static int reserve_repair(struct run *u)
 {
     if (u->dry)
         return 0;
@@ -49,13 +49,13 @@ static struct text orphan_key(uint64_t id, uint8_t key[META_KEY_MAX])
     return key_of(key, meta_key_id(META_TABLE_orphan, id, key));
 }
 
-/* Everything below it is a copy of what its store has. */
+/* Is the inode only a cached copy, which its read-only store can restore? */
 static bool is_copy(const struct run *u, const struct meta_inode *i)
 {
     return has_ufs(u, i->attachment) && read_only(u, i->attachment) && !(i->flags & INODE_DIRTY);
 }
 
-/* --- single rows ------------------------------------------------------------------------------------------------------ */
+/* --- single rows -------------------------------------------------------------------------------------------------- */
 
 static void forget_in_tree(struct tree *t, uint64_t id)
 {
@@ -76,7 +76,7 @@ static void purge(struct repair *p)
     put_op(p->u, REDO_purge, p->inode.id, 1, 0);
 }
 
-/* The next pass counts its names. Nobody knows who might read it before, so only an owner may. */
+/* Recreate a missing directory. The next pass counts its names. Its mode is unknown, so only the owner gets access. */
 static void make_directory(struct repair *p)
 {
     struct meta_inode *i = &p->inode;
@@ -128,7 +128,7 @@ static void set_type(struct repair *p)
     put_changed(p->u, &p->parent);
 }
 
-/* Counts and parent as cv found them. */
+/* Set the counts and the parent that cv has found. */
 static void set_counts(struct repair *p)
 {
     uint8_t key[META_KEY_MAX];
@@ -151,16 +151,16 @@ static void list_orphan(struct repair *p)
     p->inode.trashed_ns = 0;
     put_row(p->u, META_TABLE_orphan, orphan_key(p->inode.id, key), key_of(value, meta_u64_encode(p->u->now_ns, value)));
     put_changed(p->u, &p->inode);
-    m->now.orphans = max(m->now.orphans, (uint64_t)1); /* purging takes one off */
+    m->now.orphans = max(m->now.orphans, (uint64_t)1); /* the purge subtracts one */
     if (handle_any(&m->sessions, p->inode.id))
         handle_set_orphan(&m->sessions, p->inode.id);
     else
         purge_wanted(m, p->inode.id);
 }
 
-/* --- rows of an inode that is gone -------------------------------------------------------------------------------------- */
+/* --- rows of an inode that is gone -------------------------------------------------------------------------------- */
 
-/* See them, or remove them. */
+/* Read the rows with this prefix, or with `remove` remove them. */
 static int leftover_rows(struct run *u, enum meta_table table, struct text prefix, bool remove)
 {
     struct scan s;
@@ -201,7 +201,7 @@ static int remove_rows(struct repair *p)
     return 0;
 }
 
-/* A row of the trash, of write-back or of a job. The name in the request is its key. */
+/* Repair a row of the trash, of write-back or of a job. The name in the request is its key. */
 static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct text key)
 {
     struct text value;
@@ -212,7 +212,7 @@ static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct te
     r = r < 0 ? r : keyed->is_damaged(u, key, value, &inode);
     if (r <= 0)
         return r == 0 || r == -ENOENT ? -ESTALE : r;
-    if ((r = begin(u)) <= 0)
+    if ((r = reserve_repair(u)) <= 0)
         return r;
     if (keyed->damage != DAMAGE_SYNC_COUNT)
         put_no_row(u, keyed->table, key);
@@ -222,7 +222,7 @@ static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct te
     return 0;
 }
 
-/* --- inodes without a name ---------------------------------------------------------------------------------------------- */
+/* --- inodes without a name ---------------------------------------------------------------------------------------- */
 
 /* Whether the directories above the inode still lead to the root: 1 or 0. */
 static int has_home(struct repair *p)
@@ -255,7 +255,7 @@ static int adopt(struct repair *p)
         name = attachment->attachment.name;
     if ((r = read_name(u, p->parent.id, name, &taken)) != -ENOENT)
         return r < 0 ? r : -EEXIST;
-    if ((r = begin(u)) <= 0)
+    if ((r = reserve_repair(u)) <= 0)
         return r;
     i->nlink = S_ISDIR(i->mode) ? max(i->nlink, 2u) : 1;
     if (is_copy(u, i) && !is_top) { /* the store brings it back under its own name */
@@ -275,7 +275,7 @@ static int adopt(struct repair *p)
     return 0;
 }
 
-/* --- the request ---------------------------------------------------------------------------------------------------------- */
+/* --- the request -------------------------------------------------------------------------------------------------- */
 
 static int read_named(struct repair *p)
 {
@@ -308,7 +308,7 @@ static int read_all(struct repair *p)
 
 static int put_if(struct repair *p, bool holds, void (*put)(struct repair *p))
 {
-    int r = holds ? begin(p->u) : -ESTALE;
+    int r = holds ? reserve_repair(p->u) : -ESTALE;
     if (r > 0)
         put(p);
     return min(r, 0);

@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG replay: executes provisional changes again that were answered and then undone (meta_provisional.h).
+ * MSG replay: executes provisional changes again that were acknowledged and then undone (meta_provisional.h).
  *
- * Each runs as the ordinary operation that it is, with its caller's rights and with what the leader chose the first time. The message stops
- * at one that lacks a row or memory, and the client sends the rest again. One that fails is lost, and the others go on.
+ * Each change runs as an ordinary operation, with its caller's rights and with what the leader chose the first time.
+ * The message stops at one that lacks a row or memory, and the client sends the rest again. One that fails is lost, and
+ * the others go on.
  *
  * These rules make a replay safe:
- * - A committed row names each session that may have provisional changes, so a new leader knows whom to wait for. It holds back other changes
- *   for up to master.lease_ms, and look-ups for up to 0.5 s.
- * - A new leader serves a session only after its replay, or a commit would find no file. It gives out a new range of ids, so none is used
- *   twice.
- * - Only a new file's first epoch is granted provisionally, and its row marks that as used. So no writer finds the bytes of a lost grant.
- * - A provisional change depends only on committed changes and on its own session's, so its replay needs no other client.
- * - A replay removes an inode or sets its attributes only if the ctime is not later. So it undoes no change of another host.
+ * - A committed row names each session that may have provisional changes, so a new leader knows whom to wait for. It
+ *   holds back other changes for up to master.lease_ms, and lookups for up to 0.5 s.
+ * - A new leader serves a session only after its replay, or a commit would find no file. It gives out a new range of
+ *   ids, so none is used twice.
+ * - Only a new file's first epoch is granted provisionally, and its row marks that as used. So no writer finds the
+ *   bytes of a lost grant.
+ * - A provisional change depends only on committed changes and on its own session's, so its replay needs no other
+ *   client.
+ * - A replay removes an inode or sets its attributes only if the ctime is not later. So it undoes no change of another
+ *   host.
  * - A replay stores its slot, so a mount's next daemon does not execute the request again.
  * - Workers keep the blocks of ids that may still be replayed.
  */
@@ -30,7 +34,7 @@
 
 struct replay {
     struct run *u;
-    struct msg_replay msg; /* the request's own copy is replaced by each change */
+    struct msg_replay msg; /* a copy, since each change overwrites q->message */
     struct session *session;
     struct meta_slot_row state;
 };
@@ -51,7 +55,7 @@ static struct meta_caller caller_of(const struct rec_op_head *h, uint64_t sessio
                                 .program = h->program};
 }
 
-/* The daemon has checked the head of the message itself. */
+/* Has c only the sender's user and groups? The daemon has authenticated those in the head of the message. */
 static bool speaks_for(const struct replay *t, const struct meta_caller *c)
 {
     const struct meta_caller sender = caller_of(&t->msg.head, 0);
@@ -78,7 +82,7 @@ static bool has_workers(const struct meta *m, struct text packed)
     return count > 0;
 }
 
-/* Will it do what it did the first time? Errors: -CV_CONFLICT; those of read_inode(). */
+/* Will the change have the same effect as the first time? Errors: -CV_CONFLICT; those of read_inode(). */
 static int check_same(const struct replay *t, struct run *u, uint16_t type)
 {
     const struct rec_provision *p = u->replayed;
@@ -90,8 +94,9 @@ static int check_same(const struct replay *t, struct run *u, uint16_t type)
     return same && (type != MSG_write_grant || has_workers(u->m, p->replicas)) ? 0 : -CV_CONFLICT;
 }
 
-/* A daemon that died before it answered the kernel leaves the request to its successor, which sends it under the same slot. */
-static void remember(struct run *u, struct slot *slot, uint16_t type)
+/* Store the result in the slot. If a mount's daemon died before it responded to the kernel, its successor sends the
+ * request again under that slot. */
+static void store_in_slot(struct run *u, struct slot *slot, uint16_t type)
 {
     const struct rec_op_head *h = &u->q->message.head;
     uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];
@@ -141,7 +146,7 @@ static int run_as_request(struct replay *t, struct run *u, const struct rec_prov
     if (r == 0)
         r = operation(u);
     if (r == 0 && slot)
-        remember(u, slot, c->type);
+        store_in_slot(u, slot, c->type);
     return r;
 }
 
@@ -175,7 +180,7 @@ static int run_change(struct replay *t, const struct rec_provisional *c)
     return 0;
 }
 
-/* A dry run can look only at the first: the others depend on it. */
+/* A dry run checks only the first new change, since the others depend on it. */
 static int run_changes(struct replay *t)
 {
     bool reports = false;
@@ -213,6 +218,6 @@ int op_replay(struct run *u)
     q->caller = sender;
     q->message.replay = t.msg;
     q->response.replay = (struct msg_replay_response){.done = t.state.sequence, .lost = t.state.inode};
-    q->barrier.deadline_ns = 0; /* those who held leases have heard of these changes the first time */
+    q->barrier.deadline_ns = 0; /* lease holders got their notices the first time */
     return r;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replicas that fail (meta_replica.h). Clients mark them stale, and workers report their own. Neither changes an epoch, so no writer
- * loses its grant, or bytes that it has not committed yet.
+ * Operations on failed replicas (meta_replica.h). Clients mark them stale, and workers report their own. Neither
+ * changes an epoch, so no writer loses its grant, or bytes that it has not committed yet.
  */
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
@@ -10,7 +10,8 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 
-/* Readers of an unsettled row get the bytes of its first replica. With another one the content may be another: an upload begins anew. */
+/* Notify readers of changed replicas. They read an unsettled row from its first replica. If that one changes, the
+ * content may too, so the version rises and an upload begins anew. */
 static void announce(struct run *u, struct meta_inode *i, bool first_has_changed)
 {
     i->change += first_has_changed;
@@ -20,7 +21,7 @@ static void announce(struct run *u, struct meta_inode *i, bool first_has_changed
         notice_inode(u, i);
 }
 
-/* --- clients -------------------------------------------------------------------------------------------------------------- */
+/* --- clients ------------------------------------------------------------------------------------------------------ */
 
 struct marking {
     struct run *u;
@@ -38,20 +39,22 @@ static bool has_failed(const struct marking *k, uint64_t worker)
     return false;
 }
 
-/* A key that cannot write has only one reason: it leaves the first replica of an unsettled row for the next. */
+/* A read-only key may mark only the first replica of an unsettled row, so that it can read from the next one. */
 static bool has_reason(const struct marking *k, const struct meta_extent *row, uint32_t failed)
 {
     return !k->u->q->rights.read_only || (k->msg->flags & STALE_READ && extent_is_unsettled(k->u->m, row) &&
                                           failed == 1 && has_failed(k, row->replicas[0]));
 }
 
-/* named: the message's entry for this row; NULL: it has none. Returns whether the row is another one now.
- * A settled row that the sender has not written stays as it is. Its bytes were appended, so a worker knows when it has lost some. */
+/* Mark the failed replicas of a row as stale, and return whether it has changed. named: the message's entry for the
+ * row, or NULL. A settled row that the sender has not written stays as it is. Its bytes were appended, so a worker
+ * notices by itself if it has lost some. */
 static bool mark_row(struct marking *k, const struct rec_stale_block *named, struct meta_extent *row)
 {
     const struct meta *m = k->u->m;
     const struct meta_extent before = *row;
-    /* The sender has heard from the others only in what it has written. A worker that is down may never come back. */
+    /* The sender knows that the other replicas work only for blocks that it has written. A worker that is down may
+     * never come back. */
     const bool in_contact = named && !(k->msg->flags & STALE_READ);
     uint32_t failed = 0, left = 0;
     for (uint32_t w = 0; w < before.replica_count; w++) {
@@ -117,7 +120,7 @@ static int may_mark(const struct run *u, const struct meta_inode *i)
     return may(&u->q->caller, i, MAY_WRITE) == 0 ? 0 : may(&u->q->caller, i, MAY_READ);
 }
 
-static void noted(const struct run *u, uint64_t inode)
+static void note_repair_needed(const struct run *u, uint64_t inode)
 {
     if (u->m->replicas.noted)
         u->m->replicas.noted(u->m->replicas.arg, inode);
@@ -141,12 +144,12 @@ int op_replica_stale(struct run *u)
         r = put_reserve(u, k.changed + 1, (uint64_t)k.changed * EXTENT_BYTES + PUT_INODE_BYTES);
         if (r < 0)
             return r;
-        (void)mark_rows(&k, MARK_PUT); /* it has seen these rows */
+        (void)mark_rows(&k, MARK_PUT); /* cannot fail: the first pass has read these rows */
         announce(u, &k.inode, k.first_has_changed);
         put_op(u, REDO_replicas, k.inode.id, k.changed, get_le64(k.msg->workers.p));
-        noted(u, k.inode.id);
+        note_repair_needed(u, k.inode.id);
     } else {
-        notice_repeated(u); /* the first time may still wait for readers */
+        notice_repeated(u); /* the first execution may still wait for readers */
     }
     (void)mark_rows(&k, MARK_NOTIFY);
     u->q->response.replica_stale =
@@ -154,7 +157,7 @@ int op_replica_stale(struct run *u)
     return 0;
 }
 
-/* --- workers --------------------------------------------------------------------------------------------------------------- */
+/* --- workers ------------------------------------------------------------------------------------------------------ */
 
 static bool another_is_up(const struct meta *m, const struct meta_extent *row, uint64_t worker)
 {
@@ -164,8 +167,9 @@ static bool another_is_up(const struct meta *m, const struct meta_extent *row, u
     return false;
 }
 
-/* After a power cut, overwritten bytes may be the old ones again, and nothing shows it: that replica must not be read. Any other loss
- * gives errors, and the rest of the replica may be needed to mend the others. A replica that answers is better than none. */
+/* After a power cut, overwritten bytes may silently be the old ones again. That replica becomes stale, as does a
+ * missing one, unless no other is up. Other damage gives read errors, and only makes the row suspect: the rest of the
+ * replica may be needed to mend the others. */
 static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
 {
     const struct msg_replica_report *msg = &u->q->message.replica_report;
@@ -193,7 +197,7 @@ static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
     }
     extent_put(u, i.id, b->index, &row);
     put_op(u, REDO_replicas, i.id, 1, msg->worker);
-    noted(u, i.id);
+    note_repair_needed(u, i.id);
     return 0;
 }
 
@@ -211,7 +215,7 @@ static int take_reports(struct run *u, bool put)
     return missing;
 }
 
-/* A row of an own directory may not be told yet. It is settled then, and the worker's audit finds what it lacks. */
+/* A delegated file's row may be unreported yet. It is settled then, and the worker's audit finds what it lacks. */
 int op_replica_report(struct run *u)
 {
     const struct msg_replica_report *msg = &u->q->message.replica_report;
@@ -228,9 +232,10 @@ int op_replica_report(struct run *u)
     return r < 0 ? r : take_reports(u, true);
 }
 
-/* --- after a restore ------------------------------------------------------------------------------------------------------- */
+/* --- after a restore ---------------------------------------------------------------------------------------------- */
 
-/* Between `until` and the replica's incarnation lie the versions that an earlier restore gave up. */
+/* Has the found replica the content of this version? An earlier restore has discarded the versions between `until` and
+ * the replica's incarnation. */
 static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
 {
     bool given_up =
@@ -238,14 +243,16 @@ static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
     return f->lineage.since && f->lineage.since <= version && version <= f->version && !given_up;
 }
 
-/* Returns whether the row has changed. Version and epoch stay below those of this incarnation, so the row counts as unsettled. */
-static bool adopt(const struct meta *m, uint64_t worker, const struct rec_found_replica *f, struct meta_extent *row)
+/* Add a found replica to the row, and return whether that has changed. Version and epoch stay below those of this
+ * incarnation, so the row counts as unsettled. */
+static bool adopt_replica(const struct meta *m, uint64_t worker, const struct rec_found_replica *f,
+                          struct meta_extent *row)
 {
     const uint64_t base = incarnation_base(m->incarnation);
     const bool named = extent_held_by(row, worker);
     if (f->epoch >= base || !row->valid_length || f->length < row->valid_length)
         return false;
-    if (row->version >= base) { /* it comes late, and may have missed a write: keep it for cv fsck --accept-stale */
+    if (row->version >= base) { /* too late, so it may lack a write: keep it for cv fsck --accept-stale */
         if (named || workers_have(row->stale, row->stale_count, worker) || !has_content_of(f, row->min_epoch))
             return false;
         extent_add_stale(m, row, worker);
@@ -269,7 +276,7 @@ static int take_found(struct run *u, const struct rec_found_replica *f, bool put
     struct meta_inode i;
     struct meta_extent row;
     int r = extent_read(u, f->inode, f->index, &row);
-    if (r < 0 || !adopt(u->m, worker, f, &row))
+    if (r < 0 || !adopt_replica(u->m, worker, f, &row))
         return r == -ENOENT ? 0 : r;
     r = read_inode(u, f->inode, &i);
     if (r < 0 || !put)
@@ -277,7 +284,7 @@ static int take_found(struct run *u, const struct rec_found_replica *f, bool put
     notice_inode(u, &i);
     extent_put(u, i.id, f->index, &row);
     put_op(u, REDO_replicas, i.id, 1, worker);
-    noted(u, i.id);
+    note_repair_needed(u, i.id);
     return 0;
 }
 
@@ -308,7 +315,7 @@ int op_replica_found(struct run *u)
     return r < 0 ? r : take_all_found(u, true);
 }
 
-/* --- what a worker should have --------------------------------------------------------------------------------------------- */
+/* --- the blocks that a worker should have ------------------------------------------------------------------------- */
 
 struct listing {
     uint32_t count;
@@ -321,7 +328,7 @@ static int list_if_held(struct run *u, uint64_t inode, uint32_t index, const str
     if (!row->valid_length || !extent_held_by(row, u->q->message.replica_list.worker))
         return 0;
     int r = read_inode(u, inode, &i);
-    if (r < 0 || i.flags & INODE_HAS_INLINE) /* then its blocks do not count */
+    if (r < 0 || i.flags & INODE_HAS_INLINE) /* blocks of an inline file do not count */
         return r == -ENOENT ? 0 : r;
     const struct rec_block b = extent_block(u->m, &i, index, row);
     l->count++;

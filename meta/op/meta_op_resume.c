@@ -2,8 +2,8 @@
 /*
  * MSG session_resume: a new daemon of a mount continues the session of its predecessor (docs/internals/client.md).
  *
- * Nothing of it is a row. A new leader has neither the handles nor the connections of the predecessor, and the daemon says its number
- * there, too.
+ * It changes no row. A new leader has neither the handles nor the connections of the predecessor, and the daemon sends
+ * it the number of restarts again.
  */
 #include <errno.h>
 
@@ -11,7 +11,7 @@
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 
-/* Without grants, the next write gets a new epoch, and workers refuse what the predecessor still has on its way. */
+/* Drop all grants. The next write then gets a new epoch, and workers refuse the predecessor's writes in flight. */
 static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
 {
     list_for_each (e, &s->handles) {
@@ -23,7 +23,7 @@ static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
     notice_missed(u, s->link.key, min(shown_ms, u->m->options.lease_ms));
 }
 
-/* Only the row of its log says whose a session is. */
+/* Only the slot row of the delegation log records the user of a session. */
 static bool may_resume(struct run *u, const struct session *s)
 {
     const struct meta_slot_row log = delegation_log_state(u, s);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells a worker which files it may fetch ahead: the next clean ones of a directory, as far as we know them. No store is asked. */
+/* MSG siblings: lists the next clean files of a directory, which a worker may prefetch. It never queries a store. */
 #include <dirent.h>
 
 #include "meta/op/meta_op.h"
@@ -7,7 +7,7 @@
 
 #define PAGE_NAMES 128u
 
-/* Returns 1 if it was added. */
+/* Add a file to the response if it is clean and small enough. Returns 1 if so. */
 static int add_file(struct run *u, struct text dentry)
 {
     struct meta_dentry d;

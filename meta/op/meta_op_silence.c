@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A new leader waits until the leases of the former one have run out. If a client has died, each further leader would
- * wait for it again. So the leader records that a session is *silent* when it misses its renewals.
+ * Records which sessions do not renew their leases. A new leader waits until the leases of the former one have run out.
+ * If a client has died, each further leader would wait for it again. So the leader records that a session is *silent*
+ * when it misses its renewals.
  *
- * No leader answers a renewal from the moment that it executes this record until the opposite one is committed. So the
- * session's leases end one lease after any master has seen the record, by that master's own clock.
+ * No leader responds to a renewal from the moment that it executes this record until the opposite one is committed. So
+ * the session's leases end one lease after any master has seen the record, by that master's own clock.
  */
 #include "meta/op/meta_op.h"
 

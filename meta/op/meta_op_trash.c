@@ -11,7 +11,7 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-#define SPACE_NS 3000000000ull /* until workers have deleted what was purged, and said so */
+#define SPACE_NS 3000000000ull /* until workers have deleted purged blocks, and have reported that */
 
 struct entry {
     uint64_t removed_ns;
@@ -60,7 +60,7 @@ static bool is_callers(const struct run *u, const struct entry *e, const struct 
     return is_root(c) || c->uid == i->uid || c->uid == e->row.removed_by;
 }
 
-/* or_later: if this attachment has no more, the next that has some. */
+/* Read a page of entries. or_later: if this attachment has no more, read those of the next one that has some. */
 static int page_read(struct run *u, uint32_t attachment, uint64_t from_ns, bool or_later, struct page *p)
 {
     uint8_t from[TRASH_KEY_BYTES];
@@ -80,7 +80,7 @@ static int page_read(struct run *u, uint32_t attachment, uint64_t from_ns, bool 
     return r == -ENODATA ? 0 : r;
 }
 
-/* Ask for all its inodes at once. */
+/* Read all inodes of the page, so that the missing ones are fetched at once. */
 static int page_read_inodes(struct run *u, const struct page *p)
 {
     struct meta_inode i;
@@ -195,7 +195,7 @@ int op_trash_keep(struct run *u)
     return 0;
 }
 
-/* ---- the ways out ---- */
+/* ---- purging and expiry ---- */
 
 /* The entry becomes an ordinary orphan. */
 static int release(struct run *u, const struct entry *e, struct meta_inode *i)
@@ -206,7 +206,7 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
     if (i->flags & INODE_HAS_EXTENTS)
         u->m->trash.space_until_ns = u->now_ns + SPACE_NS;
     trash_take_out(u, i, e->row.has_blocks);
-    if (i->base_bytes) /* its object has waited for this */
+    if (i->base_bytes) /* its object may be deleted now */
         writeback_left(u, i, TEXT(""));
     if (i->id)
         put_orphan(u, i, handle_any(&u->m->sessions, i->id));
@@ -214,8 +214,8 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
     return 0;
 }
 
-/* Release entries from the first on, and move *from_ns past them. With `bytes`: only those that have blocks, until so many
- * are freed. Putting may evict inodes or fill the batch: what is done by then is the result. */
+/* Release the page's entries in order, and move *from_ns past them. With `bytes`, release only entries with blocks,
+ * until so many bytes are freed. Putting may evict inodes or fill the batch, which ends the page early. */
 static int page_release(struct run *u, const struct page *p, uint64_t *bytes, uint64_t *from_ns)
 {
     struct meta_inode i;
@@ -293,7 +293,8 @@ int op_trash_room(struct run *u)
     return 0;
 }
 
-/* By every clock that we have (struct meta_clock). An entry that is dated ahead of the date has only one. */
+/* An entry must have expired by both the leader's time and the date (struct meta_clock). If it is ahead of the date,
+ * only the first counts. */
 static bool has_expired(const struct run *u, uint32_t attachment, uint64_t removed_ns)
 {
     const struct meta_clock *c = &u->m->clock;

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sessions that write one file take turns, in the order in which they asked. So each writer knows the true end of the file, and no
- * grant cuts off what another writer has not committed.
+ * Write leases. Sessions that write one file get its write lease one at a time, in the order of their requests (MSG
+ * write_turn). The holder first commits its data, and then yields. So each writer knows the true end of the file, and
+ * no grant truncates another writer's uncommitted bytes.
  *
- * A handle for writing may have the turn from its opening until its session yields. So a sole writer never asks, and a new leader
- * needs no record (handle_returns). A session that stopped renewing loses its turn, and the master refuses what it commits later. Clients of
- * version 0.1 hear no notices and take no turns. The leader takes turns, too (meta_pause.h).
- *
- * Before a host writes, it asks the leader for the turn. The host that has the turn then commits its data, and gives
- * the turn up.
+ * A write handle may have the lease from its open until its session yields. So a sole writer sends no request, and a
+ * new leader needs no record (handle_returns). A session that stops renewing loses the lease, and the master refuses
+ * its later commits. Clients of version 0.1 get no notices, and take no part. The leader takes the lease too
+ * (meta_pause.h).
  */
 #include <errno.h>
 
@@ -16,7 +15,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 
-/* Who stands between the caller and the turn. */
+/* The writers that are ahead of the caller. */
 struct queue {
     bool held;                  /* another session may be writing */
     const struct handle *first; /* of the other sessions that wait */
@@ -37,7 +36,8 @@ static void note_other_writer(const struct run *u, struct handle *h, struct queu
         queue->first = h;
 }
 
-/* A client that keeps its grants may change any block once it has the turn. Errors: -CV_STORE_WORKS it waits for an upload. */
+/* A client that keeps its grants may change any block once it has the write lease. Errors: -CV_STORE_WORKS it must wait
+ * for an upload. */
 static int await_upload(struct run *u, uint64_t inode)
 {
     struct meta_inode i;
@@ -48,7 +48,7 @@ static int await_upload(struct run *u, uint64_t inode)
         r = writeback_admit_blocks(u, &i, (struct block_range){0, UINT64_MAX}, false);
     if (r <= 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
         return r == -ENOENT ? 0 : r;
-    i.epoch = next_epoch(u, &i); /* spoils the upload */
+    i.epoch = next_epoch(u, &i); /* invalidates the running upload */
     put_inode_without_notice(u, &i);
     put_op(u, REDO_writeback, i.id, 0, 0);
     return 0;
@@ -106,7 +106,8 @@ static uint64_t last_granted(const struct run *u, uint64_t inode)
     return epoch;
 }
 
-/* A writer that only appends keeps its turn, so a restore keeps what the backup knows of a log. */
+/* Make each writer's next grant take a new epoch, and make overwriting writers yield. A writer that only appends keeps
+ * its write lease, so a restore keeps the part of a log file that the backup knows. */
 static bool renew_grants(void *arg, struct session *s)
 {
     struct run *u = arg;

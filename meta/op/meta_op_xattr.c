@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Extended attributes: user., trusted. and security. (xattr(7)). How many an inode has, and how long their names are
- * together, stands in its row: most inodes have none, and that is answered without looking further. ACLs look
- * like attributes from outside, and are part of the inode. OBJECT_XATTR (wire/objects.h) is a row like the others, whose value
- * begins with the inode's `change` at the time.
+ * Operations on extended attributes: user., trusted. and security. (xattr(7)). The inode row has their number and the
+ * total length of their names, so an inode without any needs no further read. ACLs appear as attributes, but are part
+ * of the inode. OBJECT_XATTR (wire/objects.h) is an ordinary row, whose value begins with the inode's `change` at the
+ * time of writing.
  */
 #include "base/bytes.h"
 #include "meta/access/meta_acl.h"
@@ -60,8 +60,8 @@ static int may_xattr(const struct meta_caller *c, const struct meta_inode *i, en
 }
 
 /*
- * Before a write, a truncation or a change of owner, the kernel removes a file's capabilities in the name of the caller. Whoever may
- * do one of these could remove them anyway.
+ * Before a write, a truncation or a change of owner, the kernel removes a file's capabilities in the name of the
+ * caller. Whoever may do one of these could remove them anyway.
  */
 static bool drops_capability(const struct run *u, const struct meta_inode *i, struct text name)
 {
@@ -84,7 +84,7 @@ static int read_value(struct run *u, const struct meta_inode *i, struct text nam
     return 0;
 }
 
-/* The inode and the attribute, if there is one (-ENODATA). */
+/* Read the inode and the attribute, and check permissions. Errors: -ENODATA there is no such attribute. */
 static int read_xattr(struct run *u, uint64_t id, struct text name, bool write, struct meta_inode *i,
                       struct text *value)
 {
@@ -109,7 +109,7 @@ static int get_acl(struct run *u, uint64_t id, enum acl_kind kind)
     return r;
 }
 
-/* cp -a sets or removes both ACLs of every file: what changes nothing writes nothing. */
+/* cp -a sets or removes both ACLs of every file, so a call that changes nothing puts no row. */
 static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text value)
 {
     struct meta_inode old;
@@ -240,7 +240,7 @@ int op_setxattr(struct run *u)
         return -CV_LEVEL_TOO_LOW;
     if (object && msg->value.n > OBJECT_RECORD_MAX)
         return -E2BIG;
-    if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0) /* its tag has let the removal begin */
+    if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0) /* its old tag may have begun a removal */
         return r;
     if (shown && msg->flags & CREATE)
         return -EEXIST;
