@@ -44,7 +44,7 @@ void block_dir_written_name(uint64_t inode, uint64_t id, char out[BLOCK_NAME_MAX
     snprintf(out, BLOCK_NAME_MAX, "written/%016" PRIx64 ".%016" PRIx64, inode, id);
 }
 
-/* A fresh file system has a lost+found; who looked whether a worker runs has left a lock. */
+/* A fresh file system has a lost+found, and a check for a running worker leaves the file `lock`. */
 static int check_empty(int dir_fd)
 {
     static const char *const nothing[] = {"lost+found", "lock"};
@@ -138,7 +138,7 @@ int block_dir_format(const char *path, struct block_dir *ret)
     return r;
 }
 
-/* A file system that names a block larger than a page, as ZFS does, stores small files in less. */
+/* A file system that reports blocks larger than a page, as ZFS does, still stores small files in less space. */
 static uint8_t page_shift_of(int fd, uint64_t bytes)
 {
     struct statvfs fs;

@@ -61,7 +61,7 @@ void block_row_finish(const struct block_row_key *key, void *row, size_t n)
 int block_row_read(const struct block_row_key *key, const void *p, size_t size, void *row, size_t n)
 {
     if (size >= 1 && *(const uint8_t *)p > BLOCK_FORMAT_VERSION) {
-        /* A later version, unless the byte itself is what is damaged. */
+        /* The row has a later version, unless its version byte is damaged. */
         bool intact = size >= 5 && get_le32((const uint8_t *)p + size - 4) == row_crc(key, p, size);
         return intact ? -CV_FORMAT_TOO_NEW : -CV_BAD_CHECKSUM;
     }

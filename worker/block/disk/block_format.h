@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Block store: what is on disk. Formats are exact: a reader that meets an unknown version or a wrong size stops
+ * The block store's disk formats. Formats are exact: a reader that meets an unknown version or a wrong size stops
  * (-CV_FORMAT_TOO_NEW, -CV_BAD_FORMAT), it never guesses. docs/internals/worker.md has the drawing.
  *
  *   DIR/identity              whose directory this is (struct block_identity), written once by block_store_format()
@@ -8,8 +8,8 @@
  *   DIR/files/00..ff/<id>     backing files: name is the file id in 16 hex digits, folder its lowest byte
  *   DIR/segments/<id>         segments: struct block_segment_head, then entries (struct block_entry_head + data)
  *   DIR/bundles/<id>          bundles: a table of struct block_entry_head, then the data of each on pages of its own
- *   DIR/written/<inode>.<id>  second name of every backing file that holds data no under file system has: what is
- *                             kept when the index cannot be read any more
+ *   DIR/written/<inode>.<id>  a hard link to every backing file with data that no under file system has. These
+ *                             files are kept when the index cannot be read any more
  *   DIR/index/                RocksDB
  *   DIR/index.mark            sequence number the index has reached on disk (struct block_index_mark)
  *   DIR/mounted               the mount of the file system that the first start of a boot found (struct block_mounted)
@@ -48,7 +48,7 @@ struct block_identity {
     uint32_t kind;       /* enum block_kind */
     uint8_t page_shift;  /* chunks are charged in steps of 4 KiB << this */
     uint8_t zero[71];
-    uint32_t crc; /* of all before */
+    uint32_t crc; /* of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_identity) == 128, "disk format");
 
@@ -62,13 +62,13 @@ struct block_index_mark {
 } __attribute__((packed));
 static_assert(sizeof(struct block_index_mark) == 64, "disk format");
 
-/* Format 1 ends before `version`, and its readers look no further. */
+/* Format 1 ends before `version`, and its readers ignore the rest. */
 #define BLOCK_MOUNTED_VERSION 2
 struct block_mounted {
     uint64_t boot;  /* hash of the boot id */
     uint64_t mount; /* block_io_read_mount_id(); 0: not known */
     uint32_t version;
-    uint32_t crc; /* of all before */
+    uint32_t crc; /* of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_mounted) == 24, "disk format");
 
@@ -80,11 +80,11 @@ struct block_segment_head {
     uint32_t directory_id;
     uint64_t segment_id;
     uint8_t zero[36];
-    uint32_t crc; /* of all before */
+    uint32_t crc; /* of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_segment_head) == BLOCK_SEGMENT_ALIGN, "disk format");
 
-/* One small file. In a segment its bytes follow. */
+/* Describes one small file. In a segment, the file's bytes follow this head. */
 struct block_entry_head {
     uint32_t magic;
     uint32_t version;
@@ -93,10 +93,10 @@ struct block_entry_head {
     uint32_t length; /* bytes of data, up to 128 KiB */
     uint32_t attachment;
     uint32_t crc[2]; /* CRC32C of each 64 KiB unit of data; 0 for one that is not there */
-    uint32_t offset; /* in a bundle: of its bytes */
-    uint64_t epoch;  /* in a bundle */
+    uint32_t offset; /* in a bundle: where the data begins */
+    uint64_t epoch;  /* only in a bundle */
     uint8_t zero[8];
-    uint32_t head_crc; /* of all before */
+    uint32_t head_crc; /* of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_entry_head) == BLOCK_SEGMENT_ALIGN, "disk format");
 
@@ -130,11 +130,11 @@ enum block_row_kind {
     BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
     BLOCK_ROW_ATTACHMENT = 'm', /* attachment be32: bytes cached or written of this attachment */
     BLOCK_ROW_BUNDLED = 'B',    /* bundle id be64: bytes charged for its entries, garbage included */
-    BLOCK_ROW_DEAD = 'D',       /* segment id be64: bytes of entries nobody wants any more */
+    BLOCK_ROW_DEAD = 'D',       /* segment id be64: bytes of entries that are obsolete */
 };
 #define BLOCK_ROW_KEY_MAX 16
 
-/* Whose index this is. */
+/* Names the cluster and the worker that the index belongs to. */
 struct block_row_store {
     uint8_t version;
     uint8_t cluster[16];
@@ -143,8 +143,9 @@ struct block_row_store {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_store) == 29, "disk format");
 
-/* Seals get rising numbers. Data of numbers up to synced_checksum_seq is on disk. Chunks with a number in a doubtful range
- * were sealed shortly before a power cut or a failed fsync: they are verified before they are served, each time. */
+/* A chunk gets a rising checksum_seq with its checksums. Data up to synced_checksum_seq (the sync mark) is on disk. A
+ * doubtful range has the chunks that were checksummed shortly before a power cut or a failed fsync. They are verified
+ * each time before they are served. */
 #define BLOCK_DOUBTS 4
 struct block_row_dir {
     uint8_t version;
@@ -170,8 +171,8 @@ static_assert(sizeof(struct block_row_limit) == 21, "disk format");
 
 enum block_file_type { BLOCK_FILE_BACKING = 1, BLOCK_FILE_SEGMENT = 2, BLOCK_FILE_BUNDLE = 3 };
 
-/* A name that may exist though no file or segment row knows it. Synced before the file is created or unlinked;
- * deleted in the batch that gives the file its row. What is left of these at start is unlinked. */
+/* A file that may exist without a file row or segment row. This row is synced before the file is created or unlinked,
+ * and deleted in the batch that adds the file's row. A start unlinks the files of all remaining rows. */
 struct block_row_creating {
     uint8_t version;
     uint8_t type; /* enum block_file_type */
@@ -181,17 +182,17 @@ struct block_row_creating {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
 
-#define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: that ends with the last release; without it, with the boot */
-#define BLOCK_EXPORT_IDLE UINT64_C(2) /* flipped in one that ends with the boot: all descriptors are back */
+#define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: the export ends at the last release, not with the boot */
+#define BLOCK_EXPORT_IDLE UINT64_C(2) /* flipped in an export that ends with the boot: all descriptors are back */
 
 /* The backing file of an inode in one directory. */
 struct block_row_file {
     uint8_t version;
     uint8_t block_shift; /* block i begins at i << block_shift */
     uint8_t written;     /* DIR/written holds a second name */
-    uint8_t lost;        /* the index lost what it knew of written data in here: answers -CV_DATA_DAMAGED */
+    uint8_t lost;        /* the index lost the rows of its written data: reads give -CV_DATA_DAMAGED */
     uint64_t file_id;
-    uint64_t exported; /* hash of the boot id in which a descriptor left; another boot's means none is out */
+    uint64_t exported; /* hash of the boot id in which a client got a descriptor; void in another boot */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_file) == 24, "disk format");
@@ -210,13 +211,13 @@ struct block_row_segment {
     uint8_t closed; /* nothing is appended any more; bytes is its length */
     uint16_t zero;
     uint32_t directory_id;
-    uint64_t bytes;    /* charged: the full size at creation, length once closed */
+    uint64_t bytes;    /* charged: the full size at first, the real length once closed */
     uint64_t exported; /* as in struct block_row_file */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_segment) == 28, "disk format");
 
-/* An unlinked file whose descriptors are still out: its bytes stay charged. Void after another boot id. */
+/* An unlinked file that clients still have open, so its bytes stay charged. The row is void after a reboot. */
 struct block_row_left {
     uint8_t version;
     uint8_t type;
@@ -231,22 +232,22 @@ enum block_row_flags {
     BLOCK_FLAG_PACKED = 1, /* data is in a segment; if it is dirty, in a bundle */
     BLOCK_FLAG_PINNED = 2, /* not evicted */
     BLOCK_FLAG_TORN = 8,   /* it has a struct block_row_torn */
-    BLOCK_FLAG_LOST = 4,   /* written under a grant that was given up: answers -CV_DATA_DAMAGED */
+    BLOCK_FLAG_LOST = 4,   /* written under an abandoned grant: reads give -CV_DATA_DAMAGED */
 };
 
-/* One block. Written data is there (the block is dirty) while block_version differs from base_version. A row may be
- * all that is left of a block: it keeps the highest epoch. */
+/* One block. It is dirty (has written data) while block_version differs from base_version. The row may outlive the
+ * block's data, because it keeps the highest epoch. */
 struct block_row_block {
     uint8_t version;
     uint8_t flags;
-    uint8_t block_shift; /* in a bundle: that its backing file would have */
+    uint8_t block_shift; /* in a bundle: the shift that a backing file would have */
     uint8_t zero;
     uint32_t attachment;
     uint64_t block_version;
-    uint64_t base_version; /* what the under file system has; 0: nothing */
+    uint64_t base_version; /* the version in the under file system; 0: none */
     uint64_t epoch;        /* highest write epoch seen; 0: never written here */
-    uint32_t length;       /* bytes of the block that are part of the file, here; of a dirty one: that are on disk */
-    uint32_t base_length;  /* below it a chunk that is absent here has content in the under file system; above, zeros */
+    uint32_t length;       /* bytes of the file in this block; if dirty, only those on disk */
+    uint32_t base_length;  /* absent chunks below it are in the under file system; above it they are zeros */
     uint64_t file_id;      /* backing file, segment or bundle; 0: no data here */
     union {
         uint32_t in_file;      /* dirty, not packed: the file on disk reaches so far into the block. Before 0.5: 0 */
@@ -266,22 +267,22 @@ static_assert(sizeof(struct block_row_block) == 72, "disk format");
 
 enum block_chunk_state { BLOCK_CHUNK_ABSENT = 0, BLOCK_CHUNK_OPEN = 1, BLOCK_CHUNK_CHECKSUMMED = 2 };
 
-/* One chunk of 1 MiB that is not absent. Sealed ones reach to the end of the chunk or of the block: a block does not
- * grow past a shorter sealed chunk without opening it. */
+/* One chunk of 1 MiB that is not absent. A checksummed chunk reaches to the end of the chunk or of the block. Before a
+ * block grows past a shorter checksummed chunk, it opens that chunk. */
 struct block_row_chunk {
     uint8_t version;
     uint8_t state;          /* enum block_chunk_state */
     uint16_t pages;         /* charged for it, in 4 KiB; an open chunk's length may grow that far */
-    uint32_t length;        /* sealed: bytes the CRCs cover */
-    uint64_t block_version; /* of the block when this content was made: above base_version it is written data */
-    uint64_t checksum_seq;  /* sealed: its number, see struct block_row_dir */
-    uint32_t unit_crc[16];  /* sealed: CRC32C of each 64 KiB unit; 0 for one that is not there */
+    uint32_t length;        /* checksummed: bytes the CRCs cover */
+    uint64_t block_version; /* the block's version when this content was made; above base_version: written */
+    uint64_t checksum_seq;  /* checksummed: see struct block_row_dir */
+    uint32_t unit_crc[16];  /* checksummed: CRC32C of each 64 KiB unit; 0 for a missing unit */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_chunk) == 92, "disk format");
 
-/* Chunks of this block are being filled, or were dropped and are being punched: the next start punches what is absent.
- * With a cut the block is being cut to that length: the next start does it. */
+/* Chunks of this block are being filled, or were dropped and are being punched. The next start punches the absent
+ * chunks. With a truncated_length, the block is being truncated, and the next start completes that. */
 #define BLOCK_NOT_TRUNCATED UINT32_MAX
 struct block_row_pending {
     uint8_t version;
@@ -290,17 +291,17 @@ struct block_row_pending {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_pending) == 9, "disk format");
 
-/* Written data of this block may be newer than what is on disk: its file may be longer than the row says, and when the
- * boot is another one by now, that is not to be believed. On disk before the first byte is written. */
+/* The block is being written, so its file may be longer than its block row says. After a reboot that extra length is
+ * not trusted. This row is on disk before the first byte is written. */
 struct block_row_writing {
     uint8_t version;
     uint64_t boot;                 /* hash of the boot id */
-    struct block_stretches filled; /* below the row's length, written where nothing was: they may be holes as well */
+    struct block_stretches filled; /* former gaps below the row's length: a power cut may leave holes there */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_writing) == 45, "disk format");
 
-/* Bytes that were acknowledged and then lost in a power cut: they answer -CV_DATA_DAMAGED. */
+/* Bytes that were acknowledged and then lost in a power cut: reading them gives -CV_DATA_DAMAGED. */
 struct block_row_torn {
     uint8_t version;
     struct block_stretches torn;
@@ -308,7 +309,7 @@ struct block_row_torn {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_torn) == 37, "disk format");
 
-/* A written block is moving between two volumes of a worker: what the copy in this one is. From feature level 7 on. */
+/* The role of this volume's copy of a written block that moves between two volumes. From feature level 7 on. */
 struct block_row_role {
     uint8_t version;
     uint8_t role;     /* enum block_role */
@@ -325,16 +326,17 @@ struct block_row_lineage {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_lineage) == 29, "disk format");
 
-/* Pages of a bundle that are to be punched. A new bundle has one of no bytes at offset 0, until nothing is added any more. */
+/* Pages of a bundle that are to be punched. A new bundle has such a row with 0 bytes at offset 0, until it takes no
+ * more entries. */
 struct block_row_garbage {
     uint8_t version;
     uint32_t bytes;
-    uint64_t inode; /* that had them */
+    uint64_t inode; /* that owned the pages */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_garbage) == 17, "disk format");
 
-/* A row that only has to be there. ACTIVE: the next start closes this segment at its length. */
+/* A row whose existence is its only content. ACTIVE: the next start closes this segment at its length. */
 struct block_row_mark {
     uint8_t version;
     uint32_t crc;

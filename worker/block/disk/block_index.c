@@ -31,23 +31,23 @@
 
 struct block_index {
     char *path, *ballast_path;
-    pthread_rwlock_t db_lock; /* shared by each call of RocksDB; reopen() has it alone */
+    pthread_rwlock_t db_lock; /* each call of RocksDB shares it; reopen() takes it exclusively */
     rocksdb_t *db;            /* NULL: reopen() has failed with write_error */
-    atomic_int stall;         /* the lack for which db refuses writes until it is opened again */
+    atomic_int stall;         /* the shortage (an error code) for which db refuses writes until reopened */
     atomic_bool waits_for_space;
     atomic_bool is_tight;      /* a write may find no space soon */
     uint64_t closed_sequence;  /* of the database before it was closed */
-    struct buf deferred;       /* rocksdb_writebatch_t *: for the end of the stall */
+    struct buf deferred;       /* rocksdb_writebatch_t *: written when the stall ends */
     pthread_mutex_t list_lock; /* guards iterators, while db_lock is shared */
     struct list iterators;
     rocksdb_options_t *options;
     rocksdb_cache_t *cache;
     rocksdb_readoptions_t *read, *read_memory;
     rocksdb_writeoptions_t *write;
-    atomic_int write_error;    /* stays: a RocksDB with assertions aborts in the sync of a log whose write has failed */
+    atomic_int write_error;    /* sticky: a RocksDB with assertions aborts when it syncs a log whose write has failed */
     pthread_mutex_t sync_lock; /* held across a sync or a resume(); guards the fields below */
-    uint64_t retry_ns;         /* resume() does nothing before */
-    int sync_error;            /* stays: the kernel reports it only once */
+    uint64_t retry_ns;         /* resume() does nothing before this time */
+    int sync_error;            /* sticky: the kernel reports it only once */
     uint64_t synced;           /* changes up to this number are on disk */
 };
 
@@ -57,11 +57,11 @@ struct block_iter {
     rocksdb_iterator_t *it; /* NULL: reopen() has ended it */
     rocksdb_readoptions_t *read;
     struct block_row_key prefix, key;
-    struct block_row_key end; /* after the last key with prefix, n 0: there is no such key; borrowed by it */
+    struct block_row_key end; /* first key after the prefix; n 0: none. RocksDB points to it */
     bool started;
 };
 
-/* The code of an error of RocksDB. The text is freed. */
+/* Converts an error text of RocksDB to a code, and frees the text. */
 static int take_error(char *text, const char *what)
 {
     int r = rocks_error(text);
@@ -84,7 +84,8 @@ static void log_message(const char *line)
     log_debug("block index: %s", line);
 }
 
-/* A new file asks for rows that are not there. A filter answers that without a search of the memtable. C has no setter for it. */
+/* Each new file looks up rows that do not exist. A bloom filter saves those searches of the memtable. RocksDB's C API
+ * has no setter for it. */
 static rocksdb_options_t *options_with_filter(void)
 {
     rocksdb_options_t *base = rocksdb_options_create(), *o = rocksdb_options_create();
@@ -101,7 +102,7 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
 {
     rocksdb_options_t *o = options_with_filter();
     rocksdb_options_set_paranoid_checks(o, 1);
-    /* A prefix of the batches after a crash. That it holds everything synced is checked with the mark. */
+    /* Recover a prefix of the batches after a crash. index.mark shows whether that prefix has all synced batches. */
     rocksdb_options_set_wal_recovery_mode(o, 2);
     rocksdb_options_set_uint64add_merge_operator(o);
     rocksdb_options_set_compression(o, rocksdb_no_compression); /* mostly checksums */
@@ -112,7 +113,7 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
     rocksdb_options_set_allow_concurrent_memtable_write(o, 0);
     rocksdb_options_set_enable_write_thread_adaptive_yield(o, 0);
     rocksdb_options_set_max_background_jobs(o, 2);
-    /* All of them: of a file that is not open, who must not block gets empty rows (#12443). */
+    /* Keep all tables open. A non-blocking get returns empty rows from a closed table (RocksDB issue 12443). */
     rocksdb_options_set_max_open_files(o, -1);
     rocksdb_options_set_skip_stats_update_on_db_open(o, 1);
     rocks_log_set(o, log_message);
@@ -261,7 +262,7 @@ static void resume(struct block_index *x)
         log_info("the index '%s' accepts writes again", x->path);
 }
 
-/* Callers cannot take a batch back, so they wait until the lack is over. sync_lock held. */
+/* Callers cannot take a batch back, so they wait until the shortage is over. sync_lock held. */
 static int await_writable(struct block_index *x)
 {
     for (;; usleep(REOPEN_PAUSE_US)) {
@@ -398,7 +399,7 @@ int block_index_get_sum(struct block_index *x, const struct block_row_key *key, 
     return r == -ENOENT ? 0 : r;
 }
 
-static rocksdb_writebatch_t *of(const struct block_batch *b)
+static rocksdb_writebatch_t *rocks_batch(const struct block_batch *b)
 {
     return (rocksdb_writebatch_t *)(uintptr_t)b;
 }
@@ -413,19 +414,19 @@ struct block_batch *block_batch_new(void)
 struct block_batch *block_batch_free(struct block_batch *b)
 {
     if (b)
-        rocksdb_writebatch_destroy(of(b));
+        rocksdb_writebatch_destroy(rocks_batch(b));
     return NULL;
 }
 
 void block_batch_put(struct block_batch *b, const struct block_row_key *key, void *row, size_t n)
 {
     block_row_finish(key, row, n);
-    rocksdb_writebatch_put(of(b), (const char *)key->p, key->n, row, n);
+    rocksdb_writebatch_put(rocks_batch(b), (const char *)key->p, key->n, row, n);
 }
 
 void block_batch_delete(struct block_batch *b, const struct block_row_key *key)
 {
-    rocksdb_writebatch_delete(of(b), (const char *)key->p, key->n);
+    rocksdb_writebatch_delete(rocks_batch(b), (const char *)key->p, key->n);
 }
 
 void block_batch_add(struct block_batch *b, const struct block_row_key *key, int64_t delta)
@@ -434,20 +435,20 @@ void block_batch_add(struct block_batch *b, const struct block_row_key *key, int
         return;
     char v[8];
     put_le64(v, (uint64_t)delta); /* the sum wraps, so adding a negative number subtracts */
-    rocksdb_writebatch_merge(of(b), (const char *)key->p, key->n, v, sizeof(v));
+    rocksdb_writebatch_merge(rocks_batch(b), (const char *)key->p, key->n, v, sizeof(v));
 }
 
 int block_batch_count(const struct block_batch *b)
 {
-    return rocksdb_writebatch_count(of(b));
+    return rocksdb_writebatch_count(rocks_batch(b));
 }
 
 void block_batch_clear(struct block_batch *b)
 {
-    rocksdb_writebatch_clear(of(b));
+    rocksdb_writebatch_clear(rocks_batch(b));
 }
 
-/* One sync serves all who waited for it. Unlike a write with RocksDB's sync option, it holds up no other write
+/* One sync serves all threads that waited for it. Unlike a write with RocksDB's sync option, it holds up no other write
  * while the disk has space. */
 static int sync_log(struct block_index *x)
 {
@@ -480,7 +481,7 @@ static int write_once(struct block_index *x, struct block_batch *b)
     int r = x->write_error ?: x->stall;
     if (r < 0)
         return r;
-    rocksdb_write(x->db, x->write, of(b), &error);
+    rocksdb_write(x->db, x->write, rocks_batch(b), &error);
     r = error ? take_error(error, "write") : 0;
     if (is_lack(r) && atomic_exchange(&x->stall, r) == 0)
         log_warn(r, "write the index '%s', retrying", x->path);
@@ -514,7 +515,7 @@ int block_index_defer(struct block_index *x, struct block_batch *b)
 {
     assert(x->stall);
     size_t n;
-    const char *rows = rocksdb_writebatch_data(of(b), &n);
+    const char *rows = rocksdb_writebatch_data(rocks_batch(b), &n);
     rocksdb_writebatch_t *copy = rocksdb_writebatch_create_from(rows, n);
     const int r = buf_append(&x->deferred, &copy, sizeof(copy));
     if (r < 0)
@@ -536,9 +537,10 @@ uint64_t block_index_sequence(struct block_index *x)
     return x->db ? rocksdb_get_latest_sequence_number(x->db) : x->closed_sequence;
 }
 
-/* Where rows of prefix end. Without that an iterator whose rows are all gone goes on over everything else that was deleted,
- * and adds up sums it then does not give out: the removal of one file was as slow as all removals before it were many. */
-static struct block_row_key behind(const struct block_row_key *prefix)
+/* Returns the first key after all keys with this prefix. Without that bound, an iterator whose rows are all deleted
+ * would scan every later tombstone and merge sums in vain. Each removal of a file would then be slower than the
+ * last. */
+static struct block_row_key prefix_end(const struct block_row_key *prefix)
 {
     struct block_row_key end = *prefix;
     while (end.n && end.p[end.n - 1] == 0xff)
@@ -558,7 +560,7 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
     if (!i)
         return -ENOMEM;
     i->prefix = *prefix;
-    i->end = behind(prefix);
+    i->end = prefix_end(prefix);
     i->read = rocks_read_options_new(ROCKS_ALL);
     if (i->end.n)
         rocksdb_readoptions_set_iterate_upper_bound(i->read, (const char *)i->end.p, i->end.n);

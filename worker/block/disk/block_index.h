@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The index: the rows of block_format.h in one RocksDB with its write-ahead log on. A batch is applied whole or not at
- * all; after a crash a prefix of the batches is there, at least up to the last synced one (an index that ends before
- * its mark says so). Any thread. Everything may block, except a get that says it must not.
+ * all; after a crash a prefix of the batches is there, at least up to the last synced one (index.mark detects
+ * an index that ends earlier). Any thread. Everything may block, except a get that says it must not.
  *
  * Once RocksDB has lacked space, descriptors or memory, it refuses all writes until it is opened again. The index does that by itself,
  * and serves reads meanwhile. It gains space by deleting its ballast, a file without content. Iterators from before give -CV_BUSY.
@@ -29,49 +29,50 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
 struct block_index *block_index_free(struct block_index *x); /* NULL is fine */
 DEFINE_CLEANUP(struct block_index *, block_index_free)
 
-/* Make what can be read of an index that does not open readable again. Rows may be missing or older than they were. */
+/* Repair an index that does not open. Afterwards rows may be missing, or older than they were. */
 int block_index_repair(const char *path);
 
 /* Copy the row under key. Errors: -ENOENT; -CV_NOT_PREPARED it is not in memory and must_not_block. */
 int block_index_get(struct block_index *x, const struct block_row_key *key, bool must_not_block, void *row, size_t n);
 
-/* A sum (kinds u, m, B, D); 0 when there is none. */
+/* Read a sum row (kinds u, m, B, D). A missing row counts as 0. */
 int block_index_get_sum(struct block_index *x, const struct block_row_key *key, uint64_t *ret);
 
 /* Batches are cheap and for one thread. The functions that add to it cannot fail. */
 struct block_batch *block_batch_new(void); /* NULL: no memory */
 struct block_batch *block_batch_free(struct block_batch *b);
 DEFINE_CLEANUP(struct block_batch *, block_batch_free)
-void block_batch_put(struct block_batch *b, const struct block_row_key *key, void *row, size_t n); /* finishes row */
+void block_batch_put(struct block_batch *b, const struct block_row_key *key, void *row, size_t n); /* sets its CRC */
 void block_batch_delete(struct block_batch *b, const struct block_row_key *key);
 void block_batch_add(struct block_batch *b, const struct block_row_key *key, int64_t delta); /* to a sum */
 int block_batch_count(const struct block_batch *b);
 void block_batch_clear(struct block_batch *b);
 
-/* Is a lack of space holding up all writes? An index opens also then. */
+/* Returns whether a lack of space holds up all writes. A full index can still be opened. */
 bool block_index_is_full(struct block_index *x);
 
-/* With waits, writes and syncs wait while the index is full. At first they fail with -CV_NO_SPACE or -EDQUOT. */
+/* With waits, writes and syncs wait while the index is full. By default they fail with -CV_NO_SPACE or -EDQUOT. */
 void block_index_wait_for_space(struct block_index *x, bool waits);
 
 /* Call it each second. It reopens a full index, and makes the ballast if twice its size is free.
  * Returns 1 if data may grow, or 0 if the index needs all free space. Errors: the index cannot be written any more. */
 int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes);
 
-/* Apply. With sync it, and all before it, is on disk on return. It waits for descriptors and memory. */
+/* Apply the batch. With sync, it and all earlier ones are on disk on return. It waits for descriptors and memory. */
 int block_index_write(struct block_index *x, struct block_batch *b, bool sync);
 
-/* Apply it before all later batches, as soon as a full index has space. Reads lack it until then. Only while one thread uses the index. */
+/* Apply the batch before all later ones, as soon as the full index has space. Until then reads do not see it. Call this
+ * only while a single thread uses the index. */
 int block_index_defer(struct block_index *x, struct block_batch *b);
 
-/* Everything written so far to disk. */
+/* Sync all batches that were written so far. */
 int block_index_sync(struct block_index *x);
 
-/* Number of the last change. */
+/* Returns the sequence number of the last change. */
 uint64_t block_index_sequence(struct block_index *x);
 
-/* Rows whose key begins with prefix, from key from (or the first if NULL) on. After block_iter_next() returned 1: a row;
- * 0: the end. */
+/* Iterate over the rows whose key begins with prefix, starting at from (NULL: at the first). block_iter_next() returns
+ * 1 for a row, and 0 at the end. */
 int block_iter_new(struct block_index *x, const struct block_row_key *prefix, const struct block_row_key *from,
                    struct block_iter **ret);
 struct block_iter *block_iter_free(struct block_iter *i);

@@ -113,7 +113,7 @@ int block_io_writev(int fd, const struct iovec *v, unsigned count, uint64_t offs
     for (size_t i = 0, left = (size_t)k; r == 0 && i < count; offset += v[i++].iov_len) {
         const size_t done = min(left, v[i].iov_len);
         left -= done;
-        if (done < v[i].iov_len) /* short: the rest piece by piece */
+        if (done < v[i].iov_len) /* a short write: write the rest piece by piece */
             r = block_io_write(fd, (const char *)v[i].iov_base + done, v[i].iov_len - done, offset + done);
     }
     return r;
@@ -192,7 +192,7 @@ int block_io_zero(int fd, uint64_t offset, uint64_t n)
 {
     CHECK(BLOCK_IO_ALLOCATE);
     int r = change_space(fd, FALLOC_FL_ZERO_RANGE, offset, n);
-    if (r != -EOPNOTSUPP) /* tmpfs has no such thing */
+    if (r != -EOPNOTSUPP) /* tmpfs lacks ZERO_RANGE */
         return r;
     r = block_io_punch(fd, offset, n);
     return r < 0 ? r : block_io_allocate(fd, offset, n);
@@ -271,7 +271,7 @@ int block_io_last_byte(int fd, uint64_t offset, uint64_t end, uint64_t *ret)
     return 0;
 }
 
-/* Where the file system does not list its extents (tmpfs): what is allocated and was never written does not count. */
+/* For file systems without a list of extents (tmpfs). Allocated space that was never written does not count. */
 static int count_data(int fd, uint64_t offset, uint64_t end, uint64_t *ret)
 {
     uint64_t sum = 0, data;

@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* What a test may hook. ALLOC and INDEX_* have no function here: their callers ask block_io_check() themselves. */
+/* The operations that a test may hook. ALLOC and INDEX_* have no function here: their callers call block_io_check(). */
 enum block_io_op {
     BLOCK_IO_ALLOC,
     BLOCK_IO_OPEN,
@@ -28,17 +28,17 @@ enum block_io_op {
     BLOCK_IO_LINK,
     BLOCK_IO_INDEX_READ,
     BLOCK_IO_INDEX_WRITE,
-    BLOCK_IO_INDEX_SYNC, /* asked besides INDEX_WRITE when a batch is to be synced */
+    BLOCK_IO_INDEX_SYNC, /* checked besides INDEX_WRITE when a batch is to be synced */
     BLOCK_IO_OPS
 };
 
 #define BLOCK_IO_SKIP 1
 
-/* Tests only, set before the store is used: called before each operation. Returns 0: continue; a negative code: fail with
- * it; BLOCK_IO_SKIP: pretend it was done (the sync that is not there). */
+/* Tests only, set before the store is used: called before each operation. Returns 0: continue; a negative code: fail
+ * with it; BLOCK_IO_SKIP: only pretend to do it, as a lost sync does. */
 extern int (*_Atomic block_io_hook)(enum block_io_op op);
 
-/* Tests only: the boot id to believe in instead of the kernel's. */
+/* Tests only: a boot id that replaces the kernel's. */
 extern const uint8_t *block_io_boot_id;
 extern uint64_t block_io_mount_id; /* the same for block_io_read_mount_id() */
 
@@ -48,7 +48,7 @@ static inline int block_io_check(enum block_io_op op)
     return hook ? hook(op) : 0;
 }
 
-/* Does this error say that the bytes (or the file) are lost, and nothing about the others? */
+/* Returns whether the error means that only these bytes, or this file, are lost. */
 static inline bool block_io_lost(int r)
 {
     return r == -EIO || r == -EUCLEAN || r == -EBADMSG;
@@ -67,15 +67,15 @@ int block_io_write(int fd, const void *p, size_t n, uint64_t offset);
 struct iovec;
 int block_io_writev(int fd, const struct iovec *v, unsigned count, uint64_t offset);
 int block_io_sync(int fd);                                       /* fdatasync */
-int block_io_flow(int fd, uint64_t offset, uint64_t n);          /* begin to write it back, promise nothing */
+int block_io_flow(int fd, uint64_t offset, uint64_t n);          /* start writeback; it promises no durability */
 int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);     /* the same, and wait for it */
 int block_io_sync_dir(int dir_fd, const char *name);             /* fsync of a folder */
-int block_io_punch(int fd, uint64_t offset, uint64_t n);         /* to zeros, the file keeps its size */
-int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* space on the disk; the file may grow */
-int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* the same, and zeros whatever is there */
+int block_io_punch(int fd, uint64_t offset, uint64_t n);         /* make a hole; the file keeps its size */
+int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* allocate disk space; the file may grow */
+int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* the same, and zero the range */
 int block_io_truncate(int fd, uint64_t size);                    /* ftruncate */
-int block_io_unlink(int dir_fd, const char *name);               /* no such name is fine */
-int block_io_link(int dir_fd, const char *from, const char *to); /* an existing name is fine */
+int block_io_unlink(int dir_fd, const char *name);               /* a missing name is no error */
+int block_io_link(int dir_fd, const char *from, const char *to); /* an existing name is no error */
 
 /* The size of the largest file that the file system of fd allows. It moves the descriptor's offset. */
 uint64_t block_io_file_bytes_max(int fd);
@@ -84,24 +84,24 @@ uint64_t block_io_file_bytes_max(int fd);
  * the largest file. If that is refused too, as on a full disk, and with may_write, it overwrites them. */
 int block_io_erase(int fd, uint64_t offset, uint64_t end, bool may_write);
 
-/* syncfs, and whether it reports every failure here: on a local file system, since Linux 5.17. */
+/* syncfs, and whether syncfs reports every failure here. It does on a local file system, since Linux 5.17. */
 int block_io_sync_all(int dir_fd);
 bool block_io_sync_all_works(int dir_fd);
 
-/* The first data at or after offset, and the first hole after that; both are end when there is none before it. What is
- * allocated and was never written is a hole. */
+/* Find the first data at or after offset, and the first hole after that data. Both are `end` if there is no data before
+ * `end`. Space that is allocated but was never written counts as a hole. */
 int block_io_data(int fd, uint64_t offset, uint64_t end, uint64_t *ret_data, uint64_t *ret_hole);
 
-/* Where the last byte of [offset, end) that is not zero ends; offset if there is none. */
+/* Find the end of the last non-zero byte in [offset, end). *ret is offset if there is none. */
 int block_io_last_byte(int fd, uint64_t offset, uint64_t end, uint64_t *ret);
 
 /* How much of [offset, offset + n) is allocated on the disk. */
 int block_io_allocated(int fd, uint64_t offset, uint64_t n, uint64_t *ret);
 
-/* A whole small file of n bytes: written beside, synced, renamed. */
+/* Replace a small file with n bytes: write a temporary file, sync it, and rename it. */
 int block_io_replace(int dir_fd, const char *name, const void *p, size_t n);
 
-/* Remove a folder and all in it. No such name is fine. */
+/* Remove a folder with its contents. A missing folder is no error. */
 int block_io_remove_tree(int dir_fd, const char *name);
 
 /* The kernel's boot id, 16 bytes. */

@@ -5,7 +5,7 @@
 #include "base/cleanup.h"
 #include "worker/block/block_store.h"
 
-/* While it is worked on: as many as one change can make of them. */
+/* A working copy, with a slot for the extra stretch that one change can make. */
 struct work {
     struct block_stretch at[BLOCK_STRETCHES + 1];
     int n;
@@ -24,8 +24,8 @@ static void put(struct block_stretches *s, const struct work *w, int skip)
         s->at[i - skip] = w->at[i];
 }
 
-/* In order, with [from, to) in its place. */
-static struct work with(const struct block_stretches *s, uint32_t from, uint32_t to)
+/* Returns the sorted stretches with [from, to) merged in. */
+static struct work merged_with(const struct block_stretches *s, uint32_t from, uint32_t to)
 {
     struct work w = {0};
     for (int i = 0; i < BLOCK_STRETCHES; i++) {
@@ -52,7 +52,7 @@ static struct work with(const struct block_stretches *s, uint32_t from, uint32_t
 
 bool block_stretches_add(struct block_stretches *s, uint32_t from, uint32_t to)
 {
-    struct work w = with(s, from, to);
+    struct work w = merged_with(s, from, to);
     if (w.n > BLOCK_STRETCHES)
         return false;
     put(s, &w, 0);
@@ -61,7 +61,7 @@ bool block_stretches_add(struct block_stretches *s, uint32_t from, uint32_t to)
 
 void block_stretches_force(struct block_stretches *s, uint32_t from, uint32_t to)
 {
-    struct work w = with(s, from, to);
+    struct work w = merged_with(s, from, to);
     if (w.n > BLOCK_STRETCHES) {
         int best = 0;
         for (int i = 1; i + 1 < w.n; i++)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A few stretches of bytes of one block, in order, none touching another, empty ones last. On disk as in memory. Pure. */
+/*
+ * A small set of byte ranges ("stretches") of one block. They are sorted and do not touch; empty ones come last. The
+ * disk has the same layout as memory. No I/O.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -20,20 +23,20 @@ static inline bool block_stretches_any(const struct block_stretches *s)
     return s->at[0].to > 0;
 }
 
-/* [from, to) belongs to them. false: all slots are in use; then nothing changed. */
+/* Add [from, to). Returns false, and changes nothing, if all slots are in use. */
 bool block_stretches_add(struct block_stretches *s, uint32_t from, uint32_t to);
 
-/* The same, and the two next to each other with the least between them become one when all slots are in use. */
+/* The same, but if all slots are in use, it merges the two closest neighbours. */
 void block_stretches_force(struct block_stretches *s, uint32_t from, uint32_t to);
 
-/* [from, to) does not. When that makes one too many, the lowest goes. Returns whether anything changed. */
+/* Remove [from, to). If that leaves one stretch too many, the lowest is dropped. Returns whether anything changed. */
 bool block_stretches_sub(struct block_stretches *s, uint32_t from, uint32_t to);
 
-/* The first that has bytes of [from, to), cut to it. false: none. */
+/* Find the first stretch that overlaps [from, to), clipped to that range. false: none. */
 bool block_stretches_find(const struct block_stretches *s, uint32_t from, uint32_t to, struct block_stretch *ret);
 
-/* Does one of them reach beyond [from, to) on both sides? */
+/* Returns whether one stretch reaches beyond [from, to) on both sides. */
 bool block_stretches_surround(const struct block_stretches *s, uint32_t from, uint32_t to);
 
-/* Chunks they touch. */
+/* Returns the mask of the chunks that the stretches touch. */
 uint64_t block_stretches_chunks(const struct block_stretches *s);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CRCs of a chunk's 64 KiB units as its bytes come in: within a unit in order, the units in any order. A unit that begins
- * again at its start counts anew. Pure.
+ * Computes the CRCs of a chunk's 64 KiB units while its bytes arrive. The bytes of a unit must come in order; the units
+ * may come in any order. Bytes at a unit's start begin its CRC anew. No I/O.
  */
 #pragma once
 
@@ -18,11 +18,11 @@ struct block_units {
 /* Would n bytes at offset within the chunk be in order? */
 bool block_units_fit(const struct block_units *u, uint32_t offset, uint32_t n);
 
-/* They came. */
+/* Add n bytes at offset to the CRCs. */
 void block_units_add(struct block_units *u, uint32_t offset, const void *p, uint32_t n);
 
 /* Are the first length bytes of the chunk complete? */
 bool block_units_complete(const struct block_units *u, uint32_t length);
 
-/* Go on with zeros from byte from to byte to. */
+/* Add zeros for the bytes [from, to). */
 void block_units_zeros(struct block_units *u, uint32_t from, uint32_t to);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Verifying sealed chunks against the CRCs in the index. */
+/* Verifies checksummed chunks against the CRCs in the index. */
 #include "worker/block/read/block_check.h"
 
 #include <fcntl.h>
@@ -34,7 +34,8 @@ int block_check_entry(const struct block *b, uint32_t ret_crc[BLOCK_CHUNK_UNITS]
     return 0;
 }
 
-/* Read length bytes from at and compare unit by unit. crc NULL: can they be read? *ret_short: the file ended before. */
+/* Read length bytes from `at`, and compare each unit with crc. crc NULL: only check that they can be read. *ret_short:
+ * the file ended early. */
 static int compare(int fd, uint64_t at, uint32_t length, const uint32_t *crc, bool *ret_short)
 {
     void *unit cleanup(freep) = block_io_alloc(BLOCK_UNIT_BYTES);
@@ -45,7 +46,7 @@ static int compare(int fd, uint64_t at, uint32_t length, const uint32_t *crc, bo
         size_t got = 0;
         int r = block_io_read(fd, unit, n, at + u * BLOCK_UNIT_BYTES, &got);
         if (block_io_lost(r))
-            return -CV_DATA_DAMAGED; /* the disk says so itself */
+            return -CV_DATA_DAMAGED; /* the disk reports the loss itself */
         if (r < 0)
             return r;
         *ret_short |= got < n;
@@ -56,7 +57,7 @@ static int compare(int fd, uint64_t at, uint32_t length, const uint32_t *crc, bo
     return 0;
 }
 
-/* Read a chunk of a claimed block and compare it with the index. from_disk: not what the page cache has of it. */
+/* Read a chunk of a claimed block and compare it with the index. from_disk: evict it from the page cache first. */
 static int read_chunk(struct block_store *s, struct block *b, uint32_t chunk, bool from_disk, uint32_t *ret_length,
                       bool *ret_short)
 {
@@ -115,7 +116,7 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk)
         b->damaged |= bit;
         b->checked &= ~bit;
         block_trust_announce(s, b);
-        if (is_truncated) /* what is written again makes the rest of it a hole */
+        if (is_truncated) /* a later write would turn the lost part into a hole */
             block_trust_withdraw_file(s, b->file);
     }
     pthread_mutex_unlock(&s->lock);
@@ -137,7 +138,7 @@ int block_check_settle(struct block_store *s, struct block *b)
     return written ? -CV_DATA_DAMAGED : clean ? -ENODATA : 0;
 }
 
-/* An earlier cut shows in the CRCs of these chunks, and a later one has to show in the size. Lock held. */
+/* An earlier truncation shows in the CRCs of these chunks. A later one must show in the file's size. Lock held. */
 static void guard_by_size(struct block_store *s, struct block *b, uint64_t chunks, uint64_t size)
 {
     const uint32_t in_file = b->packed ? 0 : block_bytes_below(b, size);

@@ -4,12 +4,11 @@
 
 #include "worker/block/state/block_state.h"
 
-/* Verify a chunk of a claimed block against the index; one that is open has to be readable. In memory: checked, or damaged. Lock
- * not held, BLOCKING.
- * Returns 0 fine, -CV_DATA_DAMAGED it does not match (clean or not), other errors. */
+/* Verify a chunk of a claimed block against the index, and mark it as checked or damaged in memory. An open chunk only
+ * has to be readable. Lock not held, BLOCKING. Errors: -CV_DATA_DAMAGED a mismatch, also in clean data; others. */
 int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk);
 
-/* What becomes of the damaged chunks of a claimed block: clean ones are dropped (-ENODATA), written ones stay flagged
+/* Deal with the damaged chunks of a claimed block: clean ones are dropped (-ENODATA), written ones stay flagged
  * (-CV_DATA_DAMAGED). 0: there are none. BLOCKING. */
 int block_check_settle(struct block_store *s, struct block *b);
 
@@ -18,10 +17,10 @@ int block_check_settle(struct block_store *s, struct block *b);
  * Errors: -CV_DATA_DAMAGED; -ENODATA one has to be fetched; those of block_size_before_write(). */
 int block_check_before_change(struct block_store *s, struct block *b, uint64_t chunks);
 
-/* The CRCs of a sealed chunk from its row. BLOCKING, unless must_not_block.
- * Errors: -ENOENT there is no such row: the index is damaged if the block is claimed; else the chunk may be on its way out. */
+/* Read the CRCs of a checksummed chunk from its row. BLOCKING, unless must_not_block. Errors: -ENOENT there is no such
+ * row: the index is damaged if the block is claimed; else the chunk may be on its way out. */
 int block_check_row(struct block_store *s, const struct block *b, uint32_t chunk, bool must_not_block,
                     uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length);
 
-/* Those of a packed block, which memory has. Lock held, or the block claimed. Returns 0. */
+/* Get the CRCs of a packed block, which are in memory. Lock held, or the block claimed. Returns 0. */
 int block_check_entry(const struct block *b, uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fills: content on its way from an under file system. A fill owns its chunks (bit in `filling`) and their reserved
- * space until each is sealed or the fill ends. Large files are written in place; a small one is collected in memory and
- * appended to a segment when it is sealed.
+ * A fill stores content that arrives from an under file system. A fill owns its chunks (bit in `filling`) and their
+ * reserved space until each is checksummed or the fill ends. Large files are written in place; a small one is collected
+ * in memory and appended to a segment when it is complete.
  */
 #include "worker/block/read/block_fill.h"
 
@@ -30,13 +30,13 @@ static bool to_be_packed(const struct block_key *key, const struct block_shape *
 
 /* ---- beginning: each step on the claimed block ---- */
 
-/* Whatever is here of another version goes, if it may. */
-static int make_way(struct block_store *s, struct block *b, const struct block_key *key,
-                    const struct block_shape *place, uint64_t range)
+/* Drop the chunks of another version, and damaged clean ones, if nothing needs them. */
+static int drop_other_version(struct block_store *s, struct block *b, const struct block_key *key,
+                              const struct block_shape *place, uint64_t range)
 {
     pthread_mutex_lock(&s->lock);
     bool other = b->exists && (b->version != key->version ||
-                               /* the same content, of which we knew another part of the zeros at its end */
+                               /* the same version, but stored with a different number of zeros at its end */
                                ((b->present || b->filling) && !block_dirty(b) && b->length != place->length));
     uint64_t drop = other ? b->present : b->damaged & ~b->written & range;
     bool exported = b->file && !b->packed && block_file_exported(s, b->file);
@@ -47,14 +47,14 @@ static int make_way(struct block_store *s, struct block *b, const struct block_k
         r = -ESTALE;
     else if (other && (block_dirty(b) || b->filling || b->writers || (b->readers && !exported && !b->packed)))
         r = -CV_BUSY;
-    else if (b->filling && !b->file && !to_be_packed(key, place)) /* a small version is on its way to a segment */
+    else if (b->filling && !b->file && !to_be_packed(key, place)) /* a small version is being filled into a segment */
         r = -CV_BUSY;
     pthread_mutex_unlock(&s->lock);
     return r < 0 || !drop ? r : block_drop(s, b, drop);
 }
 
-/* The block's state for this fill's version. A block may exist without a chunk (a fill that was killed leaves that, and so
- * does the eviction of what was written): its row still names what it was. Returns whether the row says something else now. Lock held. */
+/* Set the block's state to this fill's version. A killed fill, or the eviction of formerly written data, leaves a block
+ * without chunks whose row still names the old version. Returns whether the row must change. Lock held. */
 static bool set_version(const struct block_fill *f)
 {
     struct block *b = f->block;
@@ -72,7 +72,7 @@ static bool set_version(const struct block_fill *f)
     return changed;
 }
 
-/* Rows before bytes: block, file, and that something is pending. */
+/* Commit the block row, the file row and the pending row before any byte is written. */
 static int begin_in_file(struct block_fill *f)
 {
     struct block_store *s = f->s;
@@ -118,8 +118,8 @@ static int begin_packed(struct block_fill *f)
     return 0;
 }
 
-/* Which chunks are this fill's, and what they will be charged. */
-static uint64_t choose(struct block_fill *f, uint64_t range, uint64_t *ret_bytes)
+/* Returns the chunks that this fill has to fetch. *ret_bytes: what they will be charged. */
+static uint64_t choose_chunks(struct block_fill *f, uint64_t range, uint64_t *ret_bytes)
 {
     struct block_store *s = f->s;
     struct block *b = f->block;
@@ -141,15 +141,15 @@ static int begin(struct block_fill *f, uint64_t range)
 {
     struct block_store *s = f->s;
     uint64_t bytes = 0;
-    int r = make_way(s, f->block, &f->key, &f->place, range);
+    int r = drop_other_version(s, f->block, &f->key, &f->place, range);
     if (r < 0)
         return r;
-    f->mine = choose(f, range, &bytes);
+    f->mine = choose_chunks(f, range, &bytes);
     if (!f->mine)
         return -EALREADY;
     pthread_mutex_lock(&s->lock);
     bool pack = to_be_packed(&f->key, &f->place) && !f->written && !block_dirty(f->block) && !f->block->file;
-    f->space = f->written || block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN; /* a writer needs it */
+    f->space = f->written || block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN; /* for a writer */
     pthread_mutex_unlock(&s->lock);
     if (pack)
         return begin_packed(f);
@@ -257,7 +257,7 @@ struct block_fill *block_fill_begin_absent(struct block_store *s, const struct b
 
 static bool owns(const struct block_fill *f, uint32_t chunk)
 {
-    return __atomic_load_n(&f->mine, __ATOMIC_RELAXED) >> chunk & 1; /* other chunks may be sealed meanwhile */
+    return __atomic_load_n(&f->mine, __ATOMIC_RELAXED) >> chunk & 1; /* other threads may clear other bits */
 }
 
 /* Bytes of a chunk that come from the source. */
@@ -303,7 +303,8 @@ static int note_piece(struct block_fill *f, uint32_t offset, const void *p, uint
 int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint32_t n)
 {
     if (!f->file) {
-        /* Only now: the many fills that wait for a store hold no memory, and this is still in the processor's cache. */
+        /* Allocate only now: fills that wait for a store then hold no memory, and the buffer stays in the CPU's
+         * cache. */
         f->packed = f->packed ?: block_io_alloc(f->place.length);
         int r = f->packed ? note_piece(f, offset, p, n) : -CV_NO_SPACE;
         if (r == 0)
@@ -318,9 +319,9 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
     return block_size_fill(f->s, f->file, p, n, at) ?: note_piece(f, offset, p, n);
 }
 
-/* ---- sealing ---- */
+/* ---- checksums ---- */
 
-/* Its row is written. Claimed, and lock held. */
+/* Update the block in memory after its packed row is written. Claimed, and lock held. */
 static void become_packed(struct block_fill *f, struct block_file *segment, const struct block_entry *e)
 {
     struct block_store *s = f->s;
@@ -338,7 +339,7 @@ static void become_packed(struct block_fill *f, struct block_file *segment, cons
     s->stats.filled_bytes += f->place.length;
 }
 
-/* Returns how many have got their rows. It waits for no claim while it has another. */
+/* Returns how many of the fills have got their rows. It waits only for the first claim, and only tries the others. */
 static int commit_packed(struct block_fill *const *fills, const struct block_entry *entries, int count,
                          struct block_file *segment)
 {
@@ -470,8 +471,8 @@ int block_fill_checksum(struct block_fill *f, uint32_t chunk, const uint32_t *cr
 
 /* ---- the end ---- */
 
-/* What was not sealed leaves nothing behind. Claimed. */
-static int give_up(struct block_fill *f)
+/* Punch the chunks that were not checksummed, and release their space. Claimed. */
+static int discard_unfinished(struct block_fill *f)
 {
     struct block_store *s = f->s;
     struct block *b = f->block;
@@ -488,7 +489,7 @@ static int give_up(struct block_fill *f)
     return r;
 }
 
-/* The last fill of a block ends: nothing pending, and no row for nothing. Claimed. */
+/* After a block's last fill, delete its pending row, and its block row if that describes nothing. Claimed. */
 static void settle(struct block_fill *f)
 {
     struct block_store *s = f->s;
@@ -534,7 +535,7 @@ struct block_fill *block_fill_end(struct block_fill *f)
         b->filling &= ~f->mine;
     pthread_mutex_unlock(&s->lock);
     if (f->file) {
-        if (f->mine && give_up(f) < 0)
+        if (f->mine && discard_unfinished(f) < 0)
             log_debug("fill of inode %llu: gave up, space not punched", (unsigned long long)f->key.inode);
         settle(f);
         pthread_mutex_lock(&s->lock);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A fill from the inside, for block_copy.c. */
+/* The inside of a fill, which stores fetched chunks in a block. block_copy.c uses it too. */
 #pragma once
 
 #include "worker/block/state/block_state.h"
@@ -12,11 +12,11 @@ struct block_fill {
     struct block_key key;
     struct block_shape place;
     uint64_t mine;    /* chunks this fill still owns */
-    uint64_t touched; /* of them: something was written */
+    uint64_t touched; /* those of them that were written to */
     uint32_t fetched; /* bytes of the block that come from the source; zeros follow */
-    uint32_t length;  /* of the block when it began */
+    uint32_t length;  /* of the block when the fill began */
     uint32_t first;
-    uint32_t doubts; /* of the file when it began: after one more, the chunks are verified before they are read */
+    uint32_t doubts; /* file.doubts when the fill began: if that rises, the chunks are verified before they are read */
     enum block_space_for space;
     bool pinned, written, grown, ahead;
     void *packed;               /* length bytes */

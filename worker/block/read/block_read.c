@@ -12,7 +12,8 @@
 #include "worker/block/state/block_trust.h"
 #include "worker/block/state/block_use.h"
 
-/* After a failed sync, that includes what the next start will find torn. A bundle has its CRCs. Lock held. */
+/* Returns the torn ranges. After a failed sync they include what the next start will find torn. Bundles have CRCs
+ * instead. Lock held. */
 static struct block_stretches torn_of(const struct block_store *s, const struct block *b)
 {
     struct block_stretches torn = b->torn;
@@ -90,7 +91,7 @@ int block_prepare(struct block_store *s, uint64_t inode, uint32_t index)
 
 enum verdict { READ_OK, READ_ABSENT, READ_UNCHECKED, READ_DAMAGED };
 
-static enum verdict judge(const struct block *b, uint32_t chunk, uint64_t zeros, unsigned flags)
+static enum verdict chunk_verdict(const struct block *b, uint32_t chunk, uint64_t zeros, unsigned flags)
 {
     uint64_t bit = 1ull << chunk;
     if (zeros & bit)
@@ -104,7 +105,7 @@ static enum verdict judge(const struct block *b, uint32_t chunk, uint64_t zeros,
     return (flags & BLOCK_READ_UNCHECKED) && !(b->doubt & bit) ? READ_OK : READ_UNCHECKED;
 }
 
-/* Bytes from offset that may be read now; 0 with *ret_why. */
+/* Returns how many bytes from offset may be read now. If none, *ret_why has the reason. */
 static uint32_t readable(const struct block_store *s, const struct block *b, uint32_t offset, uint32_t length,
                          unsigned flags, enum verdict *ret_why)
 {
@@ -119,7 +120,7 @@ static uint32_t readable(const struct block_store *s, const struct block *b, uin
     }
     while (at < end) {
         uint32_t chunk = at / BLOCK_CHUNK_BYTES;
-        *ret_why = judge(b, chunk, zeros, flags);
+        *ret_why = chunk_verdict(b, chunk, zeros, flags);
         if (*ret_why != READ_OK)
             break;
         at = (chunk + 1) * BLOCK_CHUNK_BYTES;
@@ -128,8 +129,8 @@ static uint32_t readable(const struct block_store *s, const struct block *b, uin
 }
 
 /* Lock held. */
-static int find(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length, unsigned flags,
-                struct block_read *ret)
+static int find_readable(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length,
+                         unsigned flags, struct block_read *ret)
 {
     struct block *b = block_find(s, key->inode, key->index);
     if (!b || b->loading)
@@ -164,8 +165,9 @@ static int find(struct block_store *s, const struct block_key *key, uint32_t off
     return 0;
 }
 
-/* A reader with checksums of its own needs no response. It still brings in pages that others would trust, and one look for each chunk
- * that it enters is enough for that. Lock held, but not all the time. */
+/* Returns whether the chunks are still trusted. A reader that checks the CRCs itself needs no trust. It still brings in
+ * pages that other readers would trust, and one check for each chunk that it enters covers that. Lock held, but
+ * released meanwhile. */
 static bool is_still_good(struct block_store *s, struct block *b, uint32_t offset, uint32_t n, unsigned flags)
 {
     bool checks = flags & BLOCK_READ_UNCHECKED, enters = (offset + n - 1) % BLOCK_CHUNK_BYTES < n;
@@ -181,7 +183,7 @@ int block_read_begin(struct block_store *s, const struct block_key *key, uint32_
     if (length == 0)
         return -EINVAL;
     pthread_mutex_lock(&s->lock);
-    int r = find(s, key, offset, length, flags, ret);
+    int r = find_readable(s, key, offset, length, flags, ret);
     bool doubted = r == 0 && ret->length && !is_still_good(s, ret->block, offset, ret->length, flags);
     r = doubted ? -CV_NOT_PREPARED : r;
     s->stats.hits += r == 0;
@@ -201,7 +203,7 @@ void block_read_end(struct block_store *s, struct block_read *r)
     assert(r->block->readers > 0);
     if (--r->block->readers == 0)
         pthread_cond_broadcast(&s->changed);
-    r->block->refs++; /* so that it goes in one place when it is worth nothing */
+    r->block->refs++; /* so that block_unhold_locked() frees a block that is empty */
     block_unhold_locked(s, r->block);
     block_file_unuse_locked(s, r->file);
     pthread_mutex_unlock(&s->lock);
@@ -229,15 +231,16 @@ static bool is_here(const struct block *b, const struct block_key *key)
     return b->exists && b->version == key->version;
 }
 
-/* Nothing changes a block while its chunks are verified, so the threads that do it share one claim. None joins while a change waits.
- * Lock held, but not all the time. */
+/* Nothing changes a block while its chunks are verified, so the verifying threads share one claim. No thread joins
+ * while a change waits. Lock held, but released meanwhile. */
 static int check_beside_others(struct block_store *s, struct block *b, const struct block_key *key, uint32_t chunk,
                                unsigned flags)
 {
     const uint64_t bit = 1ull << chunk;
     while (b->busy && (!b->checking || b->checking & bit || b->claimants))
         pthread_cond_wait(&s->changed, &s->lock);
-    if (b->lost || !is_here(b, key) || !b->file || b->file->missing || judge(b, chunk, 0, flags) != READ_UNCHECKED)
+    if (b->lost || !is_here(b, key) || !b->file || b->file->missing ||
+        chunk_verdict(b, chunk, 0, flags) != READ_UNCHECKED)
         return 0;
     b->busy = true;
     b->checking |= bit;
@@ -252,7 +255,7 @@ static int check_beside_others(struct block_store *s, struct block *b, const str
     return r;
 }
 
-/* Lock held, but not all the time. */
+/* Lock held, but released meanwhile. */
 static int settle_damage(struct block_store *s, struct block *b, const struct block_key *key)
 {
     block_claim(s, b);
@@ -290,7 +293,7 @@ int block_read_prepare(struct block_store *s, const struct block_key *key, uint3
     return r;
 }
 
-/* One pread. *ret_doubt: it failed, or the file ended before the stretch did. Errors: -EAGAIN the file was cut meanwhile. */
+/* One pread. *ret_doubt: it failed, or the file ended early. Errors: -EAGAIN the file was truncated meanwhile. */
 static int read_once(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length,
                      unsigned flags, bool *ret_doubt)
 {
@@ -329,7 +332,7 @@ int block_read_with(struct block_store *s, const struct block_key *key, uint32_t
     r = 0;
     for (uint32_t c = offset / BLOCK_CHUNK_BYTES; r == 0 && c * BLOCK_CHUNK_BYTES < end; c++)
         if ((r = block_read_verify(s, key, c)) == -ENODATA)
-            r = 0; /* dropped, as it will turn out, or one that never was: zeros */
+            r = 0; /* a dropped chunk, which the next read notices, or one of zeros */
     r = r < 0 ? r : read_once(s, key, offset, p, length, flags, &doubt); /* the file ends where only zeros follow */
     return r == -EAGAIN ? -CV_BUSY : r;
 }
@@ -339,16 +342,17 @@ int block_read(struct block_store *s, const struct block_key *key, uint32_t offs
     return block_read_with(s, key, offset, p, length, 0);
 }
 
-/* ---- CRCs for readers who check themselves ---- */
+/* ---- CRCs for readers that verify the data themselves ---- */
 
-/* Is there a CRC of this chunk, says memory. Lock held. */
+/* Returns whether the chunk is checksummed, according to the block's state in memory. Lock held. */
 static bool has_checksum(const struct block *b, const struct block_key *key, uint32_t chunk)
 {
     return chunk < 64 && b->exists && b->version == key->version && b->present & ~b->open & ~b->damaged & 1ull << chunk;
 }
 
-/* Read the row of a chunk. Unless the block is claimed the chunk may be dropped meanwhile: what was read counts if memory still
- * has the chunk. Errors: -ENOENT memory has the chunk, the index has no row of it. Lock held, but not while the row is read. */
+/* Read the row of a chunk. An unclaimed block may drop the chunk meanwhile, so the row counts only if memory still has
+ * the chunk. Errors: -ENOENT memory has the chunk, the index has no row of it. Lock held, but not while the row is
+ * read. */
 static int read_crcs(struct block_store *s, const struct block *b, const struct block_key *key, uint32_t chunk,
                      bool must_not_block, uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length)
 {
@@ -379,7 +383,7 @@ int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t
     int r = read_crcs(s, b, key, chunk, !may_block, ret_crc, ret_length);
     if (r == -ENOENT && !may_block) {
         r = -CV_NOT_PREPARED;
-    } else if (r == -ENOENT) { /* dropped and filled again, or damage: with the block claimed it can only be damage */
+    } else if (r == -ENOENT) { /* damage, or a refill: the claim rules out the refill */
         block_claim(s, b);
         r = read_crcs(s, b, key, chunk, false, ret_crc, ret_length);
         block_unclaim(s, b);

@@ -12,7 +12,7 @@
 
 struct move {
     struct block *block;   /* claimed and held */
-    struct block_file *to; /* held; NULL: it goes */
+    struct block_file *to; /* the new segment, held; NULL: the entry is dropped */
     uint32_t offset;
     uint64_t checksum_seq;
 };
@@ -73,7 +73,7 @@ static int meet_hand(struct clearing *c)
     return passes ? -CV_BUSY : 0;
 }
 
-/* Copy an entry to the survivors. -CV_BAD_CHECKSUM: it is damaged and goes. */
+/* Copy an entry to the survivors' segment. Errors: -CV_BAD_CHECKSUM the entry is damaged, and is to be dropped. */
 static int copy_entry(struct clearing *c, struct move *m, const struct block_entry_head *head, uint64_t offset)
 {
     size_t n = 0;
@@ -123,7 +123,7 @@ static void put_move(struct clearing *c, const struct move *m, const struct bloc
     }
 }
 
-/* Write the batch; then memory follows. On error memory stays as it was. */
+/* Commit the batch, then update the blocks in memory. After an error they stay as they were. */
 static int flush_moves(struct clearing *c, int r)
 {
     struct block_store *s = c->s;
@@ -188,7 +188,7 @@ static int clear_entry(struct clearing *c, const struct block_entry_head *head, 
     return c->count == MOVE_MAX ? flush_moves(c, 0) : 0;
 }
 
-/* All entries in turn. One with a damaged head hides those after it: they go with the segment. */
+/* Copy or drop each entry. A damaged head hides the entries after it, which are then deleted with the segment. */
 static int clear_entries(struct clearing *c)
 {
     uint64_t at = sizeof(struct block_segment_head);
@@ -212,7 +212,7 @@ static int clear_entries(struct clearing *c)
     return flush_moves(c, r);
 }
 
-/* What is resident of it and was hidden by damage: gone too. Then the segment itself. */
+/* Drop the resident blocks that a damaged head has hidden. Then delete the segment itself. */
 static int finish_clearing(struct clearing *c)
 {
     struct block_store *s = c->s;
@@ -238,7 +238,7 @@ static int finish_clearing(struct clearing *c)
     block_file_put_going(s, c->batch, f, c->length);
     block_batch_delete(c->batch, &dead);
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
-    if (!block_file_out(s, f)) /* as put_going saw it: the file is claimed */
+    if (!block_file_out(s, f)) /* as in block_file_put_going(): the file is claimed */
         block_batch_add(c->batch, &used, -(int64_t)c->length);
     int r = block_store_commit(s, c->batch, true);
     if (r == 0)
@@ -249,7 +249,7 @@ static int finish_clearing(struct clearing *c)
     return r;
 }
 
-/* May its entries be gone through? Lock held. */
+/* Returns whether the segment may be cleared now. Lock held. */
 static bool may_clear(const struct block_store *s, const struct block_file *f, enum block_segment_why why)
 {
     return !f->writers && (why != BLOCK_SEGMENT_NOT_OUT || !block_file_out(s, f));

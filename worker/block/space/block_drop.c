@@ -73,7 +73,7 @@ static int use_before_drop(struct block_store *s, struct block *b, bool punch_ex
     return r == -ENOENT || block_io_lost(r) ? 0 : r;
 }
 
-/* The file ends at `from`, unless it has something beyond `to`, or a fill may add that. */
+/* Truncate the file at `from`, unless it has data beyond `to`, or a fill may add such data. */
 static int shorten(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to)
 {
     pthread_mutex_lock(&s->lock);
@@ -143,7 +143,7 @@ static void forget_written(struct block *b)
     b->blank = 0;
 }
 
-/* The rows of chunks, and the block's own when nothing is left. Lock held. */
+/* Add the deletion of the chunks' rows to the batch, and of the block's rows when nothing is left. Lock held. */
 static void put_drop(struct block_store *s, struct block_batch *batch, struct block *b, uint64_t chunks, bool last,
                      bool forget)
 {
@@ -187,7 +187,7 @@ int block_drop_settled(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
-        return 0; /* the next start looks again */
+        return 0; /* the pending row stays for the next start */
     block_drop_put_settled(batch, b);
     return block_store_commit(s, batch, false);
 }
@@ -210,7 +210,7 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
         pthread_mutex_unlock(&s->lock);
         return block_retire(s, f, b);
     }
-    if (!packed && b->readers) { /* they would read zeros; new ones find nothing from here on */
+    if (!packed && b->readers) { /* they would read zeros; later readers find no chunk */
         pthread_mutex_unlock(&s->lock);
         return -CV_BUSY;
     }
@@ -358,7 +358,7 @@ static int check_one_block(struct block_store *s, uint64_t inode)
     return r > 0 ? -EAGAIN : block_store_index_error(s, r);
 }
 
-/* The names go first. A crash then leaves only rows, and the removal comes again. Block and file claimed. */
+/* Unlink the names first. A crash then leaves only rows, and the master repeats the removal. Block and file claimed. */
 static int drop_with_file(struct block_store *s, struct block *b, struct block_file *f)
 {
     struct block_row_key key = block_key_file(f->key, s->dir.identity.directory_id);
@@ -369,7 +369,7 @@ static int drop_with_file(struct block_store *s, struct block *b, struct block_f
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    f->retired = true; /* so nothing is pending. It stays in the table while it has its row */
+    f->retired = true; /* so no pending row is added. It stays in the table while it has its row */
     put_forgotten(s, batch, b);
     pthread_mutex_unlock(&s->lock);
     block_batch_delete(batch, &key);
@@ -400,7 +400,7 @@ int block_drop_deleted(struct block_store *s, struct block_file *f)
     return r;
 }
 
-/* Before the block is loaded: the file says how long it is. */
+/* Complete a truncation before the block is loaded, because loading takes the block's length from the file. */
 static int recover_truncation(struct block_store *s, struct block_file *f, uint32_t index, uint32_t truncated_length)
 {
     if (truncated_length == BLOCK_NOT_TRUNCATED)

@@ -3,7 +3,7 @@
  * The hand of the eviction clock. It goes round all backing files in order of inode and block, then all segments, and
  * again. It reads the order from the index, so it needs nothing in memory and continues where it was after a restart.
  * The policy is in block_evict.h. One thread at a time (evict_lock). It never waits for a claimed block, because a
- * thread that evicts to make room has claims of its own.
+ * thread that evicts to make space has claims of its own.
  *
  * The hand goes round all blocks, and then all segments. In a loop (block_evict.h), it cools only 3 % of the store for
  * the chunks that pass through.
@@ -24,19 +24,19 @@
 #include "worker/block/state/block_use.h"
 
 #define BATCH_FILES 32 /* whole files that share one synced batch */
-#define BATCH_STEPS 64 /* and then at the latest: whoever wants one of them waits */
-#define POLL_MS     2  /* who waits for a long eviction goes on as soon as that has made room */
-#define POLL_MAX_MS 64 /* but it looks less and less often */
+#define BATCH_STEPS 64 /* steps after which the batch is committed, since users of its files wait */
+#define POLL_MS     2  /* a thread that waits for a long eviction polls whether there is space */
+#define POLL_MAX_MS 64 /* and polls less and less often */
 
 struct pass {
     struct block_freed freed;
-    uint64_t counted;  /* of freed.now: in the store's cooling */
+    uint64_t counted;  /* the part of freed.now that store.cooling has counted */
     uint64_t waiting;  /* bytes of the files in the batch */
-    uint32_t held_for; /* steps since the first of them was taken */
+    uint32_t held_for; /* steps since the first file joined the batch */
     uint32_t rounds;   /* times the hand came to the beginning since something was freed */
-    bool hard;         /* nothing else is left: files whose descriptors are out, and clean chunks of written blocks */
-    bool lowered;      /* since the beginning: something will come closer to going */
-    bool in_use;       /* since the beginning: something clean stayed */
+    bool hard;         /* last resort: also evict files that clients have open, and clean chunks of written blocks */
+    bool lowered;      /* in this round, some data has come closer to eviction */
+    bool in_use;       /* in this round, some clean data has stayed */
     bool over;         /* another round would be in vain */
     struct block_batch *batch;
     struct block_retire files[BATCH_FILES];
@@ -66,7 +66,7 @@ static int flush(struct block_store *s, struct pass *p)
 }
 
 /* The hand passes over a block that stays. Returns those of the chunks that are cold. Lock held. */
-static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
+static uint64_t cool_block(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
 {
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
     block_heat_pass(&b->heat, &s->cooling, &s->loop, block_use_time(s), b->used_stamp, chunks,
@@ -77,17 +77,17 @@ static uint64_t lower(struct block_store *s, struct pass *p, struct block *b, ui
     return cold;
 }
 
-static void lower_file(struct block_store *s, struct pass *p, struct block_file *f)
+static void cool_file(struct block_store *s, struct pass *p, struct block_file *f)
 {
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &f->blocks) {
         struct block *b = list_entry(e, struct block, of_file);
-        lower(s, p, b, b->present);
+        cool_block(s, p, b, b->present);
     }
     pthread_mutex_unlock(&s->lock);
 }
 
-/* 1: it goes with the batch; 0: it stays. */
+/* Returns 1 if the file is evicted with the batch, and 0 if it stays. */
 static int retire_cold(struct block_store *s, struct pass *p, struct block_file *f)
 {
     int r = block_retire_prepare(s, f, NULL, true, p->batch, &p->files[p->count]);
@@ -113,7 +113,7 @@ static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint
     uint64_t cold = 0, bytes = 0, clean = !block_dirty(b) || p->hard ? block_clean_chunks(b) : 0;
     bool mine = clean && !b->readers && !b->writers && block_try_claim(s, b);
     if (mine) {
-        cold = lower(s, p, b, clean);
+        cold = cool_block(s, p, b, clean);
         bytes = block_charge(b, cold);
     } else {
         p->in_use |= clean != 0;
@@ -137,9 +137,9 @@ static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint
     return r == -CV_BUSY ? 0 : r;
 }
 
-/* ---- the way round ---- */
+/* ---- the round ---- */
 
-/* The first two block rows of a file from index on: *ret_count of them. *ret_first is the content of the first. */
+/* Find up to two block rows of a file from index on: *ret_count of them. *ret_first is the first row. */
 static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, uint32_t ret_index[2], int *ret_count,
                        struct block_row_block *ret_first)
 {
@@ -156,7 +156,7 @@ static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, ui
     return r < 0 ? r : 0;
 }
 
-/* Rounds that free nothing end all exceptions. */
+/* After several rounds that freed nothing, the hand no longer spares prefetched or old data. */
 static bool may_keep(const struct pass *p)
 {
     return !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2;
@@ -177,8 +177,8 @@ static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_
     return kept;
 }
 
-/* The hand is on inode, at hand_index. Files whose descriptors are out go whole or not at all, and last: nothing is free before
- * those are closed. */
+/* Visit the file of this inode, at hand_index. Files that clients have open are evicted whole or not at all. They go
+ * last, since their space is free only after the descriptors are closed. */
 static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
 {
     struct block_file *f;
@@ -189,7 +189,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
         r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
     if (r < 0)
         return r;
-    /* These only choose the way. Retiring and dropping check them again. */
+    /* These flags only choose the method. Retiring and dropping check them again. */
     pthread_mutex_lock(&s->lock);
     const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
     pthread_mutex_unlock(&s->lock);
@@ -199,7 +199,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     } else if (f->exists && exported) {
         r = p->hard || !out ? retire_cold(s, p, f) : 0;
         if (r == 0)
-            lower_file(s, p, f);
+            cool_file(s, p, f);
     } else if (f->exists && s->hand_index == 0 && count == 1) {
         r = retire_cold(s, p, f);
         if (r == 0)
@@ -214,7 +214,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     return r < 0 ? r : 0;
 }
 
-/* One step among backing files; 0 at their end. */
+/* Visit the next backing file. Returns 0 if there is none. */
 static int step_files(struct block_store *s, struct pass *p)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_FILE), key;
@@ -234,7 +234,7 @@ static int step_files(struct block_store *s, struct pass *p)
     return r < 0 ? r : 1;
 }
 
-/* A segment stays. */
+/* Note that a segment stays. */
 static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
 {
     struct block_file *f;
@@ -244,7 +244,7 @@ static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &f->blocks)
         p->in_use |= block_clean_chunks(list_entry(e, struct block, of_file)) != 0;
-    p->lowered |= p->in_use; /* perhaps: the segment knows */
+    p->lowered |= p->in_use; /* perhaps: only meet_hand() knows */
     block_file_unhold_locked(s, f);
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -296,7 +296,7 @@ static void count_freed(struct block_store *s, struct pass *p)
 static void begin_round(struct pass *p)
 {
     p->rounds++;
-    p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX; /* the first one began somewhere */
+    p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX; /* the first round was partial */
     if (!p->over)
         p->lowered = p->in_use = false;
 }
@@ -319,25 +319,25 @@ static int step(struct block_store *s, struct pass *p)
     return r;
 }
 
-/* What is free with so many bytes more. What becomes free later only counts when there is nothing else. */
-static uint64_t enough(const struct pass *p, uint64_t more)
+/* Returns the freed bytes plus `more`. Bytes that become free later count only as a last resort. */
+static uint64_t freed_with(const struct pass *p, uint64_t more)
 {
     return p->freed.now + more + (p->hard ? p->freed.later : 0);
 }
 
-/* Go on until at least bytes are free, now or later, or the hand went round in vain. With hard all that is clean goes in the
- * end, and p->in_use says whether something stayed. evict_lock held. */
-static int run(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
+/* Evict until at least `bytes` are free, now or later, or the hand went round in vain. With hard it evicts all clean
+ * data in the end, and p->in_use says whether some stayed. evict_lock held. */
+static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;
     p->batch = batch;
     int r = 0;
-    while (r >= 0 && !p->over && enough(p, 0) < bytes) {
+    while (r >= 0 && !p->over && freed_with(p, 0) < bytes) {
         uint64_t before = p->freed.now;
         p->held_for += p->count > 0;
-        r = enough(p, p->waiting) >= bytes || p->held_for > BATCH_STEPS ? flush(s, p) : step(s, p);
+        r = freed_with(p, p->waiting) >= bytes || p->held_for > BATCH_STEPS ? flush(s, p) : step(s, p);
         if (p->freed.now > before || (p->over && hard && !p->hard)) {
             p->hard |= p->over;
             p->rounds = 0;
@@ -353,8 +353,8 @@ static int run(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
     return r < 0 ? r : last;
 }
 
-/* The hand went round in vain. Will there be room without it? */
-static int judge(struct block_store *s, const struct pass *p)
+/* The hand went round in vain. Returns -CV_BUSY if space may become free soon, else -CV_NO_SPACE. */
+static int error_after_vain_round(struct block_store *s, const struct pass *p)
 {
     pthread_mutex_lock(&s->lock);
     bool soon = p->in_use || s->filling || block_space_leaving(s);
@@ -362,14 +362,15 @@ static int judge(struct block_store *s, const struct pass *p)
     return soon ? -CV_BUSY : -CV_NO_SPACE;
 }
 
-/* evict_lock held. Nothing has changed since the hand went round in vain. What is in use may be free by now, without a word. */
-static bool knows_better(struct block_store *s, uint64_t need, uint64_t clean_news)
+/* Returns whether nothing has changed since the hand last went round in vain. Data in use can become evictable without
+ * notice, so -CV_BUSY expires. evict_lock held. */
+static bool is_still_vain(struct block_store *s, uint64_t need, uint64_t clean_news)
 {
     return s->vain && need >= s->vain_bytes && clean_news == s->vain_news &&
            (s->vain == -CV_NO_SPACE || clock_ns() < s->vain_until_ns);
 }
 
-/* So much more is freed, so that not every fill has to evict. In a loop, free room costs hits. */
+/* Returns how much extra an eviction frees, so that not every fill has to evict. In a loop, free space costs hits. */
 static uint64_t margin_of(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -394,17 +395,17 @@ int block_hand_make_space(struct block_store *s, uint64_t bytes)
     p->freed.later = block_space_leaving(s);
     pthread_mutex_unlock(&s->lock);
     uint64_t need = r < 0 ? 0 : block_space_missing(s, bytes), start = clock_ns();
-    if (need && knows_better(s, need, news)) {
+    if (need && is_still_vain(s, need, news)) {
         r = s->vain;
     } else if (need) {
-        r = run(s, need + margin, true, p);
+        r = run_hand(s, need + margin, true, p);
         bool vain = r == 0 && p->freed.now < need && block_space_missing(s, bytes);
         if (vain)
-            r = judge(s, p);
+            r = error_after_vain_round(s, p);
         s->vain = vain ? r : 0;
         s->vain_bytes = need;
         s->vain_news = news;
-        s->vain_until_ns = clock_ns() + 4 * (clock_ns() - start); /* so most of the time is for others */
+        s->vain_until_ns = clock_ns() + 4 * (clock_ns() - start); /* so vain rounds take at most a fifth of the time */
     }
     pthread_mutex_unlock(&s->evict_lock);
     return block_store_index_error(s, r);
@@ -416,7 +417,7 @@ int block_hand_evict(struct block_store *s, uint64_t bytes, bool hard, uint64_t 
     if (!p)
         return -ENOMEM;
     pthread_mutex_lock(&s->evict_lock);
-    int r = run(s, bytes, hard, p);
+    int r = run_hand(s, bytes, hard, p);
     pthread_mutex_unlock(&s->evict_lock);
     *ret_freed = p->freed.now;
     return r < 0 ? block_store_index_error(s, r) : p->freed.now >= bytes ? 0 : -CV_NO_SPACE;

@@ -4,8 +4,8 @@
 
 #include "worker/block/state/block_core.h"
 
-/* Evict until bytes can be reserved. Errors: -CV_NO_SPACE nothing more can go; -CV_BUSY it is in use now. */
+/* Evict until bytes can be reserved. Errors: -CV_NO_SPACE nothing is evictable; -CV_BUSY the rest is in use. */
 int block_hand_make_space(struct block_store *s, uint64_t bytes);
 
-/* Free bytes; hard: if need be also by unlinking files whose descriptors are out. Errors: -CV_NO_SPACE it was less. */
+/* Evict `bytes`. With hard it may also unlink files that clients have open. Errors: -CV_NO_SPACE it freed less. */
 int block_hand_evict(struct block_store *s, uint64_t bytes, bool hard, uint64_t *ret_freed);

@@ -4,7 +4,7 @@
 
 #include "worker/block/state/block_space.h"
 
-/* Reserve bytes, evicting if need be. Clean data gives way to written data: it takes no more than half of the capacity on its way
- * in, and nothing that written data waits for. Lock not held, no file held, BLOCKING.
- * Errors: -CV_NO_SPACE; -CV_BUSY (for written data) there will be room soon: ask again. */
+/* Reserve bytes, evicting if need be. Clean data gives way to written data: running fills take at most half of the
+ * capacity, and no space that written data waits for. Lock not held, no file held, BLOCKING. Errors: -CV_NO_SPACE;
+ * -CV_BUSY (for written data) there will be space soon, so retry. */
 int block_reserve_space(struct block_store *s, uint64_t bytes, enum block_space_for what);

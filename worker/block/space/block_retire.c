@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dropping a whole backing file with all its blocks: eviction of small ones, and of any whose descriptors left. */
+/* Drops a whole backing file with all its blocks. Eviction does that to small files, and to exported ones. */
 #include "worker/block/space/block_retire.h"
 
 #include "base/bytes.h"
@@ -7,7 +7,7 @@
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_use.h"
 
-static bool may_go(struct block_store *s, const struct block_file *f, const struct block *b, bool only_cold)
+static bool may_retire(struct block_store *s, const struct block_file *f, const struct block *b, bool only_cold)
 {
     if (b->pinned || b->lost || b->filling || b->writers || block_dirty(b))
         return false;
@@ -33,7 +33,7 @@ static int add_block(struct block_store *s, struct block_retire *x, uint32_t ind
         return r;
     pthread_mutex_lock(&s->lock);
     bool claimed = b == x->held || block_try_claim(s, b);
-    if (!claimed || b->file != x->file || !may_go(s, x->file, b, only_cold)) {
+    if (!claimed || b->file != x->file || !may_retire(s, x->file, b, only_cold)) {
         if (claimed && b != x->held)
             block_unclaim(s, b);
         if (b != x->held)
@@ -60,7 +60,7 @@ static int add_blocks(struct block_store *s, struct block_retire *x, bool only_c
     return r;
 }
 
-/* The rows of one block go with the batch; one that was written here once keeps its epoch. Lock held. */
+/* Add the deletion of a block's rows to the batch. A block that was once written here keeps its epoch. Lock held. */
 static void put_block(struct block_store *s, struct block_retire *x, struct block_batch *batch, struct block *b)
 {
     uint64_t bytes = block_charge(b, b->present);
@@ -92,14 +92,14 @@ static void leave_memory(struct block_store *s, struct block *b)
     block_attach(s, b, NULL);
 }
 
-/* Rows and memory in one step, so that every reader either is seen here or finds nothing. Errors: -CV_BUSY somebody began to
- * read since the blocks were claimed. */
+/* Change the batch and memory under one lock, so that every reader is either noticed here or finds nothing. Errors:
+ * -CV_BUSY somebody began to read since the blocks were claimed. */
 static int take_blocks(struct block_store *s, struct block_retire *x, bool only_cold, struct block_batch *batch)
 {
     int r = 0;
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; r == 0 && i < x->count; i++)
-        r = may_go(s, x->file, x->blocks[i], only_cold) ? 0 : -CV_BUSY;
+        r = may_retire(s, x->file, x->blocks[i], only_cold) ? 0 : -CV_BUSY;
     for (uint32_t i = 0; r == 0 && i < x->count; i++) {
         put_block(s, x, batch, x->blocks[i]);
         if (only_cold)
@@ -135,7 +135,7 @@ int block_retire_prepare(struct block_store *s, struct block_file *f, struct blo
     return 0;
 }
 
-static void let_go(struct block_store *s, struct block_retire *x)
+static void release_claims(struct block_store *s, struct block_retire *x)
 {
     for (uint32_t i = 0; i < x->count; i++) {
         struct block *b = x->blocks[i];
@@ -153,7 +153,7 @@ static void let_go(struct block_store *s, struct block_retire *x)
 void block_retire_abort(struct block_store *s, struct block_retire *x)
 {
     pthread_mutex_lock(&s->lock);
-    let_go(s, x);
+    release_claims(s, x);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -165,7 +165,7 @@ int block_retire_finish(struct block_store *s, struct block_retire *x)
     pthread_mutex_unlock(&s->lock);
     int r = block_file_unlink(s, x->file, x->bytes);
     pthread_mutex_lock(&s->lock);
-    let_go(s, x);
+    release_claims(s, x);
     pthread_mutex_unlock(&s->lock);
     block_files_bury(s);
     return r;

@@ -4,16 +4,16 @@
 
 #include "worker/block/state/block_state.h"
 
-/* Dropping all blocks of a backing file in two steps, so that many files share one synced batch. prepare claims the file
- * and its blocks, adds to the batch, and takes the blocks' data out of memory: from then on nobody finds it. After the commit
- * finish unlinks the file; abort lets go when the commit failed, and the store with it. All blocks must be clean,
- * unpinned, not being filled or written, and, if its descriptors are not out, not being read; with only_cold such as
- * the hand would take. held: a block of it the caller has claimed, or NULL. BLOCKING.
- * Errors: -CV_BUSY it is not so; -ENOENT the file is gone. Then nothing has changed. */
+/* Drops all blocks of a backing file in two steps, so that many files share one synced batch. block_retire_prepare()
+ * claims the file and its blocks, adds to the batch, and hides the blocks' data in memory. After the commit,
+ * block_retire_finish() unlinks the file. If the commit has failed, and the store with it, block_retire_abort()
+ * releases the claims. All blocks must be clean, unpinned, and not being filled or written. Unless the file is
+ * exported, nobody may read them. With only_cold they must be cold. held: a block that the caller has claimed, or NULL.
+ * BLOCKING. Errors, which change nothing: -CV_BUSY a block does not qualify; -ENOENT the file is gone. */
 struct block_retire {
     struct block_file *file;
     struct block *held;
-    struct block **blocks; /* claimed and held by us, but for `held` */
+    struct block **blocks; /* we have claimed and held them, except `held` */
     uint32_t count, capacity;
     uint64_t bytes;
 };
@@ -22,5 +22,5 @@ int block_retire_prepare(struct block_store *s, struct block_file *f, struct blo
 int block_retire_finish(struct block_store *s, struct block_retire *x);
 void block_retire_abort(struct block_store *s, struct block_retire *x);
 
-/* All of it for one file. */
+/* Prepare, commit and finish for one file. */
 int block_retire(struct block_store *s, struct block_file *f, struct block *held);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Segments: small clean files one after the other. The full size of a segment is charged when it is begun, its length
- * when it is closed. Two are appended to: one by fills, one by the survivors of eviction, which may use what is held back.
+ * A segment stores small clean files one after the other. Its full size is charged when it is begun, and its real
+ * length when it is closed. Two segments are open: one for fills, and one for the entries that survive an eviction,
+ * which may use the space that is set aside for them.
  */
 #include "worker/block/space/block_segment.h"
 
@@ -43,7 +44,7 @@ static void add_used(struct block_store *s, struct block_batch *batch, int64_t d
     block_batch_add(batch, &used, delta);
 }
 
-/* Nothing more comes: charge what it has become. Claimed. */
+/* Close the segment, and reduce its charge to its real length. Claimed. */
 static int close_segment(struct block_store *s, struct block_file *f, uint64_t charged, uint64_t length)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -89,7 +90,7 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
         add_used(s, batch, s->options.segment_bytes);
         r = block_store_commit(s, batch, false);
     }
-    if (r < 0) { /* its name stays as a creating row */
+    if (r < 0) { /* its creating row stays, so the next start unlinks it */
         f->exists = false;
         block_file_unuse(s, f);
         block_file_unhold(s, f);
@@ -99,11 +100,11 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
     return 0;
 }
 
-/* Nothing more is appended to the writer's segment. Rolling. */
+/* Close the writer's segment. The caller has set w->rolling. */
 static int leave_segment(struct block_store *s, struct block_seg_writer *w)
 {
     pthread_mutex_lock(&s->lock);
-    block_file_claim(s, w->file); /* who exports it changes the same row */
+    block_file_claim(s, w->file); /* an export changes the same row */
     pthread_mutex_unlock(&s->lock);
     int r = close_segment(s, w->file, s->options.segment_bytes, align_up(w->at));
     pthread_mutex_lock(&s->lock);
@@ -117,7 +118,7 @@ static int leave_segment(struct block_store *s, struct block_seg_writer *w)
     return r;
 }
 
-/* The writer's segment is full or there is none: the next one. Rolling. */
+/* Give the writer a new segment, because it has none or a full one. The caller has set w->rolling. */
 static int roll(struct block_store *s, struct block_seg_writer *w)
 {
     uint64_t size = s->options.segment_bytes;
@@ -256,7 +257,7 @@ int block_segment_recover(struct block_store *s)
             r = fstat(f->fd, &st) < 0 ? -errno : 0;
             block_file_unuse(s, f);
         } else if (r == -ENOENT) {
-            r = 0; /* its blocks find out */
+            r = 0; /* readers of its blocks will find it missing */
         }
         if (r == 0)
             r = close_segment(s, f, row.bytes, min(align_up((uint64_t)st.st_size), row.bytes));

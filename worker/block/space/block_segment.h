@@ -10,9 +10,9 @@ struct block_entry {
     uint32_t offset; /* where it was appended */
 };
 
-/* Append up to BLOCK_PACK_MAX small files; they are written, not synced. Returns how many have fitted into one segment, at least one.
- * Lock not held, BLOCKING. *ret_file is held and stays, whatever is evicted, until block_segment_appended(): when the blocks say that
- * their data is there, or it is not needed. */
+/* Append up to BLOCK_PACK_MAX small files; they are written, not synced. Returns how many have fitted into one segment,
+ * at least one. Lock not held, BLOCKING. *ret_file is held and safe from eviction. Call block_segment_appended() once
+ * the blocks point to their data, or no longer need it. */
 int block_segment_append(struct block_store *s, struct block_seg_writer *w, struct block_entry *entries, unsigned count,
                          struct block_file **ret_file);
 void block_segment_appended(struct block_store *s, struct block_file *f); /* lock held */
@@ -20,5 +20,5 @@ void block_segment_appended(struct block_store *s, struct block_file *f); /* loc
 /* Close a segment that is being appended to. BLOCKING. Errors: -CV_BUSY it is being closed. */
 int block_segment_close(struct block_store *s, uint64_t id, uint64_t *ret_length);
 
-/* At start: close what was being appended to. BLOCKING. */
+/* At start: close the segments that were being appended to. BLOCKING. */
 int block_segment_recover(struct block_store *s);

@@ -10,10 +10,10 @@
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 
-/* Of one bundle. */
+/* The sweep's state for one bundle. */
 struct sweep {
     struct block_file *file; /* held; NULL: none yet */
-    bool open, full;         /* it is in use; it will get no more entries */
+    bool open, full;         /* we have the file in use; it will get no more entries */
     bool refused;            /* a punch failed, as on a full disk: the rows stay for the next sweep */
     uint32_t from, to;       /* still to be punched */
     uint64_t bytes, rows;    /* that the batch frees and deletes */
@@ -47,7 +47,7 @@ static void punch(struct sweep *w)
         w->refused = true;
 }
 
-/* Whoever has claimed the block may not have moved it in memory yet. */
+/* Also true for a claimed block: the claiming thread may not have moved it in memory yet. */
 static bool may_be_read(struct block_store *s, uint64_t inode)
 {
     pthread_mutex_lock(&s->lock);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The garbage of bundles. */
+/* Frees the garbage of bundles: the pages of entries that were removed or have moved. */
 #pragma once
 
 #include "worker/block/state/block_core.h"

@@ -13,17 +13,17 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define BLOCK_AROUND_BYTES (UINT64_C(256) << 10) /* cloud disks count so much as one request */
+#define BLOCK_AROUND_BYTES (UINT64_C(256) << 10) /* cloud disks count this much as one request */
 #define BLOCK_AROUND_READS 32u                   /* cold reads for one estimate */
 
 struct block_around {
-    uint64_t first_read;             /* of this estimate */
-    uint32_t pass_bytes, used_bytes; /* read around; read by programs since that began */
+    uint64_t first_read;             /* number of this estimate's first read */
+    uint32_t pass_bytes, used_bytes; /* bytes read around in this pass; bytes that programs read meanwhile */
     uint8_t reads;
     bool fits;
 };
 
-/* Should this cold read bring its neighbours? number: it counts the cold reads of all segments, on all disks. */
+/* Should this cold read bring its neighbours? `number` counts the cold reads of all segments, on all disks. */
 static inline bool block_around_miss(struct block_around *a, uint64_t number, uint32_t segment_bytes,
                                      uint64_t memory_bytes)
 {
@@ -39,7 +39,7 @@ static inline bool block_around_miss(struct block_around *a, uint64_t number, ui
     return true;
 }
 
-/* A program has read them, from memory or from the disk. */
+/* Count bytes that a program has read, from memory or from the disk. */
 static inline void block_around_use(struct block_around *a, uint32_t bytes, uint32_t segment_bytes)
 {
     a->used_bytes += a->pass_bytes ? bytes : 0;

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "worker/block/state/block_heal.h"
 
-#define IDS_MIN                 64ull /* taken with one sync: more when many files are made */
+#define IDS_MIN                 64ull /* file ids reserved with one sync; more when many files are made */
 #define IDS_MAX                 1024ull
 #define CHECKSUM_SEQS_AT_A_TIME (1u << 16)
 #define QUIET_NS                (10 * NS_PER_S) /* between warnings of errors that fail only requests */
@@ -50,7 +50,7 @@ int block_store_fail_sync(struct block_store *s, int r, const char *what)
     s->sync_failed = true;
     pthread_mutex_unlock(&s->lock);
     block_store_fail(s, r, what);
-    block_generations_change_all(s->generations); /* readers with descriptors ask again */
+    block_generations_change_all(s->generations); /* makes readers with descriptors ask the worker again */
     block_dir_note_failed_sync(&s->dir);
     return r;
 }
@@ -125,7 +125,7 @@ int block_store_mark(struct block_store *s, bool at_once)
     pthread_mutex_unlock(&s->sync_lock);
     if (r < 0)
         block_store_io_error(s, r, "writing the index mark");
-    return disk_error_condemns(r) ? r : 0; /* the mark that is there is right, too, only older */
+    return disk_error_condemns(r) ? r : 0; /* the old mark stays valid */
 }
 
 int block_store_sync_index(struct block_store *s)
@@ -136,7 +136,7 @@ int block_store_sync_index(struct block_store *s)
 
 /* ---- numbers ---- */
 
-/* Raise the limits: of file ids together with their creating rows. Called by one thread at a time (limit_busy). */
+/* Raise the limits of file ids and checksum_seq, and write the creating rows. One thread at a time (limit_busy). */
 static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seqs)
 {
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();

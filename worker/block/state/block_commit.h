@@ -4,17 +4,18 @@
 
 #include "worker/block/state/block_file.h"
 
-/* Before a change begins. Errors: -CV_STOPPING the directory has left service; -CV_NO_SPACE the change would wait for a full index. */
+/* Call it before a change begins. Errors: -CV_STOPPING the directory has left service; -CV_NO_SPACE the change would
+ * wait for a full index. */
 int block_store_check(struct block_store *s);
 
-/* block_store_fail() for a sync. The kernel has dropped what it could not write, and will not say so again. So that gives errors
- * from now on, and the next open acts as after a power cut. BLOCKING. */
+/* block_store_fail() for a failed sync. The kernel has dropped the pages that it could not write, and reports that only
+ * once. So that data gives errors from now on, and the next open acts as after a power cut. BLOCKING. */
 int block_store_fail_sync(struct block_store *s, int r, const char *what);
 
-/* Judge an error of an index call: damage is remembered for the next open. Returns r. */
+/* Filter an error of an index call: damage fails the store, and the next open heals it. Returns the error. */
 int block_store_index_error(struct block_store *s, int r);
 
-/* block_index_write, judged. */
+/* block_index_write(), where an error takes the directory out of service. */
 int block_store_commit(struct block_store *s, struct block_batch *b, bool sync);
 
 /* The same for a batch that no read depends on, and that the next start would make again. A start with a full index defers it. */
@@ -26,8 +27,9 @@ int block_store_mark(struct block_store *s, bool at_once);
 /* A new file id; its creating row is on disk. Lock not held, BLOCKING. */
 int block_store_file_id(struct block_store *s, uint64_t *ret);
 
-/* f is to be synced when the mark moves next. Lock held. */
+/* Queue f to be synced when the sync mark next advances. Lock held. */
 void block_store_unsynced(struct block_store *s, struct block_file *f);
 
-/* A seal number for data that is written to f; f is synced before the mark reaches the number. NULL: it is on disk. */
+/* Get a checksum_seq for data that is written to f. The store syncs f before the sync mark reaches that number. f NULL:
+ * the data is on disk already. */
 int block_store_next_checksum_seq(struct block_store *s, struct block_file *f, uint64_t *ret);

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which chunks are evicted first. Pure: no I/O and no lock. The store runs it on its blocks, and block_curve.c on a sample.
+ * The eviction policy: which chunks go first. Pure: no I/O and no lock. The store runs it on its blocks, and
+ * block_curve.c on a sample.
  *
  * Each chunk counts its readers, up to 3, in two bits. At 0 or 1 it is *cold*: read once, as by a scan. Above that it is *warm*.
- * The hand takes cold chunks. It cools warm ones only while cold ones are less than a tenth of what it meets, so a scan of any length
- * passes through that tenth. The store remembers what it has evicted lately: such a chunk returns at 1, and is warm at its first
- * read. These are the three queues of S3-FIFO (Yang et al., SOSP 2023), without a queue in memory. Chunks of a block that is not
- * in memory count as 0, except in a loop (block_use.h).
+ * The *hand* of the eviction clock takes cold chunks. It cools warm ones only while cold ones are less than a tenth of
+ * what it meets, so a scan of any length passes through that tenth. The store remembers what it has evicted lately:
+ * such a chunk returns at 1, and is warm at its first read. These are the three queues of S3-FIFO (Yang et al., SOSP
+ * 2023), without a queue in memory. Chunks of a block that is not in memory count as 0, except in a loop (block_use.h).
  *
  * Epochs over more data than the store holds would defeat that: each chunk returns, and displaces one that is needed as soon. So when
  * most fetched chunks are returning ones, the store is in a *loop*, and keeps what it has: all of that becomes warm, since
  * the chunks that were not read again yet are needed soonest. A chunk then returns warm only
- * if there is room, or if it returns early. Room comes from warm blocks that have been idle for longer than chunks take to return, as in
- * LIRS (Jiang and Zhang, SIGMETRICS 2002). Time is counted in evicted data.
+ * if there is space, or if it returns early. Space comes from warm blocks that have been idle for longer than chunks
+ * take to return, as in LIRS (Jiang and Zhang, SIGMETRICS 2002). Time is counted in evicted data.
  */
 #pragma once
 
@@ -26,14 +27,14 @@ struct block_heat {
     uint64_t low, high; /* bit c of each: the count of chunk c */
 };
 
-/* Chunks came in, or went. */
+/* Reset the counts of chunks that were fetched or evicted. */
 static inline void block_heat_reset(struct block_heat *h, uint64_t chunks)
 {
     h->low &= ~chunks;
     h->high &= ~chunks;
 }
 
-/* A reader came to these chunks; going on where it stopped is not coming again (the caller sees to that). */
+/* Count a reader of these chunks. The caller must not count a reader that only continues where it stopped. */
 static inline void block_heat_read(struct block_heat *h, uint64_t chunks)
 {
     uint64_t up = chunks & ~(h->low & h->high);
@@ -65,13 +66,13 @@ static inline void block_heat_make_warm(struct block_heat *h, uint64_t chunks)
     h->high |= chunks;
 }
 
-/* Those of the chunks that the hand would take. */
+/* Returns the cold ones of these chunks, which the hand would take. */
 static inline uint64_t block_heat_cold(const struct block_heat *h, uint64_t chunks)
 {
     return chunks & ~h->high;
 }
 
-/* Those that were read again twice. */
+/* Returns the chunks at 3, which were read again twice. */
 static inline uint64_t block_heat_hot(const struct block_heat *h)
 {
     return h->low & h->high;
@@ -84,12 +85,12 @@ static inline uint64_t block_heat_hot(const struct block_heat *h)
 
 struct block_cooling {
     uint64_t warm, cold; /* bytes that the hand has passed, and freed, in this round */
-    uint32_t share;      /* of BLOCK_COOLING_ALL: warm blocks that it cools */
+    uint32_t share;      /* the share of warm blocks to cool, out of BLOCK_COOLING_ALL */
     uint32_t owed;
-    uint32_t in_vain; /* rounds in a row that have freed nothing. What one cools, only the next frees */
+    uint32_t in_vain; /* rounds in a row that freed nothing. Cooled chunks are freed only a round later */
 };
 
-/* The hand passes so many warm bytes. Does it cool them? */
+/* Count warm bytes that the hand passes. Returns whether the hand cools them. */
 static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
 {
     if (!bytes)
@@ -107,10 +108,10 @@ static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
 #define BLOCK_LOOP_CAPACITIES   4u /* a chunk counts as returning until so much was evicted after it */
 
 struct block_loop {
-    double returning; /* share of the last fetches, about a sixteenth of the store */
-    double longest;   /* time between two uses of a returning chunk; it fades */
+    double returning; /* share of returning chunks in the last fetches (a sixteenth of the store) */
+    double longest;   /* longest time between two uses of a returning chunk; it decays */
     uint64_t space;   /* bytes that may return warm in this round */
-    bool begun;       /* and has not clearly ended */
+    bool begun;       /* a loop has begun, and has not clearly ended */
 };
 
 static inline bool block_loop_is_on(const struct block_loop *l)
@@ -118,7 +119,8 @@ static inline bool block_loop_is_on(const struct block_loop *l)
     return l->returning > 0.5;
 }
 
-/* So large a part of the store was fetched. away: since the last use of returning chunks. Returns whether a loop begins. */
+/* Note a fetch of the fraction `part` of the store. away: the time since a returning chunk was last used. Returns
+ * whether a loop begins. */
 static inline bool block_loop_note(struct block_loop *l, double part, bool returns, uint32_t away)
 {
     l->returning += (returns - l->returning) * part / (part + 1.0 / 16);
@@ -145,8 +147,9 @@ static inline void block_cooling_apply(const struct block_loop *l, struct block_
     (block_loop_is_on(l) ? block_heat_make_cold : block_heat_cool)(h, chunks);
 }
 
-/* The hand is at the beginning again. The less it has freed, the more it cools; in a loop only half of what is missing.
- * There each exchange costs a hit. So small differences change nothing, and a round that has cooled waits for what the next one frees. */
+/* Call it when the hand has finished a round. The less it has freed, the more it cools; in a loop only half of what is
+ * missing. In a loop each replacement costs a hit. So small differences change nothing, and after a round that has
+ * cooled, the hand waits to see what the next one frees. */
 static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
     const bool loops = block_loop_is_on(l);
@@ -164,13 +167,13 @@ static inline void block_cooling_round(struct block_cooling *c, struct block_loo
     c->warm = c->cold = 0;
 }
 
-/* A store holds one segment back, for what an eviction keeps. */
+/* Returns the size of a segment. A store reserves one segment for the entries that survive an eviction. */
 static inline uint32_t block_segment_bytes_of(uint64_t capacity)
 {
     return (uint32_t)min(max(capacity / 128, (uint64_t)1 << 20), (uint64_t)64 << 20);
 }
 
-/* Above the first the store evicts in the background, down to the second. In a loop, each free per cent costs hits. */
+/* The store evicts in the background from high water down to low water. In a loop, each free per cent costs hits. */
 static inline uint64_t block_loop_high_water(const struct block_loop *l, uint64_t capacity)
 {
     return capacity / 100 * (block_loop_is_on(l) ? 100 : 96);
@@ -184,7 +187,7 @@ static inline uint64_t block_loop_low_water(const struct block_loop *l, uint64_t
 /* ---- what depends on time ---- */
 
 #define BLOCK_IDLE_FACTOR 1.25 /* the oldest blocks of a loop are as old as its longest time */
-#define BLOCK_ROUNDS_MAX  8    /* one is a part, two find no cold chunk, two cool a chunk at 3, and the next takes it */
+#define BLOCK_ROUNDS_MAX  8 /* one round is partial, two find no cold chunk, two cool a chunk at 3, the next takes it */
 
 struct block_time {
     uint32_t stamp; /* units that the store has evicted */
@@ -196,22 +199,22 @@ static inline struct block_time block_time_of(uint64_t evicted_bytes, uint64_t c
     return (struct block_time){(uint32_t)(evicted_bytes / BLOCK_UNIT_BYTES), capacity};
 }
 
-/* The evicted chunks of a block. */
+/* Remembers the evicted chunks of a block. */
 struct block_ghost {
     uint32_t tag;        /* of inode and index */
-    uint32_t stamp;      /* when these went */
-    uint32_t used_stamp; /* and when their block was last used */
-    uint32_t read_stamp; /* units that the store had read when these went */
+    uint32_t stamp;      /* when the chunks were evicted */
+    uint32_t used_stamp; /* when their block was last used */
+    uint32_t read_stamp; /* units that the store had read at the eviction */
     uint64_t chunks;
 };
 
-/* Its chunks, until so many capacities were evicted after them. */
+/* Returns the ghost's chunks, or 0 once `capacities` times the capacity was evicted after them. */
 static inline uint64_t block_ghost_chunks(const struct block_ghost *g, struct block_time t, unsigned capacities)
 {
     return t.stamp - g->stamp <= capacities * (t.capacity / BLOCK_UNIT_BYTES) ? g->chunks : 0;
 }
 
-/* These chunks are fetched. Returns whether a loop begins: then make all that is cached warm. */
+/* Note a fetch of these chunks. Returns whether a loop begins: the caller must then make all cached chunks warm. */
 static inline bool block_heat_fill(struct block_heat *h, struct block_loop *l, struct block_time t,
                                    const struct block_ghost *g, uint64_t chunks, uint64_t bytes)
 {

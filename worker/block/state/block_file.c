@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resident files (backing files, segments and bundles): the table, their descriptors, creation and the ways they go. */
+/* Resident files (backing files, segments and bundles): the table, their descriptors, creation and deletion. */
 #include "worker/block/state/block_file.h"
 
 #include <fcntl.h>
@@ -10,7 +10,7 @@
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_space.h"
 
-#define CLOSE_CANDIDATES 16 /* descriptors looked at for one to close */
+#define CLOSE_CANDIDATES 16 /* descriptors that one search for a closable one checks */
 
 static struct block_file **bucket(struct block_store *s, enum block_file_type type, uint64_t key)
 {
@@ -53,7 +53,7 @@ struct block_file *block_file_hold_id(struct block_store *s, uint64_t id)
     return NULL;
 }
 
-/* Nobody knows it any more: to the graveyard, so that no close() happens under the lock. */
+/* Move an unused file to the graveyard, so that no close() happens under the lock. */
 static void forget_if_unused(struct block_store *s, struct block_file *f)
 {
     if (f->refs || f->users || f->loading || f->busy)
@@ -84,7 +84,7 @@ void block_files_bury(struct block_store *s)
     }
 }
 
-static struct block_file *make(struct block_store *s, enum block_file_type type, uint64_t key)
+static struct block_file *new_file(struct block_store *s, enum block_file_type type, uint64_t key)
 {
     struct block_file *f = block_io_check(BLOCK_IO_ALLOC) ? NULL : pool_alloc(&s->file_pool);
     if (!f)
@@ -134,14 +134,15 @@ static int load(struct block_store *s, struct block_file *f)
     return r == -ENOENT ? 0 : r;
 }
 
-/* The index finds no file by its id, so a file that is not resident misses its release. The worker may also have lost its list of
- * holders. So the file gives way like any other, but is never punched in this boot. Lock held; let go meanwhile. */
+/* The index finds no file by its id, so a file that is not resident misses its release. The worker may also have lost
+ * its list of holders. So such a file is evicted like any other, but is never punched in this boot. Lock held, but
+ * released meanwhile. */
 static void catch_up_on_release(struct block_store *s, struct block_file *f)
 {
     pthread_mutex_unlock(&s->lock);
     const bool held = s->options.is_held(s->options.arg, f->id);
     pthread_mutex_lock(&s->lock);
-    if (!held && !f->busy && block_file_out(s, f)) /* busy: a release is at work */
+    if (!held && !f->busy && block_file_out(s, f)) /* busy: a release is in progress */
         f->exported = s->boot ^ BLOCK_EXPORT_ENDS ^ BLOCK_EXPORT_IDLE;
 }
 
@@ -154,7 +155,7 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
         pthread_cond_wait(&s->changed, &s->lock);
     if (f) {
         f->refs++;
-    } else if (!(f = make(s, type, key))) {
+    } else if (!(f = new_file(s, type, key))) {
         r = -ENOMEM;
     } else {
         pthread_mutex_unlock(&s->lock);
@@ -218,8 +219,8 @@ bool block_file_out(const struct block_store *s, const struct block_file *f)
 
 /* ---- descriptors ---- */
 
-/* The next descriptor that can be closed, when there are too many: out of the table. -1: none; then *ret_sync is a file, now in
- * use, that has to be synced first, or NULL. Lock held. */
+/* If too many descriptors are open, take one that can be closed out of the table. Returns -1 if there is none. Then
+ * *ret_sync is NULL, or a file, now in use, that has to be synced first. Lock held. */
 static int closable_descriptor(struct block_store *s, struct block_file **ret_sync)
 {
     *ret_sync = NULL;
@@ -243,9 +244,9 @@ static int closable_descriptor(struct block_store *s, struct block_file **ret_sy
 }
 
 /* Close descriptors until there are not too many, or all others are in use. Lock not held, BLOCKING. */
-static void close_some(struct block_store *s)
+static void close_excess_descriptors(struct block_store *s)
 {
-    for (int tries = 0; tries < CLOSE_CANDIDATES; tries++) { /* one that is written again has to be synced again */
+    for (int tries = 0; tries < CLOSE_CANDIDATES; tries++) { /* a file that is written again needs another sync */
         struct block_file *f;
         pthread_mutex_lock(&s->lock);
         int fd = closable_descriptor(s, &f);
@@ -263,7 +264,7 @@ static void close_some(struct block_store *s)
     }
 }
 
-static void opened(struct block_store *s, struct block_file *f, int fd)
+static void add_descriptor(struct block_store *s, struct block_file *f, int fd)
 {
     f->fd = fd;
     file_view_allow(fd);
@@ -292,13 +293,13 @@ int block_file_use(struct block_store *s, struct block_file *f)
         f->missing = r == -ENOENT || block_io_lost(r);
         opens = r == 0;
         if (opens)
-            opened(s, f, fd);
+            add_descriptor(s, f, fd);
     }
     if (r == 0)
         f->users++;
     pthread_mutex_unlock(&s->lock);
     if (opens)
-        close_some(s);
+        close_excess_descriptors(s);
     return r;
 }
 
@@ -323,7 +324,7 @@ void block_file_named(struct block_store *s, struct block_file *f)
     f->fresh = true;
 }
 
-/* One sync of a folder is good for all names it had by then: of many new files the first to be synced pays for the others. */
+/* One sync of a folder covers all names that it had by then. So of many new files, only the first syncs the folder. */
 static int sync_folder(struct block_store *s, unsigned number, const char *name, uint64_t named)
 {
     pthread_mutex_lock(&s->lock);
@@ -332,32 +333,32 @@ static int sync_folder(struct block_store *s, unsigned number, const char *name,
     pthread_mutex_unlock(&s->lock);
     int r = done ? 0 : block_io_sync_dir(s->dir.fd, name);
     if (r < 0 || done)
-        return r == -ENOENT ? 0 : r; /* a cleaner has found it empty, so it has no name to sync */
+        return r == -ENOENT ? 0 : r; /* a cleaner has removed the empty folder */
     pthread_mutex_lock(&s->lock);
     s->folder_synced[number] = max(s->folder_synced[number], upto);
     pthread_mutex_unlock(&s->lock);
     return 0;
 }
 
-/* All that was written to f before is on disk, or the directory has left service. */
+/* On return all earlier writes to f are on disk, or the directory has left service. */
 static int sync_data(struct block_store *s, struct block_file *f, bool always)
 {
     pthread_mutex_lock(&s->lock);
     uint32_t wanted = f->changes;
     while (f->syncing)
         pthread_cond_wait(&s->changed, &s->lock);
-    if (!always && !s->failed && wanted && (int32_t)(f->synced - wanted) >= 0) { /* another one has done it meanwhile */
+    if (!always && !s->failed && wanted && (int32_t)(f->synced - wanted) >= 0) { /* another thread was faster */
         pthread_mutex_unlock(&s->lock);
         return 0;
     }
     f->syncing = true;
     f->changes +=
-        !f->changes && f->type == BLOCK_FILE_BUNDLE; /* what an earlier process left: one sync serves all entries */
+        !f->changes && f->type == BLOCK_FILE_BUNDLE; /* an earlier process's writes: one sync serves all entries */
     uint32_t changes = f->changes;
     pthread_mutex_unlock(&s->lock);
     int r = block_io_sync(f->fd);
     if (r < 0)
-        block_store_fail_sync(s, r, "sync of a data file"); /* before anybody else asks, and hears nothing of it */
+        block_store_fail_sync(s, r, "sync of a data file"); /* before another thread syncs and gets no error */
     pthread_mutex_lock(&s->lock);
     if (r == 0 && s->failed)
         r = -CV_STOPPING;
@@ -409,7 +410,7 @@ int block_file_sync_changes(struct block_store *s, struct block_file *f)
     return sync_file(s, f, false);
 }
 
-/* ---- coming ---- */
+/* ---- creation ---- */
 
 int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, uint8_t shift)
 {
@@ -431,10 +432,10 @@ int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, 
     f->written = f->missing = false;
     f->lost = false;
     f->knows_size = true;
-    opened(s, f, fd);
+    add_descriptor(s, f, fd);
     f->users++;
     pthread_mutex_unlock(&s->lock);
-    close_some(s);
+    close_excess_descriptors(s);
     return 0;
 }
 
@@ -455,7 +456,7 @@ int block_file_obtain(struct block_store *s, uint64_t inode, uint32_t block_byte
         pthread_mutex_unlock(&s->lock);
         if (!retired)
             break;
-        block_file_unhold(s, f); /* went while we waited: look again */
+        block_file_unhold(s, f); /* the file was deleted while we waited: retry */
     }
     if (f->exists) {
         r = f->lost ? -CV_DATA_DAMAGED : f->shift != shift ? -EINVAL : block_file_use(s, f);
@@ -543,7 +544,7 @@ void block_file_let_go(struct block_store *s, struct block_file *f)
     block_file_unhold(s, f);
 }
 
-/* ---- going ---- */
+/* ---- deletion ---- */
 
 void block_file_put_going(struct block_store *s, struct block_batch *batch, const struct block_file *f, uint64_t left)
 {
@@ -602,7 +603,7 @@ int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t byte
     pthread_mutex_unlock(&s->lock);
     int r = block_file_unlink_names(s, f);
     if (r < 0)
-        return r; /* the creating row stays: the next start does it */
+        return r; /* the creating row stays, so the next start unlinks the file */
     pthread_mutex_lock(&s->lock);
     if (block_file_out(s, f))
         block_space_left(s, (int64_t)bytes);
@@ -613,13 +614,13 @@ int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t byte
 
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
-        return 0; /* then, too */
+        return 0; /* the next start deletes the row */
     struct block_row_key key = block_key_u64(BLOCK_ROW_CREATING, f->id);
     block_batch_delete(batch, &key);
     return block_store_commit(s, batch, false);
 }
 
-/* Does any block have data in f, says the index. */
+/* Returns 1 if the index has a block with data in f, else 0 or an error. */
 static int in_use(struct block_store *s, struct block_file *f)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key), key;
@@ -647,7 +648,7 @@ static int reap(struct block_store *s, struct block_file *f, bool sync)
         r = batch ? 0 : -ENOMEM;
         if (r == 0) {
             block_file_put_going(s, batch, f, bytes);
-            if (block_file_out(s, f)) { /* charged on */
+            if (block_file_out(s, f)) { /* the bytes stay charged */
                 struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
                 block_batch_add(batch, &used, (int64_t)bytes);
             }

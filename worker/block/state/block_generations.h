@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of generations that clients of this host map. block_trust.c says what it is for; block_store.h has its functions. */
+/*
+ * A table of change counters in shared memory, which clients of this host map. block_trust.c says what it is for;
+ * block_store.h has its functions.
+ */
 #pragma once
 
 #include <stdatomic.h>

@@ -3,8 +3,9 @@
  * Brings many new files to the disk with one syncfs. An fdatasync for each would flush the disk's cache each time, and write the
  * blocks of inodes and folders over and over.
  *
- * syncfs also writes what other programs have on this file system, so few files are synced one by one. It cannot say which file
- * failed, and it reports a failure only once. So after its first error every file gets its own fdatasync, which does say.
+ * syncfs also writes what other programs have on this file system, so a small number of files is synced one by one. It
+ * cannot say which file failed, and it reports a failure only once. So after its first error every file gets its own
+ * fdatasync, which does say.
  */
 #include "base/log.h"
 #include "worker/block/state/block_file.h"

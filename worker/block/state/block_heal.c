@@ -22,7 +22,7 @@ struct healing {
     struct block_index *old; /* NULL: unreadable */
     struct block_index *fresh;
     struct block_batch *batch;
-    uint64_t file_id, checksum_seq; /* above all seen */
+    uint64_t file_id, checksum_seq; /* above all numbers found so far */
     uint64_t retained, lost;
 };
 
@@ -102,7 +102,7 @@ static int carry_row(struct healing *h, const struct block_row_key *block, enum 
     return r == -ENOENT ? 0 : r;
 }
 
-/* All rows of the file. Errors: -ENOENT they do not speak of written data (any more); damage. */
+/* Copy all rows of the file to the new index. Errors: -ENOENT they describe no written data; those of damage. */
 static int carry_file(struct healing *h, uint64_t inode, uint64_t id)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, inode), key;
@@ -189,7 +189,7 @@ static int keep_entry(struct healing *h, const struct block_row_key *key, struct
     return block_index_write(h->fresh, h->batch, false);
 }
 
-/* Garbage has been punched, so it does not match its head. */
+/* Returns whether the entry's data matches its head. A deleted entry was punched, so it does not. */
 static bool has_data(int fd, const struct block_entry_head *head)
 {
     struct block_units u = {0};
@@ -201,7 +201,7 @@ static bool has_data(int fd, const struct block_entry_head *head)
     return u.crc[0] == head->crc[0] && u.crc[1] == head->crc[1];
 }
 
-/* The entry may have moved there and changed. */
+/* A bundled entry may have moved to that lost backing file, and changed there. */
 static bool has_lost_file(struct healing *h, uint64_t inode)
 {
     struct block_row_key key = block_key_file(inode, h->dir->identity.directory_id);
@@ -268,7 +268,7 @@ static int keep_bundle(void *arg, uint64_t id)
     return r < 0 ? r : block_index_write(h->fresh, h->batch, false);
 }
 
-/* Entries whose head is damaged, as far as the old index can be read. */
+/* Keep the bundled entries whose head is damaged, as far as the old index can be read. */
 static int keep_headless(struct healing *h)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_BLOCK), key;

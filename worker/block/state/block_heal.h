@@ -3,8 +3,8 @@
  * Heals a directory whose index is damaged. Clean data can be fetched again, so nothing is repaired. A new index takes
  * over what the old one still says about backing files with written data (DIR/written names them) and about the entries
  * of bundles. Everything else is forgotten and its files are removed. A written file whose rows cannot be read is kept,
- * charged and marked lost: its inode gives -CV_DATA_DAMAGED. Rows that are too old do no harm: what they claim is
- * verified, and versions say what it is. Can be interrupted at any point and repeated. BLOCKING.
+ * charged and marked lost: its inode gives -CV_DATA_DAMAGED. Rows that are too old do no harm: their data is verified,
+ * and carries its version. Can be interrupted at any point and repeated. BLOCKING.
  */
 #pragma once
 
@@ -18,6 +18,6 @@ bool block_heal_wanted(struct block_dir *d);
 /* Heal the open (locked) directory at path. why: what was found, for the log. *ret_lost: files marked lost. */
 int block_heal(const char *path, struct block_dir *d, int why, uint64_t *ret_lost);
 
-/* The first rows of an index: whose it is, numbers from here on. */
+/* Write the first rows of an index: its owner, and where file ids and checksum_seq begin. */
 int block_heal_first_rows(struct block_index *x, const struct block_identity *d, uint64_t file_id,
                           uint64_t checksum_seq, bool all_in_doubt);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads of chunks, as a store hands them to block_curve.h. A chunk is in the sample or not by its hash, so all its reads are. */
+/*
+ * Sampled reads of chunks, which a store hands to block_curve.h. A chunk's hash decides whether it is in the sample, so
+ * the sample has all reads of that chunk or none.
+ */
 #pragma once
 
 #include "base/hash.h"
@@ -8,7 +11,7 @@ struct block_sample {
     uint64_t inode;
     uint32_t index;
     uint32_t chunk : 6;
-    uint32_t fetched : 1; /* since its last read */
+    uint32_t fetched : 1; /* the chunk was fetched since its last read */
     uint32_t bytes : 25;  /* of the chunk */
 };
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The store checks the size at a write, at a sync, at a seal, and after a short read. If the file is too short, its open chunks become torn from
- * there on, and its sealed chunks are verified again. Writes continue once the index has recorded that. A file that is only cached has CRCs
- * for all its chunks, and a fill that finds it shorter has them verified again.
+ * The store checks the size at a write, at a sync, when it checksums, and after a short read. If the file is too short,
+ * its open chunks become torn from there on, and its checksummed chunks are verified again. Writes continue once the
+ * index has recorded that. A file that is only cached has CRCs for all its chunks, and a fill that finds it shorter has
+ * them verified again.
  */
 #include "worker/block/state/block_size.h"
 
@@ -14,7 +15,8 @@
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_trust.h"
 
-/* The kernel has it in memory. After fstat(2), newer kernels would give the next write a time of its own, and journal that. */
+/* Uses lseek, which needs no I/O. After an fstat(2), newer kernels would give the next write a fine-grained time, and
+ * journal that. */
 uint64_t block_size_of(const struct block_file *f)
 {
     const off_t size = lseek(f->fd, 0, SEEK_END);
@@ -118,7 +120,7 @@ static bool row_has_all_torn(const struct block *b)
     return true;
 }
 
-/* Does only the size of the file tell the next start of a loss? Lock held. */
+/* Returns whether the next start could learn of a loss only from the file's size. Lock held. */
 static bool size_is_needed(const struct block_file *f)
 {
     list_for_each (e, &f->blocks) {
@@ -164,7 +166,7 @@ int block_size_write(struct block_store *s, struct block_file *f, const void *p,
     return r;
 }
 
-/* Chunks beyond the end of a file are in a hole, or were cut. Lock held. */
+/* Returns whether a trusted chunk reaches beyond size. Such a chunk is in a hole, or was truncated. Lock held. */
 static bool trusts_beyond(const struct block_file *f, uint64_t size)
 {
     list_for_each (e, &f->blocks) {
@@ -176,7 +178,8 @@ static bool trusts_beyond(const struct block_file *f, uint64_t size)
     return false;
 }
 
-/* A file that is only cached has CRCs for all its chunks. They must be verified again before a fill hides a cut. Lock held. */
+/* A file that is only cached has CRCs for all its chunks. They must be verified again before a fill hides a truncation.
+ * Lock held. */
 static void doubt_if_truncated(struct block_store *s, struct block_file *f)
 {
     const uint64_t size = block_size_of(f);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Notices a backing file that somebody else has truncated. The store knows the least size of each written file from the rows of its
- * blocks. It asks for the size before each write, because the write would turn the lost part into a hole.
+ * blocks. It checks the size before each write, because the write would turn the lost part into a hole.
  *
- * It misses a truncation between that question and the write. docs/reference/data-loss.md puts that outside the fault model.
- * What does I/O is BLOCKING, with the lock not held.
+ * It misses a truncation between that check and the write. docs/reference/data-loss.md puts that outside the fault
+ * model. Functions that do I/O are BLOCKING, and run without the lock.
  */
 #pragma once
 
@@ -13,16 +13,17 @@
 /* The size as the kernel has it. */
 uint64_t block_size_of(const struct block_file *f);
 
-/* If the file is too short, the open chunks that may have lost bytes become torn, and sealed chunks are verified again.
- * Call it after reading bytes that no CRC covers. In use, lock not held, BLOCKING. */
+/* If the file is too short, the open chunks that may have lost bytes become torn, and checksummed chunks are verified
+ * again. Call it after reading bytes that no CRC covers. In use, lock not held, BLOCKING. */
 void block_size_check(struct block_store *s, struct block_file *f);
 
 /* The same before chunks of the file are opened or written, also for blocks that are not loaded.
  * Errors: -EAGAIN sync the file first, so that its rows know of a loss; those of block_hold(). */
 int block_size_before_write(struct block_store *s, struct block_file *f);
 
-/* That, and a write. The store has heard of an error of the disk. Errors: those above, and those of block_io_write(). */
+/* block_size_before_write(), then the write. It reports a disk error to the store itself. Errors: those above, and
+ * those of block_io_write(). */
 int block_size_write(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at);
 
-/* Bytes that get their CRCs at once, in any backing file. Errors: -CV_BUSY until the next mark; -CV_NO_SPACE. */
+/* Write bytes that get their CRCs at once. Errors: -CV_BUSY until the sync mark advances; -CV_NO_SPACE. */
 int block_size_fill(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at);

@@ -59,7 +59,7 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
     }
 }
 
-/* Out of the table and gone. */
+/* Remove b from the table, and free it. */
 static void forget(struct block_store *s, struct block *b)
 {
     assert(b->refs <= 1 && !b->readers && !b->writers && !b->filling && !b->busy); /* 1: it could not be loaded */
@@ -85,7 +85,7 @@ void block_await_round(struct block_store *s, struct block *b)
     b->round = s->rounds.awaited = s->rounds.begun + 1;
 }
 
-/* The store has to know that its table lacks a block that is not on disk yet, or not sealed. */
+/* Remember that an unloaded block is not on disk yet, or not checksummed yet. */
 static void note_unloaded(struct block_store *s, struct block *b)
 {
     if (!block_dirty(b))
@@ -112,14 +112,15 @@ static void count_unloaded(struct block_store *s)
                  s->options.dirs[0].path, (unsigned long long)s->block_count);
 }
 
-/* So many other blocks are looked at before this one goes. Open blocks are spared only while they are few. */
+/* Returns how many other blocks are checked before b is unloaded. Open blocks are protected only while few. */
 static int checks_before_eviction(const struct block_store *s, const struct block *b)
 {
     return b->watched && s->opened_count < s->block_count / 4 ? 512 : b->heat.high ? 64 : 0;
 }
 
-/* Unload one block that was not used lately, in the manner of a clock; a cold one if there is one near. The search is bounded, but
- * blocks that were used lately do not count: each use pays for one look, and all of the table may be such blocks. */
+/* Unload one block that was not used lately, with the clock algorithm; a cold one if one is near. The search is
+ * bounded, but recently used blocks do not count: each use pays for one check, and the whole table may be such
+ * blocks. */
 static bool unload_one(struct block_store *s)
 {
     for (int i = 0; i < 1024 && !list_empty(&s->lru);) {
@@ -140,7 +141,7 @@ static bool unload_one(struct block_store *s)
     return false;
 }
 
-static struct block *make(struct block_store *s, uint64_t inode, uint32_t index)
+static struct block *new_block(struct block_store *s, uint64_t inode, uint32_t index)
 {
     struct block *b = block_io_check(BLOCK_IO_ALLOC) ? NULL : pool_alloc(&s->block_pool);
     if (!b && unload_one(s))
@@ -173,14 +174,14 @@ static bool in_doubt(struct block_store *s, uint64_t checksum_seq)
     return found;
 }
 
-/* A block with a writing row may have grown since its own row was written: the file says how far. Without one it
- * has not. A power cut may have taken its end then, and a later block would make that look like zeros. */
+/* A block with a writing row may have grown since its block row was written, and the file's size says how far. A block
+ * without one has not grown: a power cut may have taken its end, which a later block would make look like zeros. */
 static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_in_file)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
     struct block_row_writing writing;
     int r = block_index_get(s->index, &key, false, &writing, sizeof(writing));
-    if (r < 0 || writing.boot != s->disk_boot) /* of another boot: it was cut back at the start */
+    if (r < 0 || writing.boot != s->disk_boot) /* another boot: the start has truncated the block */
         return r == -ENOENT ? 0 : r;
     char name[BLOCK_NAME_MAX];
     struct stat st;
@@ -224,7 +225,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
     return r;
 }
 
-/* A row of a segment that is not there any more (it was damaged and given up): nothing is here. */
+/* The block's row names a segment that was damaged and deleted. So the block has no data here. */
 static int drop_dangling(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -277,14 +278,14 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
         if (b->in_file || in_file)
             block_file_reaches(f, block_place_of(b, max(b->in_file, in_file)));
     }
-    if (b->unsaved) /* written, and then killed */
+    if (b->unsaved) /* the process was killed after a write */
         block_store_unsynced(s, b->file);
     block_file_unhold_locked(s, f);
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-/* No row. Normal, unless the file is one whose rows were lost. */
+/* The block has no row. That is normal, unless healing has marked its file as lost. */
 static int load_nothing(struct block_store *s, struct block *b)
 {
     struct block_row_key key = block_key_file(b->inode, s->dir.identity.directory_id);
@@ -347,7 +348,7 @@ int block_hold(struct block_store *s, uint64_t inode, uint32_t index, struct blo
     if (b) {
         b->refs++;
         b->recent = true;
-    } else if (!(b = make(s, inode, index))) {
+    } else if (!(b = new_block(s, inode, index))) {
         r = -CV_BUSY;
     } else {
         pthread_mutex_unlock(&s->lock);
@@ -373,11 +374,13 @@ static bool surely_lacks(struct block_store *s, struct block_row_key key)
     return block_index_get(s->index, &key, true, &row, sizeof(row)) == -ENOENT;
 }
 
-/* The block stays in the table until its next holder leaves. While blocks are found, they are spared this second look-up. */
+/* The block stays in the table until its next holder leaves. While loads find their blocks (expects_absent is off),
+ * this extra lookup is skipped. */
 bool block_prepare_absent(struct block_store *s, uint64_t inode, uint32_t index)
 {
     pthread_mutex_lock(&s->lock);
-    struct block *b = s->expects_absent && !s->failed && !block_find(s, inode, index) ? make(s, inode, index) : NULL;
+    struct block *b =
+        s->expects_absent && !s->failed && !block_find(s, inode, index) ? new_block(s, inode, index) : NULL;
     pthread_mutex_unlock(&s->lock);
     if (!b)
         return false;
@@ -477,7 +480,7 @@ uint64_t block_zero_chunks(const struct block *b)
 void block_put_row(struct block_store *s, struct block_batch *batch, const struct block *b)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_BLOCK, b->inode, b->index);
-    assert(!b->packed); /* the one who packs writes that row */
+    assert(!b->packed); /* block_put_packed_row() writes that row */
     struct block_row_block row = {
         .flags = (uint8_t)((b->pinned ? BLOCK_FLAG_PINNED : 0) | (b->lost ? BLOCK_FLAG_LOST : 0) |
                            (block_stretches_any(&b->mended) ? BLOCK_FLAG_TORN : 0)),
@@ -491,7 +494,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
     };
     row.in_file = block_dirty(b) && b->file ? min(b->in_file, row.length) : 0;
     block_batch_put(batch, &key, &row, sizeof(row));
-    if (block_stretches_any(&b->mended)) { /* else it may stay: it is not looked at */
+    if (block_stretches_any(&b->mended)) { /* else an old row may stay, since nothing reads it */
         key = block_key_block(BLOCK_ROW_TORN, b->inode, b->index);
         struct block_row_torn torn = {.torn = b->mended};
         block_batch_put(batch, &key, &torn, sizeof(torn));

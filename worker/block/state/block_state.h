@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Blocks in memory, and their rows. */
+/* The in-memory state of blocks: loading, holding and claiming them, and writing their index rows. */
 #pragma once
 
 #include "worker/block/state/block_evict.h"
@@ -14,25 +14,25 @@ struct block {
     struct list of_opened;   /* store.opened: has, or had, open chunks */
     struct block_file *file; /* NULL: no data here */
     uint64_t inode, version, base_version, epoch;
-    uint64_t present, open; /* chunks; open is part of present */
-    uint64_t filling;       /* a fill owns them */
-    uint64_t checked;       /* sealed chunks verified (or made), and still trusted: block_trust.c */
-    uint64_t checking;      /* being verified; those threads share the claim */
-    uint64_t opening;       /* verified for a change, which is going to open them; until the claim ends */
-    uint64_t written;       /* content newer than base_version */
-    uint64_t doubt;         /* sealed in a doubtful range */
-    uint64_t damaged;       /* CRC mismatch: of present */
-    uint64_t fetched;       /* and not read since */
+    uint64_t present, open; /* masks of chunks; open is a subset of present */
+    uint64_t filling;       /* chunks that a fill owns */
+    uint64_t checked;       /* chunks whose CRCs were verified or made, and are still trusted: block_trust.c */
+    uint64_t checking;      /* chunks being verified; those threads share the claim */
+    uint64_t opening;       /* chunks verified for a change that will open them; until the claim ends */
+    uint64_t written;       /* chunks with content newer than base_version */
+    uint64_t doubt;         /* chunks checksummed in a doubtful range (struct block_row_dir) */
+    uint64_t damaged;       /* present chunks with a CRC mismatch */
+    uint64_t fetched;       /* chunks that were fetched and not read since */
     uint64_t round;         /* block_await_round() */
     struct block_heat heat;
     uint32_t index, length, base_length, attachment;
     uint32_t allocated;            /* open chunks are charged up to here */
-    uint32_t durable;              /* dirty: as the row says: bytes of it that are on disk */
+    uint32_t durable;              /* if dirty: the bytes that are on disk, as in the row */
     uint32_t in_file;              /* as in its row */
     uint32_t truncations;          /* how often it, or its part of the file, became shorter */
-    struct block_stretches torn;   /* answers -CV_DATA_DAMAGED */
-    struct block_stretches mended; /* torn as its row says: what was written anew is torn until it is on disk */
-    struct block_stretches gaps;   /* some of the stretches nothing was written to yet, of the newest */
+    struct block_stretches torn;   /* lost bytes: reads give -CV_DATA_DAMAGED */
+    struct block_stretches mended; /* torn as in the row: rewritten bytes stay in it until they are on disk */
+    struct block_stretches gaps;   /* some of the newest ranges that were never written */
     uint64_t blank;                /* chunks that were opened for a write which has not begun yet */
     struct block_stretches filled; /* as in the writing row */
     uint32_t entry_offset;         /* packed: as in its row */
@@ -46,7 +46,7 @@ struct block {
     uint32_t used_stamp; /* the same, in units that the store had evicted */
     uint32_t warm_bytes; /* its part of stats.warm_bytes */
     uint32_t refs, readers, writers;
-    uint32_t calm;      /* looks for calm blocks (checksum_idle_blocks()) since the last write */
+    uint32_t calm;      /* passes of checksum_idle_blocks() since the last write */
     uint16_t claimants; /* threads that wait in block_claim() */
     uint8_t shift;      /* bundled: as in its row */
     bool exists;        /* has a row */
@@ -54,10 +54,10 @@ struct block {
     bool unsaved;       /* length or torn are newer than the row's */
     bool watched;       /* has its writing row: may be written */
     bool cleaning;      /* a thread is in block_write_clean() */
-    bool unread;        /* nobody has come since its last fill */
+    bool unread;        /* not read since its last fill */
     bool prefetched;    /* it was fetched ahead, and neither a reader nor the hand has come since */
     bool was_opened;    /* by a client of this host */
-    bool recent;        /* used since unloading last looked */
+    bool recent;        /* used since unload_one() last passed it */
     uint8_t page_shift; /* of its directory */
 };
 
@@ -95,15 +95,16 @@ void block_unhold_locked(struct block_store *s, struct block *b);
 /* b may have open chunks now. Lock held. */
 void block_note_open(struct block_store *s, struct block *b);
 
-/* The rows of b are committed, and its file is synced or waits for the mark: the next round brings all of it to the disk. Lock held. */
+/* Call it when the rows of b are committed, and its file is synced or queued for the sync mark. The next sync round
+ * then makes all of b durable. Lock held. */
 void block_await_round(struct block_store *s, struct block *b);
 
-/* Become the one who changes the block. Lock held; claim waits, BLOCKING. */
+/* A claim is the exclusive right to change the block. Lock held; block_claim() waits, BLOCKING. */
 void block_claim(struct block_store *s, struct block *b);
 bool block_try_claim(struct block_store *s, struct block *b);
 void block_unclaim(struct block_store *s, struct block *b);
 
-/* hold and claim in one, and back. Lock not held. */
+/* Hold and claim the block; unclaim and unhold it. Lock not held. */
 int block_take(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_give_back(struct block_store *s, struct block *b);
 
@@ -127,7 +128,7 @@ static inline bool block_bundled(const struct block *b)
     return b->packed && block_dirty(b);
 }
 
-/* What holds whenever a block changes hands. Lock held. */
+/* Assert the invariants that hold whenever a block changes hands. Lock held. */
 static inline void block_check_state(const struct block *b)
 {
     assert(!((b->open | b->written | b->doubt | b->damaged | b->checked) & ~b->present));
@@ -149,7 +150,7 @@ static inline uint64_t block_clean_chunks(const struct block *b)
     return b->pinned || b->lost ? 0 : block_dirty(b) ? b->present & ~b->written & ~b->open : b->present;
 }
 
-/* Chunks of which we know that they are zeros: never here, never in the under file system. */
+/* Returns the chunks that are known to be zeros: neither this store nor the under file system ever had them. */
 uint64_t block_zero_chunks(const struct block *b);
 
 static inline uint32_t block_chunk_count(uint32_t length)
@@ -162,7 +163,7 @@ static inline uint32_t block_chunk_length(const struct block *b, uint32_t chunk)
     return b->length <= start ? 0 : min(b->length - start, BLOCK_CHUNK_BYTES);
 }
 
-/* Rows from state. */
+/* These build rows from the state in memory. */
 void block_put_row(struct block_store *s, struct block_batch *batch, const struct block *b);
 void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t attachment, int64_t delta);
 struct block_row_chunk block_open_row(const struct block *b, uint32_t allocated, uint32_t chunk);
@@ -178,7 +179,7 @@ static inline int64_t block_packed_bytes(uint32_t length)
 /* Commit the versions, the epoch and the flag lost of a claimed block; the rest of its row stays. Lock not held, BLOCKING. */
 int block_edit_row(struct block_store *s, const struct block *b, bool sync);
 
-/* Something is written to the block from now on; or all of it is sealed, or gone. */
+/* Add the writing row before the block is written. Delete it when the whole block is checksummed, or gone. */
 void block_put_writing(struct block_store *s, struct block_batch *batch, const struct block *b);
 void block_put_writing_end(struct block_batch *batch, const struct block *b);
 
@@ -195,7 +196,7 @@ static inline uint32_t block_bundled_bytes(uint32_t length)
     return BLOCK_PAGE * block_pages(length, 0);
 }
 
-/* Where in its file byte offset of the block lies. */
+/* Converts an offset in the block to an offset in its data file. */
 uint64_t block_place_of(const struct block *b, uint32_t offset);
 
 /* How much of the block lies in a backing file of this size. */

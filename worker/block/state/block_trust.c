@@ -2,17 +2,19 @@
 /*
  * How long a verified chunk is trusted (`checked`): while all of it stays in the page cache, and nobody finds it damaged.
  *
- * The kernel does not tell when it evicts a page, so readers ask before they read. A read from the disk makes the kernel read ahead,
- * and those pages would look as if they had stayed. So the chunks that follow are looked at first.
+ * The kernel does not report an evicted page, so readers query the page cache before they read. A read from the disk
+ * makes the kernel read ahead, and those pages would look as if they had stayed. So the chunks that follow are checked
+ * first.
  *
  * A cold read of a file below 64 KiB in a segment may also bring its neighbours: block_around.h.
  *
- * Clients of this host read by descriptor. They map a table of generations: a block's word changes whenever what they were told
- * about it is no longer true. Blocks share words, which costs only a question.
+ * Clients of this host read by descriptor. They map a table of generations: a block's word changes whenever their
+ * information about it becomes stale. Blocks share words, which costs only an extra request.
  *
- * Asking the kernel misses three cases:
+ * The query misses three cases:
  * - A page changes in memory, or another program, such as a backup, has brought it back from the disk.
- * - A page leaves the cache between the question and the read. Consecutive reads below 64 KiB in one chunk share a question for 10 ms.
+ * - A page leaves the cache between the query and the read. Consecutive reads below 64 KiB in one chunk share a query
+ *   for 10 ms.
  * - A page leaves while the block is open in a client that cannot ask. That is a client of another user than the worker's without CAP_FOWNER,
  *   or a program on libcurvine under a seccomp filter. The worker asks for such clients when they open the block.
  * On tmpfs, and where mincore shows nothing, worker.verify=disk acts as once. Readers on tmpfs still notice a hole in cached data, unless they
@@ -133,7 +135,7 @@ void block_trust_doubt_file(struct block_store *s, struct block_file *f)
     f->doubts++;
 }
 
-/* Lock held, but not while the kernel is asked. */
+/* Lock held, but released during the system call. */
 static bool is_in_memory(struct block_store *s, int fd, uint64_t at, uint32_t n)
 {
     pthread_mutex_unlock(&s->lock);
@@ -159,7 +161,7 @@ void block_trust_check_chunks(struct block_store *s, struct block *b, uint64_t c
         check_range(s, b, (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES, BLOCK_CHUNK_BYTES);
 }
 
-/* In a backing file, from this chunk of this block on. */
+/* Check the chunks that the kernel may read ahead in a backing file, from this chunk of block `index` on. */
 static void check_ahead(struct block_store *s, const struct block_file *f, uint32_t index, uint32_t chunk)
 {
     const uint32_t per_block = (1u << f->shift) / BLOCK_CHUNK_BYTES;
@@ -180,13 +182,13 @@ void block_trust_before_read(struct block_store *s, struct block *b, uint32_t of
         return;
     bool in_memory = is_in_memory(s, f->fd, block_place_of(b, offset), n);
     if (f->type != BLOCK_FILE_BACKING) {
-        if (!in_memory) /* its neighbours are too many to look at, and quickly verified */
+        if (!in_memory) /* the neighbours are too many to check, and quick to verify again */
             block_trust_withdraw_file(s, f);
         return;
     }
     if (!in_memory && b->file == f)
         check_range(s, b, offset, n);
-    /* What is in memory and not verified may have been read ahead, and then the kernel goes on with that. */
+    /* Unverified pages in memory may have been read ahead. Reading them makes the kernel read further ahead. */
     if (!in_memory || bits_touched(offset, n, BLOCK_CHUNK_BYTES) & ~b->checked & ~b->open)
         check_ahead(s, f, b->index, (offset + n - 1) / BLOCK_CHUNK_BYTES + 1);
 }
@@ -219,7 +221,7 @@ void block_read_from_disk(struct block_store *s, const struct block_read *r, uin
         (void)posix_fadvise(r->fd, (off_t)at, BLOCK_AROUND_BYTES, POSIX_FADV_WILLNEED);
 }
 
-/* Only a packed block cannot have changed in its place meanwhile. */
+/* Only a packed block becomes trusted here: other blocks may have changed in place meanwhile. */
 void block_read_matched(struct block_store *s, const struct block_read *r)
 {
     struct block *b = r->block;

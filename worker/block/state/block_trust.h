@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How long verified chunks are trusted. */
+/* Tracks how long verified chunks stay trusted. block_trust.c has the rules. */
 #pragma once
 
 #include "worker/block/state/block_state.h"
@@ -10,13 +10,14 @@ bool block_trust_watches(const struct block_store *s); /* does trust end when a 
 uint32_t block_trust_slot(const struct block *b);
 uint32_t block_trust_generation(const struct block_store *s, const struct block *b);
 
-/* Lock held. announce: clients have to ask about b again. withdraw: these chunks are to be verified again. */
+/* Lock held. announce: local clients must request b's state again. withdraw: these chunks must be verified again. */
 void block_trust_announce(struct block_store *s, const struct block *b);
 void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunks);
 void block_trust_withdraw_file(struct block_store *s, struct block_file *f);
 void block_trust_doubt_file(struct block_store *s, struct block_file *f); /* also what is being read or verified */
 
-/* Withdraw what has left the page cache: of these chunks; of these bytes and of what the kernel may read with them.
- * b is held and its file in use. Lock held, but not while the kernel is asked. */
+/* Withdraw the trust in chunks that have left the page cache. The first checks these chunks; the second checks these
+ * bytes and what the kernel may read ahead. b is held and its file in use. Lock held, but released during the system
+ * calls. */
 void block_trust_check_chunks(struct block_store *s, struct block *b, uint64_t chunks);
 void block_trust_before_read(struct block_store *s, struct block *b, uint32_t offset, uint32_t n);

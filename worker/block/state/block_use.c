@@ -6,8 +6,8 @@
 #include "base/bound.h"
 #include "base/hash.h"
 
-#define HOT_CHECKS 4096 /* blocks that one block_store_take_hot() looks at */
-#define OLD_PART   8 /* old data gives one in so many evicted bytes, so that data which nobody reads leaves in the end */
+#define HOT_CHECKS 4096 /* blocks that one block_store_take_hot() checks */
+#define OLD_PART   8    /* one in this many evicted bytes is old data, so that unread data leaves in the end */
 
 /* ---- reads ---- */
 
@@ -32,7 +32,7 @@ static uint64_t bytes_of(const struct block *b, uint64_t chunks)
     return min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
 }
 
-static void count(struct block_store *s, struct block *b, uint64_t chunks)
+static void count_read(struct block_store *s, struct block *b, uint64_t chunks)
 {
     block_heat_read(&b->heat, chunks & b->present);
     block_count_warm(s, b);
@@ -70,7 +70,7 @@ void block_use_read(struct block_store *s, struct block *b, uint32_t offset, uin
         chunks |= (uint64_t)begins_pass(b, chunk, at - start, to - start, goes_on) << chunk;
     }
     b->next_offset = offset + length;
-    count(s, b, chunks);
+    count_read(s, b, chunks);
 }
 
 void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index, bool again)
@@ -83,7 +83,7 @@ void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index, b
         if (b->was_opened) /* the first reader has also read what was fetched after it came */
             b->heat.low |= b->present & ~b->heat.high;
         b->was_opened = true;
-        count(s, b, b->present);
+        count_read(s, b, b->present);
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -115,7 +115,7 @@ static void note_return(struct block_store *s, const struct block_ghost *g, uint
     s->overflow.early += (early - s->overflow.early) * part / (part + 1.0 / 4);
 }
 
-/* For how many blocks of its size this one stands; 0: it is not in the sample. The ghosts of the sample fill half of their table. */
+/* Returns how many blocks of its size b stands for; 0: it is not sampled. The sample fills half of the ghosts. */
 static uint64_t sample_weight(const struct block_store *s, const struct block *b)
 {
     if (!overflows(s))
@@ -214,7 +214,7 @@ void block_use_round(struct block_store *s)
         s->overflow.old_below = s->id_next;
 }
 
-/* ---- for who moves blocks between stores ---- */
+/* ---- for moves between stores ---- */
 
 int block_store_take_hot(struct block_store *s, struct block_key *out, int max)
 {

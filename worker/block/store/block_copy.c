@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A copy is a fill. That of a written block seals nothing on its way: one batch at its end makes all of it written data. */
+/* A copy is a fill. For a written block it commits no chunk on its way, but all of them in one batch at its end. */
 #include "worker/block/store/block_copy.h"
 
 #include "worker/block/read/block_fill.h"
@@ -14,7 +14,7 @@ struct block_copy {
     struct block_copy_plan plan;
     struct block_fill *fill; /* NULL: bundled, or no chunks */
     uint8_t *small;          /* bundled: its bytes */
-    uint32_t small_bytes;    /* that have come */
+    uint32_t small_bytes;    /* received so far */
 };
 
 /* ---- the source ---- */
@@ -70,7 +70,7 @@ int block_copy_read(struct block_store *s, const struct block_copy_plan *plan, u
     assert(plan->chunks >> chunk & 1);
     uint32_t n = chunk_length(plan, chunk);
     int r = block_read_with(s, &plan->grant.key, chunk * BLOCK_CHUNK_BYTES, p, n, BLOCK_READ_UNCOUNTED);
-    return r < 0 || (uint32_t)r == n ? r : -ENODATA; /* cut meanwhile */
+    return r < 0 || (uint32_t)r == n ? r : -ENODATA; /* truncated meanwhile */
 }
 
 bool block_copy_plans_equal(const struct block_copy_plan *a, const struct block_copy_plan *b)
@@ -106,7 +106,7 @@ static struct block *claim_renewable(struct block_store *s, const struct block_r
     return claimed ? b : NULL;
 }
 
-/* Claimed. Its bytes get to the disk, its row only into the index. */
+/* Sync the block's bytes, and commit its row without a sync. Claimed. */
 static int put_renewed(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     const struct block after = {
@@ -158,7 +158,7 @@ static bool plan_ok(const struct block_copy_plan *p)
                                                  g->place.length <= BLOCK_PACKED_MAX));
 }
 
-static int make_way(struct block_store *s, const struct block_grant *g)
+static int clear_target(struct block_store *s, const struct block_grant *g)
 {
     struct block *b;
     int r = block_take(s, g->key.inode, g->key.index, &b);
@@ -190,14 +190,14 @@ static int begin_fill(struct block_copy *c)
     int r = block_fill_begin_chunks(c->s, &key, &p->grant.place, p->chunks, flags, &c->fill);
     if (r == 0 && c->fill->mine != p->chunks)
         r = -CV_BUSY;
-    return r == -EALREADY || r == -ESTALE ? -CV_BUSY : r; /* somebody came since make_way() */
+    return r == -EALREADY || r == -ESTALE ? -CV_BUSY : r; /* another thread came since clear_target() */
 }
 
 int block_copy_begin(struct block_store *s, const struct block_copy_plan *plan, struct block_copy **ret)
 {
     int r = plan_ok(plan) ? block_store_check(s) : -EINVAL;
     if (r == 0)
-        r = make_way(s, &plan->grant);
+        r = clear_target(s, &plan->grant);
     if (r < 0)
         return r;
     struct block_copy *c cleanup(block_copy_free_p) = block_io_alloc(sizeof(*c));
@@ -251,7 +251,7 @@ static int put_chunks(struct block_copy *c, struct block_batch *batch)
 }
 
 /* Lock held. */
-static void become(struct block *b, const struct block_copy_plan *p)
+static void apply_plan(struct block *b, const struct block_copy_plan *p)
 {
     b->version = p->grant.key.version;
     b->base_version = p->grant.base_version;
@@ -275,7 +275,7 @@ static int commit_written(struct block_copy *c, struct block_batch *batch)
     pthread_mutex_lock(&s->lock);
     assert(!b->version && !b->present && b->filling == c->plan.chunks && b->file == f);
     struct block after = *b;
-    become(&after, &c->plan);
+    apply_plan(&after, &c->plan);
     uint64_t bytes = block_charge(&after, after.present);
     f->written = true;
     block_put_row(s, batch, &after);
@@ -286,7 +286,7 @@ static int commit_written(struct block_copy *c, struct block_batch *batch)
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    become(b, &c->plan);
+    apply_plan(b, &c->plan);
     b->checked = c->fill->doubts == f->doubts ? b->checked : 0;
     block_file_reaches(f, block_place_of(b, b->in_file));
     c->fill->mine = 0;
@@ -363,7 +363,7 @@ int block_copy_finish(struct block_copy *c)
 {
     if (c->small)
         return finish_bundled(c);
-    if (!c->fill) /* nothing but holes */
+    if (!c->fill) /* the block has only holes */
         return block_write_begin(c->s, &c->plan.grant);
     return block_copy_is_written(&c->plan) ? finish_written(c) : finish_clean(c);
 }

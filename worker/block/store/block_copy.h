@@ -18,10 +18,9 @@
 struct block_copy;
 
 struct block_copy_plan {
-    struct block_grant
-        grant;        /* place.length: of the block. It is a written one if key.version differs from base_version */
-    uint64_t chunks;  /* to be copied, each to its end or the block's */
-    uint64_t written; /* of them, those that the under file system does not have */
+    struct block_grant grant; /* place.length is the block's. Written if key.version differs from base_version */
+    uint64_t chunks;          /* chunks to copy, each up to its own end or the block's */
+    uint64_t written;         /* of them, those that the under file system does not have */
     bool pinned;
     bool bundled; /* a small written file that may go into a bundle; only if the cluster allows bundles */
 };
@@ -31,8 +30,8 @@ static inline bool block_copy_is_written(const struct block_copy_plan *p)
     return p->grant.key.version != p->grant.base_version;
 }
 
-/* What the store has of a block. Errors: -ENODATA nothing; -CV_BUSY it is being filled or written; -CV_DATA_DAMAGED written bytes of it
- * are lost. */
+/* Make the plan for what the store has of a block. Errors: -ENODATA it has nothing; -CV_BUSY it is being filled or
+ * written; -CV_DATA_DAMAGED written bytes of it are lost. */
 int block_copy_describe(struct block_store *s, uint64_t inode, uint32_t index, struct block_copy_plan *ret);
 
 /* Read and verify one chunk of the plan; p has BLOCK_CHUNK_BYTES. It does not count as a use. Returns its length. Errors: as
@@ -46,7 +45,7 @@ int block_copy_begin(struct block_store *s, const struct block_copy_plan *plan, 
 /* As block_fill_write(). */
 int block_copy_write(struct block_copy *c, uint32_t offset, const void *p, uint32_t n);
 
-/* All bytes are written: the block is readable from now on. Errors: -EAGAIN bytes are missing. */
+/* Call it when all bytes are written. The block is then readable. Errors: -EAGAIN bytes are missing. */
 int block_copy_finish(struct block_copy *c);
 
 /* Nothing stays of a written block that was not finished. NULL is fine. */
@@ -63,11 +62,12 @@ struct block_renewal {
     bool done;
 };
 
-/* As block_write_begin() and block_write_sync() for each, with one sync of the index for all; at most BLOCK_WHOLES_MAX. It does only
- * those that lie in a bundle and stay as they are. The others are left to those two functions, and so are all errors. */
+/* As block_write_begin() and block_write_sync() for each, with one sync of the index for all; at most BLOCK_WHOLES_MAX.
+ * It handles only bundled files whose content stays the same. The caller uses those two functions for the others, and
+ * after any error. */
 void block_copy_renew(struct block_store *s, struct block_renewal *files, unsigned count);
 
-/* From begin to free, with another store as the source. */
+/* Make a whole copy, with another store as the source. */
 int block_copy_between(struct block_store *from, struct block_store *to, const struct block_copy_plan *plan);
 
 bool block_copy_plans_equal(const struct block_copy_plan *a, const struct block_copy_plan *b);

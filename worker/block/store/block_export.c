@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Descriptors for clients of this host. An exported file is only unlinked, and stays charged until they are closed. */
+/*
+ * Exports descriptors of data files to clients of this host. An exported file is only unlinked, never punched, and
+ * stays charged until they are closed.
+ */
 #include "worker/block/store/block_export.h"
 
 #include <fcntl.h>
@@ -135,7 +138,7 @@ uint64_t block_export_whole_max(struct block_store *s)
     return status.capacity_bytes / 2;
 }
 
-/* An unlinked file is charged no more. Errors: -ENOENT there is none of that id. */
+/* Stop charging an unlinked file. Errors: -ENOENT no such file has this id. */
 static int forget_left(struct block_store *s, uint64_t file_id)
 {
     struct block_row_key key = block_key_u64(BLOCK_ROW_LEFT, file_id);
@@ -166,7 +169,7 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     int r = forget_left(s, file_id);
     if (r != -ENOENT)
         return r;
-    /* Still in place: it may be punched and reused again. If it is not resident, block_file_hold() catches up. */
+    /* The file still exists, so it may be punched again. If it is not resident, block_file_hold() catches up. */
     pthread_mutex_lock(&s->lock);
     struct block_file *f = block_file_hold_id(s, file_id);
     if (f)
@@ -184,7 +187,7 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     }
     if (!gone)
         return r;
-    r = forget_left(s, file_id); /* it was unlinked since the first look: its row came before it left the table */
+    r = forget_left(s, file_id); /* unlinked since the first try; its row is written before it leaves the table */
     return r == -ENOENT ? 0 : r;
 }
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* For a worker that does not know who has its descriptors. The rest of exporting is in block_store.h. */
+/*
+ * Keeps files exported until the next boot, for a worker that does not know which clients have its descriptors. The
+ * rest of exporting is in block_store.h.
+ */
 #pragma once
 
 #include "worker/block/block_store.h"

@@ -23,7 +23,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
             break;
         *cursor = (struct block_cursor){inode, index, true, one_file};
         if (row.file_id == 0)
-            continue; /* an epoch, no data */
+            continue; /* the row keeps only an epoch */
         out[n++] = (struct block_info){
             .inode = inode,
             .index = index,
@@ -41,7 +41,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
     return r < 0 ? block_store_index_error(s, r) : n;
 }
 
-/* Charged for the chunks of one block that are younger than its base. */
+/* Add the charge of the block's chunks that are newer than its base to *bytes. */
 static int dirty_bytes(struct block_store *s, const struct block_info *b, uint64_t *bytes)
 {
     struct block_row_key prefix = block_key_block(BLOCK_ROW_CHUNK, b->inode, b->index), key;

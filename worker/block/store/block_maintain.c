@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The work of each second: seal calm blocks, move the mark, free garbage, compact segments, evict down to the watermark. */
+/*
+ * The store's work of each second: checksum idle blocks, advance the sync mark, free garbage, compact segments, and
+ * evict down to the low water mark.
+ */
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -17,9 +20,9 @@
 #define SHRINK_STEP       (1ull << 30) /* of a resize, in one round: writers wait while the hand evicts */
 #define COMPACT_AT_A_TIME 8
 #define CALM_AT_A_TIME    65536
-#define UNLOADED_NS       (NS_PER_S / 4) /* of a round, for sealing blocks that have left the table */
+#define UNLOADED_NS       (NS_PER_S / 4) /* time per round for checksumming blocks that were unloaded */
 
-/* Segments of which more than half is dead are copied together. A few each time. */
+/* Check a few segments, and compact the first of which at least half is dead. */
 static int compact(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_DEAD), key;
@@ -42,7 +45,7 @@ static int compact(struct block_store *s)
             r = 0;
     }
     if (r == 0 && !found && n < COMPACT_AT_A_TIME)
-        s->compact_next = 0; /* once round */
+        s->compact_next = 0; /* start over */
     if (r < 0 || !found)
         return r < 0 ? r : 0;
     struct block_freed freed = {0};
@@ -50,7 +53,7 @@ static int compact(struct block_store *s)
     return r == -CV_BUSY ? 0 : r;
 }
 
-/* A block with open chunks that nobody wrote for a while, held; NULL: none is left of the `*left` to be looked at. */
+/* Returns a held block whose open chunks were not written for a while. NULL: none among the next `*left` blocks. */
 static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_t *left, struct block_key *ret_key)
 {
     struct block *found = NULL;
@@ -62,7 +65,7 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
         list_push_back(&s->opened, &b->of_opened);
         if (++b->calm < calm_max || b->writers || b->busy || b->lost)
             continue;
-        if (block_interrupted_has(s, b->inode)) /* sealing deletes the writing row */
+        if (block_interrupted_has(s, b->inode)) /* checksumming deletes the writing row */
             continue;
         b->calm = 0;
         b->refs++;
@@ -76,7 +79,7 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
 static int checksum_block(struct block_store *s, const struct block_key *key)
 {
     int r = block_write_checksum(s, key, 0);
-    /* It has moved on, or is to be found damaged by who reads it. */
+    /* The block has changed meanwhile, or a reader will find its damage. */
     return r == -CV_STALE_EPOCH || r == -CV_BUSY || r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
 }
 
@@ -99,7 +102,7 @@ static int checksum_idle_blocks(struct block_store *s, uint32_t calm_max)
     return r;
 }
 
-/* Errors: -CV_BUSY later. */
+/* Errors: -CV_BUSY try again later. */
 static int checksum_if_unloaded(struct block_store *s, uint64_t inode, uint32_t index,
                                 const struct block_row_writing *row)
 {
@@ -120,7 +123,7 @@ static int checksum_if_unloaded(struct block_store *s, uint64_t inode, uint32_t 
     return r;
 }
 
-/* Open blocks that have left the table are found by their writing rows. They were not used lately, so they count as calm. */
+/* Open blocks that were unloaded are found by their writing rows. They were not used lately, so they count as idle. */
 static int checksum_unloaded(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -190,6 +193,6 @@ int block_store_maintain(struct block_store *s)
     uint64_t freed, want = taken > high ? taken - low : 0;
     want = max(want, min(block_space_in_reserve(s, 0), (uint64_t)SHRINK_STEP));
     if (want && left < taken)
-        r = block_hand_evict(s, want, false, &freed); /* what is open stays: it would only leave later */
+        r = block_hand_evict(s, want, false, &freed); /* open files stay: their space would be free only later */
     return r == -CV_NO_SPACE ? 0 : r;
 }

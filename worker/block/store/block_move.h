@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a store knows when a block moves between it and another volume (worker/volume/volume_move.c has the steps). While two stores
- * have a written block, a *role* in the index says which copy counts after a crash. Any thread; BLOCKING unless it says otherwise.
+ * A store's part in moving a block to or from another volume (worker/volume/volume_move.c has the steps). While two
+ * stores have a written block, a *role* in the index says which copy counts after a crash. Any thread; BLOCKING unless
+ * it says otherwise.
  */
 #pragma once
 
@@ -24,10 +25,10 @@ struct block_found {
 };
 int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struct block_found *ret);
 
-/* Not synced. With BLOCK_LEFT clients ask about the block again. */
+/* Not synced. BLOCK_LEFT makes local clients ask the worker about the block again. */
 int block_move_set_role(struct block_store *s, uint64_t inode, uint32_t index, enum block_role role);
 
-/* Blocks with a role, as block_store_list() pages. */
+/* block_move_list() lists the blocks that have a role, in pages like block_store_list(). */
 struct block_moving {
     uint64_t inode;
     uint32_t index, since_s;
@@ -38,7 +39,7 @@ int block_move_list(struct block_store *s, struct block_cursor *cursor, struct b
 /* Drop the copy, written or pinned too, and its role. Errors: -CV_BUSY it is in use, or its file is exported and not even_exported. */
 int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool even_exported);
 
-/* Visit the written blocks that are in memory. Returns whether these include all that are not synced or not sealed. Fast; visit runs
- * under the store's lock. */
+/* Visit the written blocks that are in memory. Returns whether these include all that are not synced or not
+ * checksummed. Fast; visit runs under the store's lock. */
 typedef void block_written_visit(void *arg, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length);
 bool block_move_each_written(struct block_store *s, block_written_visit *visit, void *arg);

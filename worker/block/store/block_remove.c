@@ -57,7 +57,7 @@ int block_store_drop_clean(struct block_store *s, uint64_t inode, uint32_t index
     return r;
 }
 
-/* What the lost file was charged leaves with it. */
+/* Release the charge of a lost file, and clear its flag. */
 static int forget_lost(struct block_store *s, struct block_file *f)
 {
     char name[BLOCK_NAME_MAX];
@@ -78,14 +78,14 @@ static int forget_lost(struct block_store *s, struct block_file *f)
         if (b->inode != f->key || !b->lost)
             continue;
         b->lost = false;
-        b->refs++; /* goes with the last reference */
+        b->refs++; /* so that unholding frees the block */
         block_unhold_locked(s, b);
     }
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-/* Nothing of this inode is pending any more. */
+/* Delete the pending rows of this inode. */
 static int forget_pending(struct block_store *s, uint64_t inode)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_PENDING, inode), key;
@@ -116,7 +116,7 @@ int block_store_remove(struct block_store *s, uint64_t inode, enum block_remove_
     if (r == 0 && what == BLOCK_REMOVE_CLEAN)
         return each_block(s, inode, remove_clean, NULL);
     if (r == 0)
-        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f); /* it knows what is condemned */
+        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f); /* the file counts the condemned bytes */
     if (r < 0)
         return r;
     r = what == BLOCK_REMOVE_DELETED && f->exists ? block_drop_deleted(s, f) : -EAGAIN;
@@ -147,7 +147,7 @@ int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, u
     struct block_file *f;
     int r = block_store_check(s);
     if (r == 0)
-        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f); /* without one: packed, which is block 0 */
+        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f); /* without a file, only a packed block 0 can exist */
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
@@ -162,8 +162,8 @@ int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, u
     return lost && size == 0 ? block_store_remove(s, inode, BLOCK_REMOVE_ALL) : r;
 }
 
-/* Claim the block if it still is what it was said to be, and nothing is under way in it. */
-static int take_as_said(struct block_store *s, const struct block_key *key, uint64_t epoch, struct block **ret)
+/* Claim the block if it still has this version and epoch, and no fill or write is under way. */
+static int take_if_unchanged(struct block_store *s, const struct block_key *key, uint64_t epoch, struct block **ret)
 {
     struct block *b;
     int r = block_store_check(s);
@@ -187,7 +187,7 @@ static int take_as_said(struct block_store *s, const struct block_key *key, uint
 int block_store_forget(struct block_store *s, const struct block_key *key, uint64_t epoch)
 {
     struct block *b;
-    int r = take_as_said(s, key, epoch, &b);
+    int r = take_if_unchanged(s, key, epoch, &b);
     if (r < 0)
         return r;
     r = block_drop_all(s, b);
@@ -207,7 +207,7 @@ static int mark_lost(struct block_store *s, struct block *b)
 int block_store_give_up(struct block_store *s, const struct block_key *key, uint64_t epoch)
 {
     struct block *b;
-    int r = take_as_said(s, key, epoch, &b);
+    int r = take_if_unchanged(s, key, epoch, &b);
     if (r < 0)
         return r;
     r = block_dirty(b) ? mark_lost(s, b) : block_drop_all(s, b);

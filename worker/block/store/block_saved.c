@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file has a new base_version. After an upload its written blocks become cache; after growth its cached ones stay. */
+/*
+ * Gives blocks a new base_version. After an upload, a file's written blocks become cached data. After an object has
+ * grown, its cached blocks stay valid.
+ */
 #include "worker/block/write/block_change.h"
 #include "worker/block/state/block_state.h"
 

@@ -42,7 +42,7 @@ static int begin_bundle(struct block_store *s, struct block_file **ret)
         struct block_row_key creating = block_key_u64(BLOCK_ROW_CREATING, id);
         block_batch_delete(batch, &creating);
         pthread_mutex_lock(&s->lock);
-        f->writers++; /* until it is full */
+        f->writers++; /* until the bundle is full */
         block_sweep_put(s, batch, id, 0, 0, 0);
         pthread_mutex_unlock(&s->lock);
         *ret = f;
@@ -60,7 +60,7 @@ static void leave_bundle(struct block_store *s, struct block_file *f)
     block_file_unhold_locked(s, f);
 }
 
-/* Until s->bundle can take an entry. Lock held, but not while it waits. */
+/* Make sure that s->bundle can take an entry. Lock held, but not while it waits. */
 static int want_bundle(struct block_store *s)
 {
     struct block_seg_writer *w = &s->bundle;
@@ -87,7 +87,7 @@ struct entry {
     struct block *old; /* claimed; NULL: not yet */
     uint32_t reserved;
     uint64_t checksum_seq;
-    struct block block; /* as it will be; its file counts us as a writer */
+    struct block block; /* the block's future state; we are a writer of its file */
     uint32_t number;    /* in the table */
     struct block_units units;
 };
@@ -150,7 +150,7 @@ static void install(struct block_store *s, const struct entry *e)
     s->stats.written_bytes += b->length;
 }
 
-/* Nothing is here, or only packed content that the grant cuts off. Lock held. */
+/* Returns whether the block is absent, or has only older packed content, which the grant truncates away. Lock held. */
 static bool may_replace(const struct block *b, const struct block_grant *g)
 {
     bool older = b->epoch < g->epoch && b->version < g->key.version;
@@ -177,7 +177,7 @@ static int claim(struct block_store *s, struct entry *e)
     return e->old ? 0 : -EAGAIN;
 }
 
-/* Everything but its rows. */
+/* Claim, reserve and write an entry. commit_entries() writes its rows. */
 static int begin_entry(struct block_store *s, struct entry *e)
 {
     const struct block_whole *w = e->whole;
@@ -207,7 +207,7 @@ static int begin_entry(struct block_store *s, struct entry *e)
     return r < 0 ? r : block_store_next_checksum_seq(s, e->block.file, &e->checksum_seq);
 }
 
-/* Neighbours share their sums. */
+/* Consecutive entries of one bundle and attachment share one update of the sum rows. */
 static int commit_entries(struct block_store *s, const struct entry *entries, unsigned count)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -288,7 +288,7 @@ int block_bundle_sync(struct block_store *s, uint64_t inode)
 
 /* ---- clean ---- */
 
-/* Only the row stays, with the epoch. Claimed. */
+/* Drop the entry. Only the block's row stays, with the epoch. Claimed. */
 static int drop_as_clean(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();

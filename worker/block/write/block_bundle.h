@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small written files in bundles. */
+/* Stores small written files together in bundles. */
 #pragma once
 
 #include "worker/block/state/block_state.h"

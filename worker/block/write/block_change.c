@@ -48,7 +48,7 @@ void block_change_cover(const struct block *b, uint32_t length, struct block_cha
     uint64_t open = b->open | x->opened;
     if (!open)
         return;
-    uint32_t last = 63 - (uint32_t)__builtin_clzll(open); /* chunks before it may be written anywhere in */
+    uint32_t last = 63 - (uint32_t)__builtin_clzll(open); /* earlier chunks may be written anywhere */
     if (x->opened || length > b->allocated)
         x->allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, length)));
 }
@@ -60,7 +60,7 @@ int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end
         uint32_t start = c * BLOCK_CHUNK_BYTES;
         uint32_t based = min(max(b->base_length, start), start + BLOCK_CHUNK_BYTES);
         uint32_t reach = min(b->length, start + BLOCK_CHUNK_BYTES);
-        if (b->damaged & bit && !(offset <= start && end >= reach)) /* all of it anew is welcome */
+        if (b->damaged & bit && !(offset <= start && end >= reach)) /* a complete rewrite heals the chunk */
             return b->written & bit ? -CV_DATA_DAMAGED : -ENODATA;
         if (!(b->present & bit) && based > start && !(offset <= start && end >= based))
             return -ENODATA;
@@ -87,7 +87,7 @@ int block_change_claim(struct block_store *s, struct block *b, uint32_t offset, 
                   !(b->filling & (block_chunks_of(offset, end) | block_change_growing_past(b, end)));
         if (is_free || clock_ns() >= until_ns)
             break;
-        block_unclaim(s, b); /* its end needs the claim */
+        block_unclaim(s, b); /* the fill needs the claim in order to end */
         thread_cond_wait(&s->changed, &s->lock, until_ns);
     }
     pthread_mutex_unlock(&s->lock);
@@ -107,7 +107,7 @@ static uint64_t open_charge(const struct block *b, uint64_t chunks, uint32_t all
     return bytes;
 }
 
-/* How the charge moves. Lock held. */
+/* Returns how the block's charge changes. Lock held. */
 static int64_t charge_delta(const struct block *b, const struct block_change *x)
 {
     uint64_t after = (b->open | x->opened) & ~x->gone;
@@ -163,7 +163,7 @@ static struct block_stretches torn_after(const struct block *b, const struct blo
     return torn;
 }
 
-/* Lock held. What readers and fills move meanwhile is left alone. */
+/* Apply the change in memory. It leaves alone the fields that readers and fills change meanwhile. Lock held. */
 static void install(struct block_store *s, struct block *b, const struct block_change *x)
 {
     assert(x->epoch >= b->epoch || !b->exists); /* a fence never moves back */
@@ -243,7 +243,7 @@ void block_change_leave_writers(struct block_store *s, struct block_file *f)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Their bytes come before their rows, as in a fill. After an error or a kill, they are still absent or damaged. */
+/* Write replaced chunks before their rows, as a fill does. After an error or a kill, they stay absent or damaged. */
 static int write_replaced(struct block_store *s, struct block *b, const struct block_change *x,
                           struct block_batch *batch)
 {
@@ -280,7 +280,7 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
         return r;
     int64_t delta = x->delta;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
-    /* Made first: a cut that stays pending would be done again at the next start, to what is written after it by then. */
+    /* Allocate this first. If a truncation stayed pending, the next start would repeat it, and destroy later writes. */
     struct block_batch *settled cleanup(block_batch_free_p) = batch && x->truncating ? block_batch_new() : NULL;
     r = !batch || (x->truncating && !settled) ? -ENOMEM : 0;
     if (r == 0 && x->replaced)
@@ -291,7 +291,7 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
     }
     bool first = !b->watched && (x->watch || x->opened), moved = memcmp(&x->filled, &b->filled, sizeof(x->filled)) != 0;
     x->watch = first || moved;
-    x->sync |= first || (moved && !x->row); /* more of it; less may come to the disk later */
+    x->sync |= first || (moved && !x->row); /* a grown `filled` needs a sync; a shrunk one may reach the disk later */
     pthread_mutex_lock(&s->lock);
     put_rows(s, batch, b, x, delta);
     pthread_mutex_unlock(&s->lock);
@@ -336,7 +336,7 @@ int block_write_allowed(const struct block *b, const struct block_key *key, uint
     if (b->lost)
         return -CV_DATA_DAMAGED;
     if (!b->exists || !block_dirty(b) || b->version != key->version || b->epoch != epoch)
-        return -CV_STALE_EPOCH; /* of this epoch nothing was begun here, or it is over */
+        return -CV_STALE_EPOCH; /* this epoch has not begun here, or is over */
     if (end <= offset || !b->file || end > 1u << (b->packed ? b->shift : b->file->shift))
         return -EINVAL;
     return block_stretches_surround(&b->torn, offset, end) ? -CV_DATA_DAMAGED : 0;

@@ -5,15 +5,15 @@
  *
  * Open chunks are charged up to `allocated`, so a growing file costs one row each time it doubles, and after a crash its
  * length is found in the file. A chunk that is shorter than 1 MiB because the block ends in it is opened before the
- * block grows past it: sealed chunks always cover what the block has.
+ * block grows past it: a checksummed chunk always covers all of the block's bytes in it.
  */
 #pragma once
 
 #include "worker/block/state/block_state.h"
 
 struct block_change {
-    uint64_t opened; /* become open */
-    uint64_t gone;   /* become absent */
+    uint64_t opened; /* chunks that become open */
+    uint64_t gone;   /* chunks that become absent */
     uint32_t length, base_length, allocated, durable, in_file;
     uint32_t truncations; /* of the block when this was planned */
     struct block_stretches torn, mended, filled;
@@ -21,12 +21,12 @@ struct block_change {
     uint32_t attachment;
     bool truncating; /* the bytes from `length` on become zeros: nobody else writes to the file */
     bool row;        /* the block's own row changes */
-    bool all_clean;  /* what is here counts as base from now on */
-    bool watch;      /* it is going to be written */
-    bool retorn;     /* torn changes: no writer is in it */
+    bool all_clean;  /* all present content becomes the base */
+    bool watch;      /* the block is going to be written, so it gets a writing row */
+    bool retorn;     /* `torn` changes; the block has no writer */
     bool sync;
     bool no_past;            /* the first rows of an empty block: the caller syncs them if it has to */
-    struct block_file *file; /* NULL: as it is; else claimed, its row is written too */
+    struct block_file *file; /* NULL: unchanged; else a claimed file, whose row is written too */
     int64_t delta;           /* of the charge, once reserved */
     bool reserved;
     /* Opened chunks whose content is absent or damaged. They get their bytes of this write before a reader can see them. */
@@ -38,15 +38,15 @@ struct block_change {
 /* No change yet. Lock held. */
 struct block_change block_change_none(const struct block *b);
 
-/* How far open chunks are charged when the block reaches end: whole chunks, but for the only one of a small file,
- * which doubles. */
+/* Returns how far open chunks are charged when the block reaches end. That is whole chunks, except in a small file,
+ * whose charge doubles. */
 uint32_t block_change_allocated(const struct block *b, uint32_t end);
 
 /* Raise x->allocated, so that all open chunks are charged when the block has this length. Lock held. */
 void block_change_cover(const struct block *b, uint32_t length, struct block_change *x);
 
-/* [offset, end) is going to be replaced. Is the rest of its chunks here, and good? Lock held.
- * Errors: -ENODATA content of the base has to be fetched; -CV_DATA_DAMAGED. */
+/* Check that the chunks of [offset, end) are present and intact outside that range. Lock held. Errors: -ENODATA content
+ * of the base has to be fetched; -CV_DATA_DAMAGED. */
 int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end);
 
 /* Chunks that keep some of their bytes and lose their CRCs when [offset, end) is replaced. Claimed, lock held. */
@@ -56,7 +56,7 @@ uint64_t block_change_partly(const struct block *b, uint32_t offset, uint32_t en
  * Errors: -CV_BUSY the fill takes longer; the block is claimed all the same. */
 int block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end);
 
-/* The chunk the block ends in must not be in the making while the block grows past it. */
+/* Returns the block's last chunk if the block grows past its partial end. No fill may own that chunk meanwhile. */
 static inline uint64_t block_change_growing_past(const struct block *b, uint32_t end)
 {
     return end > b->length && b->length % BLOCK_CHUNK_BYTES ? 1ull << (b->length / BLOCK_CHUNK_BYTES) : 0;
@@ -67,15 +67,15 @@ static inline uint64_t block_chunks_of(uint32_t offset, uint32_t end)
     return bits_touched(offset, end - offset, BLOCK_CHUNK_BYTES);
 }
 
-/* The chunk the block ends in, if it is sealed and shorter than a chunk. */
+/* Returns the chunk in which `length` ends, if it is checksummed and shorter than a full chunk. */
 uint64_t block_change_short_tail(const struct block *b, uint32_t length);
 
-/* Reserve what the change needs: before a file is claimed. The block must not change until then. Lock not held, BLOCKING.
- * Errors: -CV_NO_SPACE, -CV_BUSY as block_reserve_space(). */
+/* Reserve the change's space. Call it before claiming a file. The block must not change until block_change(). Lock not
+ * held, BLOCKING. Errors: -CV_NO_SPACE, -CV_BUSY as block_reserve_space(). */
 int block_change_reserve(struct block_store *s, const struct block *b, struct block_change *x);
-void block_change_unreserve(struct block_store *s, struct block_change *x); /* it is not going to happen */
+void block_change_unreserve(struct block_store *s, struct block_change *x); /* for an abandoned change */
 
-/* Do it (and reserve, if that was not done). Lock not held, BLOCKING. Errors: as block_change_reserve(). */
+/* Apply the change, and reserve its space if needed. Lock not held, BLOCKING. Errors: as block_change_reserve(). */
 int block_change(struct block_store *s, struct block *b, struct block_change *x);
 
 bool block_grant_ok(const struct block_grant *g); /* do its numbers make sense? */
@@ -84,6 +84,6 @@ bool block_grant_ok(const struct block_grant *g); /* do its numbers make sense? 
 int block_write_allowed(const struct block *b, const struct block_key *key, uint64_t epoch, uint32_t offset,
                         uint32_t end);
 
-/* Count as a writer of the file: it is neither cut nor exported meanwhile. */
+/* Count as a writer of the file: it is neither truncated nor exported meanwhile. */
 void block_change_join_writers(struct block_store *s, struct block_file *f);
 void block_change_leave_writers(struct block_store *s, struct block_file *f);

@@ -3,8 +3,8 @@
  * How much of a written block is on disk. The row of a dirty block has a length up to which everything is on disk. That
  * length is taken when no write is under way, and written to the row when an fdatasync that began later has ended. What
  * was acknowledged beyond it is in the page cache. When the process is killed nothing is lost, and the file says
- * how long the block is. A power cut leaves some pages, or holes that read as zeros. So the start after it cuts the
- * block where the row ends. The master knows how long the block was; when somebody comes with that length, the
+ * how long the block is. A power cut leaves some pages, or holes that read as zeros. So the start after it truncates
+ * the block where the row ends. The master knows how long the block was; when somebody comes with that length, the
  * difference becomes a *torn* stretch, which gives an error. Never zeros.
  *
  * A torn stretch can be truncated away, or rewritten from its start or up to its end. A write into its middle is refused. A failed sync tears
@@ -60,8 +60,8 @@ static int find_unsaved(struct block_file *f, struct savings *list)
     return 0;
 }
 
-/* What is acknowledged of a block by now: with writers held up for the moment it takes those under way to end. Lock held.
- * Returns whether there is something to save. */
+/* Capture the block's acknowledged state. New writers wait until the running ones have ended. Lock held. Returns
+ * whether there is something to save. */
 static bool capture_block(struct block_store *s, const struct block_file *f, bool patient, struct saving *it,
                           bool *ret_all)
 {
@@ -82,8 +82,9 @@ static bool capture_block(struct block_store *s, const struct block_file *f, boo
     return some;
 }
 
-/* The list becomes what is to be saved. */
-static int check_all(struct block_store *s, struct block_file *f, bool patient, struct savings *list, bool *ret_all)
+/* Fill the list with the blocks that are to be saved. */
+static int capture_unsaved(struct block_store *s, struct block_file *f, bool patient, struct savings *list,
+                           bool *ret_all)
 {
     pthread_mutex_lock(&s->lock);
     block_flow_syncing(s, f, patient);
@@ -101,7 +102,7 @@ static int check_all(struct block_store *s, struct block_file *f, bool patient, 
     return r;
 }
 
-/* Claimed. One that was cut meanwhile is looked at anew. */
+/* Claimed. A block that was truncated meanwhile is saved next time. */
 static int save(struct block_store *s, struct block_file *f, const struct saving *it, bool *ret_all)
 {
     struct block *b = it->block;
@@ -124,7 +125,7 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
     struct savings list = {0};
     *ret_all = true;
     block_size_check(s, f);
-    int r = check_all(s, f, patient, &list, ret_all);
+    int r = capture_unsaved(s, f, patient, &list, ret_all);
     if (r == 0)
         r = patient ? block_file_sync(s, f) : block_file_sync_changes(s, f);
     for (size_t i = 0; i < list.count; i++) {
@@ -151,7 +152,7 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
 
 /* ---- at start ---- */
 
-/* What may have been written where the file now has holes is torn. */
+/* Mark the `filled` ranges as torn: they may have been written, and may now be holes. */
 static int tear(struct block_store *s, const struct block_row_key *at, struct block_row_block *row,
                 const struct block_stretches *filled)
 {
@@ -193,7 +194,8 @@ static int find_next_block(struct block_store *s, const struct block_file *f, ui
     return r;
 }
 
-/* Of another boot: what its row says is all there is. The blocks that follow it may have lost their rows and kept their bytes. */
+/* Truncate a block that was being written in another boot to its row's length. The blocks after it may have lost their
+ * rows and kept their bytes. */
 static int truncate_to_durable(struct block_store *s, uint64_t inode, uint32_t index,
                                const struct block_row_writing *writing)
 {
@@ -222,7 +224,7 @@ static int truncate_to_durable(struct block_store *s, uint64_t inode, uint32_t i
         }
     }
     block_file_unhold(s, f);
-    return r == -ENOENT ? 0 : r; /* found missing by who reads it */
+    return r == -ENOENT ? 0 : r; /* a reader will find the file missing */
 }
 
 int block_durable_each_writing(struct block_store *s, bool same_boot, struct block_cursor *at,
@@ -255,7 +257,7 @@ int block_durable_recover(struct block_store *s)
     return r == 0 && s->interrupted_count ? block_store_sync_index(s) : r;
 }
 
-/* Loading finds the length. */
+/* Loading the block takes its length from the file. */
 static int load(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *writing)
 {
     struct block *b;

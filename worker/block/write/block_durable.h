@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How much of a written block is on disk. */
+/* Tracks how much of a written block is on disk. */
 #pragma once
 
 #include "worker/block/state/block_state.h"
 
-/* fdatasync the file and write down how long its written blocks are on disk. Returns 0; *ret_all false: blocks that are
- * being changed come another time (never when patient: then it waits for them). In use, lock not held, BLOCKING. */
+/* fdatasync the file, and record the synced length of its written blocks. *ret_all false: blocks that are being changed
+ * were skipped. With patient it waits for them instead. In use, lock not held, BLOCKING. */
 int block_durable_save(struct block_store *s, struct block_file *f, bool patient, bool *ret_all);
 
-/* At start, before and after block_drop_recover(): after another boot files end where what is known to be on disk does;
- * after the same one (a kill) what was written and not synced is synced with the next mark.
- * Errors of resume: -CV_BUSY the table is full of such blocks: sync, and go on from *at. */
+/* At start, call the first before block_drop_recover() and the second after it. After a reboot, blocks are truncated to
+ * their synced length. After a kill in the same boot, unsynced writes are synced with the next sync mark. Errors of
+ * block_durable_resume(): -CV_BUSY the table is full of such blocks: sync, and continue from *at. */
 int block_durable_recover(struct block_store *s);
 int block_durable_resume(struct block_store *s, struct block_cursor *at);
 

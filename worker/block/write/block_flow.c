@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes streams back to the disk in small steps. A stream is a file that is written in large sequence.
+ * Writes streams back to the disk in small steps. A stream is a file that is written in long sequential runs.
  *
- * A writer that never syncs still waits for small syncs outside own directories: the journal's, for grants and the commit.
- * These must not queue behind its data. So one thread hands the disk STEP_BYTES at a time and waits for each step, and the sync of
- * each second leaves a stream to that thread while the disk is behind.
+ * A writer that never syncs still waits for small syncs outside delegated directories: the journal's, for grants and
+ * the commit. These must not queue behind its data. So one thread hands the disk STEP_BYTES at a time and waits for
+ * each step, and the sync of each second leaves a stream to that thread while the disk is behind.
  *
  * Even so, a small sync takes tenths of a second on a disk that is busy to its limit. So a stream begins to flow only when its writer
  * pauses, after BURST_SYNCS, or beyond BURST_BYTES. If a stream got an fsync lately, it begins at once: its own fsync will then find little left to wait for.
  *
  * With today's constants, a stream begins to flow when its writer pauses for a second, and after 5 s at the latest. It
- * begins at once if a stream got an fsync in the last 30 s. While the disk is 32 MiB or more behind, the mark leaves
- * the file out, for 30 s at most.
+ * begins at once if a stream got an fsync in the last 30 s. While the disk is 32 MiB or more behind, the sync mark
+ * leaves the file out, for 30 s at most.
  */
 #include "worker/block/write/block_flow.h"
 
@@ -22,7 +22,7 @@
 #define STEP_BYTES   (4u << 20)
 #define BEHIND_BYTES (32u << 20)
 #define BURST_BYTES  (256u << 20)
-#define DEFERRED_MAX 30 /* syncs of each second: as long as the kernel leaves a page dirty */
+#define DEFERRED_MAX 30 /* one-second syncs; as long as the kernel leaves a page dirty */
 #define BURST_SYNCS  5
 #define EAGER_NS     (30 * NS_PER_S)
 

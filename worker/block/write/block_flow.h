@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Streams on their way to the disk. */
+/* Paces the writeback of large sequential writes to the disk. block_flow.c has the rules. */
 #pragma once
 
 #include "worker/block/state/block_file.h"
 
-/* [from, from + n) of f was written. Lock held. */
+/* Note that [from, from + n) of f was written. Lock held. */
 void block_flow_note(struct block_store *s, struct block_file *f, uint64_t from, uint32_t n);
 
 /* Is the disk so far behind with f that the sync of this second leaves it to the flow thread? Lock held. */
 bool block_flow_defers(struct block_store *s, struct block_file *f);
 
-/* All of f is about to be synced. Lock held. */
+/* Note that all of f is about to be synced. Lock held. */
 void block_flow_syncing(struct block_store *s, struct block_file *f, bool for_writer);

@@ -4,7 +4,8 @@
 #include "worker/block/state/block_core.h"
 #include "worker/block/write/block_change.h"
 
-/* One too many: the lowest, oldest in a stream, is forgotten. What is lost of it then reads as it was at the last sync. */
+/* If all slots are in use, forget the lowest gap, which is a stream's oldest. A lost write there then reads as at the
+ * last sync. */
 static void add_gap(struct block *b, uint32_t from, uint32_t to)
 {
     if (!block_stretches_add(&b->gaps, from, to)) {
@@ -39,7 +40,7 @@ bool block_gaps_note(struct block *b, uint32_t from, uint32_t to)
     return true;
 }
 
-/* To the end of the gap or chunk: not a row for each write of a stream. */
+/* Records each gap up to its end or its chunk's, so that a stream does not need a row for each write. */
 bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled)
 {
     bool fits = true, none = !block_stretches_any(&b->filled);

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gaps: what nothing was written to yet, below the length that is on disk. A write into one that is lost would be taken for a
- * hole. So the writing row says first that it is going to be filled. Lock held.
+ * A gap is a range below the block's synced length that was never written. If a write into a gap is lost, it looks like
+ * a hole. So the writing row records the range before the write. Lock held.
  */
 #pragma once
 
 #include "worker/block/state/block_state.h"
 
-/* A write of [from, to) begins. false: it has to be prepared. */
+/* Note that a write of [from, to) begins. Returns false if it has to be prepared first. */
 bool block_gaps_note(struct block *b, uint32_t from, uint32_t to);
 
-/* Prepare it: add its gaps to *filled. false: a sync has to come first. */
+/* Prepare that write: add its gaps to *filled. Returns false if a sync has to come first. */
 bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled);
 
-/* Chunks were opened of which nothing was here. */
+/* Note that these chunks, which were absent, have been opened. */
 void block_gaps_opened(struct block *b, uint64_t chunks);

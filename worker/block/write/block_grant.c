@@ -19,7 +19,7 @@
 
 /* ---- first contact ---- */
 
-/* 1: it was begun before. */
+/* Returns 1 if writing has already begun under this grant. */
 static int check_grant(const struct block *b, const struct block_grant *g)
 {
     if (b->lost)
@@ -30,14 +30,15 @@ static int check_grant(const struct block *b, const struct block_grant *g)
         return -CV_STALE_EPOCH; /* the under file system has this version: it is not to change any more */
     if (b->exists && g->epoch == b->epoch && g->key.version == b->version && g->place.length <= b->length)
         return 1;
-    /* A cut the master knows nothing of, in a part of the log that was given up: the rest is not zeros, it is gone. */
+    /* The block was truncated in a part of the log that a recovery has discarded, so the master does not know. The rest
+     * is lost, not zeros. */
     if (b->exists && block_dirty(b) && g->epoch / INCARNATION_STEP > b->epoch / INCARNATION_STEP &&
         g->place.length > b->length)
         return -CV_DATA_DAMAGED;
     return b->filling ? -CV_BUSY : 0;
 }
 
-/* What is here belongs to neither what the grant builds on nor what was written before: it goes. */
+/* Drop clean data of a version that the grant does not build on. */
 static int drop_other(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     pthread_mutex_lock(&s->lock);
@@ -75,7 +76,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         }
         return x;
     }
-    if (!block_dirty(b) || g->base_version == b->version) { /* clean, whether we were told or not */
+    if (!block_dirty(b) || g->base_version == b->version) { /* clean, even if we were not notified */
         x.base_version = b->version;
         x.base_length = b->length;
         x.all_clean = true;
@@ -91,10 +92,10 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         x.gone = whole < 64 ? ~0ull << whole & b->present : 0;
         x.base_length = min(x.base_length, length);
         x.opened = block_change_short_tail(b, length); /* what is left of this chunk no longer matches its CRC */
-        if ((b->open | x.opened) & ~x.gone)            /* allocate nothing ahead: a cut must work in a full store */
+        if ((b->open | x.opened) & ~x.gone) /* allocate nothing ahead: truncating must work in a full store */
             x.allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
     } else if (length > b->length) {
-        if (!x.all_clean) { /* acknowledged by us, committed, and gone with the power */
+        if (!x.all_clean) { /* we acknowledged it, the master committed it, and a power cut lost it */
             block_stretches_force(&x.torn, b->length, length);
             block_stretches_force(&x.mended, b->length, length);
             x.durable = b->durable == b->length ? length : b->durable;
@@ -105,7 +106,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
             b->allocated > length) /* more may be lost, and a restart would count all allocated bytes as written */
             end_allocation_at(b, length, &x);
     }
-    if (x.opened & b->damaged) { /* the tail: without its CRC it would pass for good */
+    if (x.opened & b->damaged) { /* without its CRC, a damaged tail would pass for good */
         uint32_t end = min(length, b->length), start = end / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES;
         block_stretches_force(&x.torn, start, end);
         block_stretches_force(&x.mended, start, end);
@@ -114,8 +115,8 @@ static struct block_change plan_begin(const struct block *b, const struct block_
     return x;
 }
 
-/* The block before b has its writing row, and nobody is about to delete that. So after a power cut the next start looks there, and cuts
- * off what follows without rows. */
+/* Returns whether the block before b has its writing row, and nobody is about to delete that. After a power cut the
+ * next start then finds that row, and truncates what follows without rows. */
 static bool follows_watched(struct block_store *s, const struct block *b)
 {
     pthread_mutex_lock(&s->lock);
@@ -125,7 +126,8 @@ static bool follows_watched(struct block_store *s, const struct block *b)
     return follows;
 }
 
-/* After a kill, a block is as long as its row says, or as far as its open chunks reach. So a cut that ends in a hole has to save its length. */
+/* After a kill, a block is as long as its row says, or as far as its open chunks reach. So a truncation that ends in a
+ * hole has to save its length. */
 static int save_hole_at_end(struct block_store *s, const struct block *b, struct block_change *x)
 {
     if (!x->truncating || x->length <= x->durable)
@@ -154,7 +156,7 @@ static int begin_in_file(struct block_store *s, struct block *b, struct block_ch
     pthread_mutex_lock(&s->lock);
     x->no_past = !b->exists && !x->length;
     f->written = true;
-    while (x->truncating && f->writers) /* to other blocks of it: they see that it is claimed */
+    while (x->truncating && f->writers) /* writers of other blocks; new ones wait for the claim */
         pthread_cond_wait(&s->changed, &s->lock);
     pthread_mutex_unlock(&s->lock);
     r = block_change(s, b, x);
@@ -164,7 +166,7 @@ static int begin_in_file(struct block_store *s, struct block *b, struct block_ch
     return r < 0 ? r : block_file_link_written(s, f);
 }
 
-/* Waiting does not bring written bytes back. */
+/* Returns whether the grant needs written bytes whose file is missing. Waiting does not bring those back. */
 static bool builds_on_missing_file(struct block_store *s, const struct block *b, const struct block_grant *g)
 {
     pthread_mutex_lock(&s->lock);
@@ -173,7 +175,7 @@ static bool builds_on_missing_file(struct block_store *s, const struct block *b,
     return missing && g->place.length > g->base_length;
 }
 
-/* The content stays where it is. Repairs bring new epochs too, and they must not need room. */
+/* The content stays where it is. Repairs bring new epochs too, and they must not need space. */
 static int renew_bundled(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     const struct block after = {
@@ -188,7 +190,7 @@ static int renew_bundled(struct block_store *s, struct block *b, const struct bl
     return 0;
 }
 
-/* The chunk in which the block is cut, or from which it grows. If it is damaged, plan_begin() tears it. */
+/* Verify the chunk in which the block is truncated, or from which it grows. If it is damaged, plan_begin() tears it. */
 static int check_tail(struct block_store *s, struct block *b, uint32_t length)
 {
     pthread_mutex_lock(&s->lock);
@@ -202,7 +204,7 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
 {
     pthread_mutex_lock(&s->lock);
     int r = check_grant(b, g);
-    while (r == 0 && b->writers) /* of the epoch before; new ones see that the block is claimed */
+    while (r == 0 && b->writers) /* writers of the earlier epoch; new ones wait for the claim */
         pthread_cond_wait(&s->changed, &s->lock);
     bool packed = b->packed;
     pthread_mutex_unlock(&s->lock);
@@ -234,7 +236,7 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
     return r;
 }
 
-/* Errors: -EAGAIN a sync first. */
+/* Errors: -EAGAIN sync the file first. */
 static int begin_once(struct block_store *s, const struct block_grant *g)
 {
     struct block *b;
@@ -273,14 +275,14 @@ int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, 
                                   .base_version = b->base_version};
     pthread_mutex_unlock(&s->lock);
     r = truncates ? begin(s, b, &g) : 0;
-    r = r == -EAGAIN ? -CV_BUSY : r; /* until the next mark */
+    r = r == -EAGAIN ? -CV_BUSY : r; /* until the sync mark advances */
     block_give_back(s, b);
-    return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest, and the next writer cuts it */
+    return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest; the next writer truncates it */
 }
 
 /* ---- CRCs for what was written ---- */
 
-/* The first bytes of a chunk. Zeros that were allocated and never written need not come from the disk. */
+/* Read the first bytes of a chunk. Zeros that were allocated and never written need not come from the disk. */
 static int read_back(const struct block *b, uint32_t chunk, void *buffer, uint32_t length)
 {
     uint64_t from = block_place_of(b, chunk * BLOCK_CHUNK_BYTES), data = from, hole = from + length;
@@ -301,7 +303,7 @@ static int checksum_chunk(struct block_store *s, struct block *b, uint32_t chunk
     row.length = block_chunk_length(b, chunk);
     row.pages = (uint16_t)block_pages(b->length, chunk);
     int r = read_back(b, chunk, buffer, row.length);
-    if (block_io_lost(r)) { /* from now on it answers that it is damaged */
+    if (block_io_lost(r)) { /* so that reads report the damage from now on */
         r = block_check_chunk(s, b, chunk);
         return r < 0 ? r : -CV_BUSY;
     }
@@ -318,7 +320,7 @@ static int checksum_chunk(struct block_store *s, struct block *b, uint32_t chunk
     return 0;
 }
 
-/* Claimed, in use, no writers. Chunks opened beyond the end of the block go. */
+/* Checksum the open chunks, and drop those beyond the end of the block. Claimed, in use, no writers. */
 static int checksum_chunks(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -333,7 +335,7 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     checksummed.open = 0;
     const uint64_t size = b->file->least_size;
     int64_t delta = (int64_t)block_charge(&checksummed, open) - (int64_t)block_charge(b, b->open);
-    int r = block_file_sync_changes(s, b->file); /* before the record that says so */
+    int r = block_file_sync_changes(s, b->file); /* the bytes are on disk before their CRCs */
     for (uint64_t left = open; r == 0 && left; left &= left - 1)
         r = checksum_chunk(s, b, (uint32_t)__builtin_ctzll(left), buffer, batch);
     if (r < 0)
@@ -359,7 +361,7 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     b->present &= ~beyond;
     b->written &= ~beyond;
     b->checked |= open;
-    block_trust_announce(s, b); /* these are to be watched */
+    block_trust_announce(s, b); /* clients must watch these chunks' pages */
     b->allocated = 0;
     b->durable = b->length;
     b->in_file = checksummed.in_file;
@@ -375,8 +377,8 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     return 0;
 }
 
-/* Claim the block of this version, with no writer in it. An epoch under which nobody wrote may not have reached us.
- * Errors: -CV_STALE_EPOCH, -ENODATA. */
+/* Claim the block of this version, and wait for its writers to end. An epoch under which nobody wrote may not have
+ * reached us. Errors: -CV_STALE_EPOCH, -ENODATA. */
 static int take_written(struct block_store *s, const struct block_key *key, uint64_t epoch, struct block **ret)
 {
     struct block *b;
@@ -426,7 +428,7 @@ int block_write_checksum(struct block_store *s, const struct block_key *key, uin
 
 /* ---- clean ---- */
 
-/* Has f no written data any more? Then its second name goes. */
+/* Remove f's second name if f has no written data any more. */
 static int unlink_written(struct block_store *s, struct block_file *f)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key), key;
@@ -470,9 +472,9 @@ static int make_clean(struct block_store *s, const struct block_key *key, uint64
         x.base_length = b->length;
         x.row = x.all_clean = true;
         if (block_stretches_any(&b->torn))
-            r = -CV_DATA_DAMAGED; /* nobody can have all of it */
+            r = -CV_DATA_DAMAGED; /* a torn block cannot have been uploaded whole */
         else if (b->filling)
-            r = -CV_BUSY; /* a fill of base content: its end comes first */
+            r = -CV_BUSY; /* a fill of base content has to end first */
         f = b->file;
         f->refs++;
         pthread_mutex_unlock(&s->lock);

@@ -26,7 +26,7 @@ static uint64_t based_chunks(const struct block *b)
     return bits_run(0, block_chunk_count(b->base_length));
 }
 
-/* Those that lie in [offset, end) with all they have. */
+/* Returns the chunks whose bytes all lie in [offset, end). */
 static uint64_t whole_chunks(const struct block *b, uint32_t offset, uint32_t end)
 {
     uint32_t first = (offset + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES;
@@ -34,7 +34,7 @@ static uint64_t whole_chunks(const struct block *b, uint32_t offset, uint32_t en
     return last > first ? bits_run(first, last - first) : 0;
 }
 
-/* Those that are opened and keep some of their bytes. Lock held. */
+/* Returns the chunks that are opened and keep some of their bytes. Lock held. */
 static uint64_t staying_chunks(const struct block *b, enum block_space how, uint32_t offset, uint32_t end)
 {
     if (how != BLOCK_ALLOCATE)
@@ -42,8 +42,8 @@ static uint64_t staying_chunks(const struct block *b, enum block_space how, uint
     return (block_chunks_of(offset, end) & ~b->written) | (end > b->length ? block_change_short_tail(b, b->length) : 0);
 }
 
-/* Chunks that change lose their CRCs, on disk, before the first byte does; what is allocated gets its chunks. Lock held.
- * Errors: as block_change_keeps_rest(). */
+/* Plan the change. Chunks lose their CRCs on disk before their first byte changes, and an allocation opens its chunks.
+ * Lock held. Errors: as block_change_keeps_rest(). */
 static int plan(const struct block *b, enum block_space how, uint32_t offset, uint32_t end, struct block_change *x)
 {
     uint64_t chunks = block_chunks_of(offset, end);
@@ -63,7 +63,7 @@ static int plan(const struct block *b, enum block_space how, uint32_t offset, ui
     return how == BLOCK_ALLOCATE ? 0 : block_change_keeps_rest(b, offset, end);
 }
 
-/* These are zeros on disk before their rows go: an absent chunk is never looked at again before it is written. */
+/* Make chunks absent. Their zeros are synced first, since nothing clears an absent chunk before it is written. */
 static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chunks)
 {
     pthread_mutex_lock(&s->lock);
@@ -78,7 +78,8 @@ static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chu
     return r < 0 ? r : block_change(s, b, &x);
 }
 
-static int on_disk(struct block_store *s, const struct block *b, enum block_space how, uint32_t offset, uint32_t end)
+static int change_on_disk(struct block_store *s, const struct block *b, enum block_space how, uint32_t offset,
+                          uint32_t end)
 {
     const struct block_file *f = b->file;
     const uint64_t at = block_place_of(b, offset), n = end - offset;
@@ -88,7 +89,7 @@ static int on_disk(struct block_store *s, const struct block *b, enum block_spac
     return r < 0 && r != -EOPNOTSUPP ? block_space_write_error(s, r, "fallocate of a data file") : r;
 }
 
-/* Claimed, no writer in it, the file in use. */
+/* Claimed, no writers, the file in use. */
 static int change(struct block_store *s, struct block *b, enum block_space how, uint32_t offset, uint32_t end,
                   struct block_change *x)
 {
@@ -97,7 +98,7 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
     int r = block_size_before_write(s, b->file) ?: block_change(s, b, x);
     if (r < 0)
         return r;
-    r = on_disk(s, b, how, offset, whole && end == b->length ? block_chunk_count(end) * BLOCK_CHUNK_BYTES : end);
+    r = change_on_disk(s, b, how, offset, whole && end == b->length ? block_chunk_count(end) * BLOCK_CHUNK_BYTES : end);
     if (r < 0) {
         int gone = give_chunks_back(s, b, fresh); /* nothing was written there */
         return gone < 0 && r == -CV_NO_SPACE ? gone : r;
@@ -149,7 +150,7 @@ static int change_claimed(struct block_store *s, struct block *b, const struct b
     return r == -ENOENT ? -CV_DATA_DAMAGED : r;
 }
 
-/* Errors: -EAGAIN a sync first. */
+/* Errors: -EAGAIN sync the file first. */
 static int change_once(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
                        uint32_t offset, uint32_t n)
 {
@@ -163,7 +164,7 @@ static int change_once(struct block_store *s, const struct block_key *key, uint6
     if (r == 0)
         r = change_claimed(s, b, key, epoch, how, offset, offset + n);
     block_give_back(s, b);
-    /* A promise of room is one only when a power cut does not take it back. */
+    /* An allocation must survive a power cut, so sync it. */
     return r == 0 && how != BLOCK_PUNCH ? block_write_sync(s, key->inode) : r;
 }
 
@@ -209,7 +210,8 @@ static bool has_crcs_of_zeros(struct block_store *s, const struct block_key *key
     return r == 0;
 }
 
-/* A sealed chunk that was cut is a hole once the file is longer again. Errors: -EOPNOTSUPP a read has to find out. */
+/* A checksummed chunk that was truncated looks like a hole once the file has grown again. Errors: -EOPNOTSUPP only a
+ * read can tell. */
 static int check_hole(struct block_store *s, struct block *b, const struct block_key *key, uint32_t from, uint32_t end)
 {
     for (uint32_t to; from < end; from = to) {

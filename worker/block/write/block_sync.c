@@ -5,13 +5,14 @@
  *
  * - Create a file. First: `c` row, synced (64 to 1,024 names at a time). Why: no file without a record: nothing to
  *   search for after a crash.
- * - First seal or open in a new file. First: `f`, `b`, `k` rows and the end of `c` in one batch, not synced. Why: lost
+ * - First checksummed or open chunk in a new file. First: `f`, `b`, `k` rows and the end of `c` in one batch, not
+ *   synced. Why: lost
  *   in a power cut together, then `c` removes the file.
- * - Seal a filled chunk. First: `k` row with a rising seal number, not synced. Why: readable at once; a kill loses
+ * - Checksum a filled chunk. First: `k` row with a rising checksum_seq, not synced. Why: readable at once; a kill loses
  *   nothing.
- * - Move the mark (each second). First: `fdatasync` of all files sealed since, and of new folders; then the mark,
+ * - Move the sync mark (each second). First: `fdatasync` of all files changed since, and of new folders; then the mark,
  *   synced. Why: after a power cut chunks above the mark are verified before they are served.
- * - Overwrite a sealed chunk. First: `k` row "open", synced. Why: an old CRC never stands for new bytes.
+ * - Overwrite a checksummed chunk. First: `k` row "open", synced. Why: an old CRC never stands for new bytes.
  * - Overwrite all of a chunk that was never fetched. First: `k` row "open", then the bytes; only then do readers see
  *   the chunk. Why: they would get zeros in place of the object's bytes.
  * - First contact of a write epoch. First: `b` row, synced. Why: a lower epoch is refused for ever.
@@ -22,7 +23,7 @@
  *   not wait for a busy disk. After a power cut the next start finds the earlier `w` row, and truncates what follows
  *   it without rows.
  * - Acknowledge an fsync. First: `fdatasync` of the file and its new folder; then the index. Why: what POSIX promises.
- * - Seal written data. First: `fdatasync`, then `k` rows. Why: written data is never in doubt.
+ * - Checksum written data. First: `fdatasync`, then `k` rows. Why: written data is never in doubt.
  * - Punch, truncate or unlink. First: rows gone, synced; a `p` row for a punch or truncation, a `c` row for an unlink.
  *   Why: no row for bytes that are not there; the next start finishes it.
  * - Unlink the file of a deleted inode. First: nothing; one sync follows all removals of a heartbeat. Why: nobody
@@ -33,10 +34,10 @@
  *   absent chunk reads as zeros: no old bytes may be below.
  * - A truncation or punch leaves a hole at the end, beyond the length that is on disk. First: `fdatasync`, then the
  *   `b` row with that length. Why: after a kill, no open chunk would show how long the block is.
- * - A descriptor leaves. First: `f` or `s` row "exported", not synced. Why: the file is never changed but by writes;
+ * - Export a descriptor. First: `f` or `s` row "exported", not synced. Why: the file is never changed but by writes;
  *   it is only unlinked. No descriptor outlasts a power cut.
  * - Copy a written block in. First: `fdatasync`, then all its rows in one batch. Why: it appears whole or not at all.
- * - First write to a block since it was sealed. First: `w` row, synced. Why: the next start looks at these blocks.
+ * - First write to a block since it was checksummed. First: `w` row, synced. Why: the next start checks these blocks.
  *   After a power cut the row stays until the master knows of it.
  * - Fill a gap below the length that is on disk. First: `w` row with that range, synced. Why: else what is lost of it
  *   would look like a hole.
@@ -80,7 +81,7 @@ static void add_doubt(struct block_row_dir *row, uint64_t first, uint64_t last)
     row->doubt[at].last = last;
 }
 
-/* Then the file may have lost data. After any other error, its sync is only late. */
+/* Returns whether the file may have lost data. After any other error, its sync is only late. */
 static bool is_loss(const struct block_store *s, int r)
 {
     return r < 0 && (s->failed || block_io_lost(r));
@@ -126,7 +127,7 @@ static void begin_writing(struct block_store *s, struct list *files)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Move what is to be synced now to files. Returns how far the mark may move afterwards. Lock held. */
+/* Move the files that are to be synced now to `files`. Returns how far the sync mark may move afterwards. Lock held. */
 static uint64_t take_unsynced(struct block_store *s, bool streams_too, struct list *files)
 {
     list_for_each_safe (e, &s->unsynced)
@@ -151,7 +152,7 @@ static int sync_all(struct block_store *s, bool streams_too)
     int r = 0;
     for (;;) {
         pthread_mutex_lock(&s->lock);
-        struct list *e = list_pop_front(&files); /* under the lock: others look whether f is on a list */
+        struct list *e = list_pop_front(&files); /* under the lock: others check whether f is on a list */
         pthread_mutex_unlock(&s->lock);
         if (!e)
             break;
@@ -170,7 +171,7 @@ static int sync_all(struct block_store *s, bool streams_too)
         row.synced_checksum_seq = upto;
     s->row = row;
     pthread_mutex_unlock(&s->lock);
-    if (r < 0) { /* out of service by now; still say what is in doubt */
+    if (r < 0) { /* the store has failed; still try to record the doubtful range */
         struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
         struct block_row_key key = block_key_u32(BLOCK_ROW_DIR, s->dir.identity.directory_id);
         if (b) {
@@ -231,8 +232,8 @@ void block_sync_inherited(struct block_store *s)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Another boot: what was not synced in the last one is in doubt. A file system that has failed and was mounted again has lost as much,
- * and so may one that has failed a sync. */
+/* After a reboot, all that the last boot did not sync is in doubt. A file system that has failed and was mounted again
+ * has lost as much, and so may one that has failed a sync. */
 int block_sync_check_boot(struct block_store *s)
 {
     int r = block_io_read_boot_id(s->boot_id);

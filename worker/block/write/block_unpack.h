@@ -4,7 +4,7 @@
 
 #include "worker/block/state/block_state.h"
 
-/* Read all of a claimed, packed block. BLOCKING. Errors: -CV_DATA_DAMAGED data has what could be read. */
+/* Read all of a claimed, packed block. BLOCKING. Errors: -CV_DATA_DAMAGED, and `data` has what could be read. */
 int block_unpack_read(struct block_store *s, struct block *b, void *data);
 
 /* block_unpack() if the claimed block is bundled under this epoch. */

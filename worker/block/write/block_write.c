@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writing in place. prepare opens chunks: their old CRC is deleted from the index, on disk, before the first byte
- * changes. start and end bracket each write. sync brings data and rows to the disk.
+ * Writes a block in place. block_write_prepare() opens chunks: it deletes their old CRCs from the index, synced, before
+ * the first byte changes. block_write_start() and end_write() bracket each write. block_write_sync() brings data and
+ * rows to the disk.
  */
 #include "worker/block/write/block_bundle.h"
 #include "worker/block/write/block_change.h"
@@ -65,7 +66,7 @@ int block_write_start(struct block_store *s, const struct block_key *key, uint64
     return r;
 }
 
-/* Errors: result; -EAGAIN the file was cut. */
+/* Errors: result; -EAGAIN another program has truncated the file. */
 static int end_write(struct block_store *s, const struct block_write *w, int result)
 {
     struct block *b = w->block;
@@ -75,7 +76,7 @@ static int end_write(struct block_store *s, const struct block_write *w, int res
     b->writers--;
     if (result >= 0)
         b->unsaved |= block_stretches_sub(&b->torn, w->offset, w->offset + w->length);
-    block_store_unsynced(s, w->file); /* again: it may have been synced since it started */
+    block_store_unsynced(s, w->file); /* again: it may have been synced since the write started */
     if (--w->file->writers == 0 || b->writers == 0)
         pthread_cond_broadcast(&s->changed);
     if (result >= 0) {
@@ -90,7 +91,8 @@ static int end_write(struct block_store *s, const struct block_write *w, int res
 
 /* ---- opening chunks ---- */
 
-/* What a write of [offset, end) needs. Lock held. Errors: -ENODATA content of the base is missing; -EAGAIN a sync first. */
+/* Plan the change that a write of [offset, end) needs. Lock held. Errors: -ENODATA content of the base is missing;
+ * -EAGAIN sync the file first. */
 static int plan(const struct block *b, uint32_t offset, uint32_t end, struct block_change *x)
 {
     int r = block_change_keeps_rest(b, offset, end);
@@ -163,14 +165,14 @@ int block_write_prepare(struct block_store *s, const struct block_key *key, uint
     pthread_mutex_lock(&s->lock);
     b->blank |= r == 0 ? blank : 0;
     block_unclaim(s, b);
-    while (r == 0 && b->file && b->file->busy) /* being cut, or exported */
+    while (r == 0 && b->file && b->file->busy) /* being truncated, or exported */
         pthread_cond_wait(&s->changed, &s->lock);
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-/* Errors: -CV_NOT_PREPARED; -EAGAIN a sync first. */
+/* Errors: -CV_NOT_PREPARED; -EAGAIN sync the file first. */
 static int write_ready(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset,
                        const void *p, uint32_t n)
 {
@@ -199,7 +201,7 @@ int block_write(struct block_store *s, const struct block_key *key, uint64_t epo
 {
     int r;
     for (int tries = 0; (r = write_once(s, key, epoch, offset, p, n)) == -ENOSPC || r == -EDQUOT; tries++) {
-        /* Others have filled the disk: what is used counts as all there is now, and clean data makes room. */
+        /* Other programs have filled the disk. The used bytes now count as the capacity, so evict clean data. */
         r = tries < FULL_TRIES ? block_store_make_space(s, n) : -CV_NO_SPACE;
         if (r < 0)
             return r;
@@ -209,7 +211,7 @@ int block_write(struct block_store *s, const struct block_key *key, uint64_t epo
 
 /* ---- to the disk ---- */
 
-/* Again what was cut meanwhile, under another epoch. Errors: -CV_BUSY it was cut each time. */
+/* Repeats the save if a block was truncated meanwhile, under another epoch. Errors: -CV_BUSY it was each time. */
 static int save_all(struct block_store *s, struct block_file *f)
 {
     bool all = false;
