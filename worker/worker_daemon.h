@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A whole worker: opens its volumes, serves, keeps in touch with the master. Programs and tests start and stop it. */
+/*
+ * The whole worker daemon: it opens its volumes, serves requests, and stays in contact with the master. Programs and
+ * tests start and stop it.
+ */
 #pragma once
 
 #include <stdint.h>
@@ -23,10 +26,10 @@ int worker_new(const struct worker_config *config, struct worker **ret);
 struct worker *worker_free(struct worker *w);
 DEFINE_CLEANUP(struct worker *, worker_free)
 
-/* Listen and serve; look for the master that leads (not finding one is logged, and tried on). Logs errors. */
+/* Listen and serve, and search for the leader. If there is none, that is logged and retried. Logs errors. */
 int worker_start(struct worker *w);
 
-/* Refuse, answer what is in flight, sync. */
+/* Refuse new requests, finish those in flight, and sync. */
 void worker_stop(struct worker *w);
 
 /* Any thread. 0, or a negative code with the reason in why. */
@@ -39,7 +42,7 @@ const char *worker_socket(const struct worker *w);
 const char *worker_address(const struct worker *w); /* after worker_start() */
 const struct worker_core *worker_core_of(const struct worker *w);
 
-/* Any thread: live options have changed. */
+/* Any thread: apply the dynamic options, which have changed. */
 void worker_reload(struct worker *w);
 
 /* Any thread: could it run with these options? Returns 0, or -CV_CONFIG_BAD with the reason in why. */

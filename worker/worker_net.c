@@ -95,7 +95,7 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
     return 0;
 }
 
-/* Requests of it that are under way keep the memory they read from. */
+/* The peer's running requests keep their own references to the shared memory. */
 static void on_gone(struct rpc_peer *peer, void *user)
 {
     struct worker_peer *p = rpc_peer_user(peer);

@@ -17,11 +17,11 @@
 
 #define SESSIONS_EVERY 4   /* heartbeats */
 #define SWEEP_EVERY    200 /* heartbeats between the ends and beginnings of sweeps */
-#define FAILOVER_REST  60  /* at most, under a new leader: the former one took its undelivered drops with it */
+#define FAILOVER_REST  60  /* heartbeats at most under a new leader, which lacks the former one's undelivered drops */
 #define SESSIONS_MAX   1024
-#define SHORT_BYTES    (128ull << 20) /* with less room, or less than SHORT_SHARE of the cache, writers may be waiting */
+#define SHORT_BYTES    (128ull << 20) /* below this free space, or 1/SHORT_SHARE of the cache, writers may wait */
 #define SHORT_SHARE    16
-#define SPACE_REST     4 /* times as long as a sweep for room took */
+#define SPACE_REST     4 /* after a sweep for space, rest so many times its duration */
 #define PAGE           SWEEP_PAGE_BLOCKS
 #define REQUEST_BLOCKS 32 /* a request takes at least so much of the credit */
 #define NEVER          UINT32_MAX
@@ -52,7 +52,7 @@ struct worker_periodic {
     /* A sweep of all blocks can take hours. So one of the written blocks, which finds those that are uploaded, moved or deleted,
      * interrupts it. */
     struct sweep all, written;
-    struct sweep *current;          /* of the page */
+    struct sweep *current;          /* the sweep that the page belongs to */
     struct block_cursor page_start; /* its cursor before the page */
     struct block_info page[PAGE];
     struct rec_lineage lineages[PAGE];
@@ -64,15 +64,15 @@ struct worker_periodic {
     int64_t credit;        /* blocks that are granted and not checked yet */
     uint64_t requested_ns; /* when blocks_check was sent */
     uint32_t check_us;     /* for the next heartbeat */
-    uint32_t sweeping_in;  /* incarnation the sweep of all blocks began in */
-    uint32_t page_in;      /* and this page: the verdicts of a later one would lack the lineages */
-    bool hurries;          /* the sweep of all blocks looks for missed removals */
-    bool missed;           /* so will the next one */
+    uint32_t sweeping_in;  /* the incarnation in which the sweep of all blocks began */
+    uint32_t page_in;      /* the same for this page: verdicts of a later one would lack the lineages */
+    bool hurries;          /* the sweep of all blocks searches for missed removals */
+    bool missed;           /* the next one will do so */
     uint32_t began_beat;   /* of the sweep of written blocks */
-    uint32_t written_beat; /* the next one is due, or NEVER */
-    uint32_t space_beat;   /* a lack of space begins none before */
-    bool unfinished;       /* something of it could not be done as told */
-    bool swept;            /* all written blocks, once since the start */
+    uint32_t written_beat; /* when the next sweep of written blocks is due, or NEVER */
+    uint32_t space_beat;   /* a lack of space begins no sweep before this beat */
+    bool unfinished;       /* some verdict of the sweep could not be carried out */
+    bool swept;            /* all written blocks were swept once since the start */
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -163,8 +163,8 @@ static void free_left_files(struct worker_periodic *c)
 
 static void next_page(struct worker_periodic *c);
 
-/* A later incarnation has begun since all was asked about: what was given up with the log of the former one must be found
- * before anybody writes on it, so there are no pauses (the master waits for that with new grants). */
+/* Returns whether a later incarnation has begun since all blocks were last checked. Blocks from the discarded log must
+ * be found before anybody writes to them. The master holds back new grants until then, so the sweep does not pause. */
 static bool is_urgent(const struct worker_periodic *c)
 {
     return c->core->incarnation > 1 && c->core->checked < c->core->incarnation;
@@ -178,7 +178,8 @@ static void begin_sweep(struct worker_periodic *c)
     c->sweeping_in = c->core->incarnation;
 }
 
-/* Only the worker that uploads a file hears at once that it is saved. None hears that its replica has moved, and a failover loses drops. */
+/* Only the worker that uploads a file learns at once that it is saved. No worker learns that its replica has moved, and
+ * a failover loses drops. */
 static bool is_short_of_space(const struct worker_periodic *c)
 {
     struct block_store_status status;
@@ -235,7 +236,7 @@ static void repeat_page(struct worker_periodic *c)
     stopped_when_quiet(c);
 }
 
-/* There is no page more. */
+/* The sweep has no more pages. */
 static void sweep_over(struct worker_periodic *c)
 {
     c->swept = true;
@@ -283,7 +284,7 @@ static int carry_out(struct worker_volumes *v, void *arg)
     if (j->verdict == BLOCK_SAVED)
         return b->dirty ? outdate(v, b) : 0;
     if (j->verdict != BLOCK_GIVEN_UP || b->lost)
-        return -CV_BUSY; /* not now, or nothing more */
+        return -CV_BUSY; /* not now, or nothing is left to do */
     int r = worker_volumes_give_up(v, &key, b->epoch);
     if (r == 0)
         log_warn(0,
@@ -294,7 +295,7 @@ static int carry_out(struct worker_volumes *v, void *arg)
     return r;
 }
 
-/* Files disappear while a worker is stopped, so its first sweep looks for each of them. */
+/* Files may disappear while a worker is stopped, so its first sweep checks that each exists. */
 static void search_for_loss(struct worker_periodic *c, struct block_info *b, enum block_verdict verdict)
 {
     bool checks = verdict == BLOCK_KEEP && b->dirty && !c->swept;

@@ -15,10 +15,10 @@ DEFINE_CLEANUP(struct worker_server *, worker_server_free)
 /* Run the loops and listen on TCP and on this unix socket. Logs errors. */
 int worker_server_start(struct worker_server *s, const char *socket);
 
-/* Take no new requests and connections; what is in flight is answered, for up to grace_ms. Does not wait. */
+/* Take no new requests and connections; what is in flight may finish, for up to grace_ms. Does not wait. */
 void worker_server_stop(struct worker_server *s, uint32_t grace_ms);
 
-/* Wait until all loops' requests are answered, at most so long. */
+/* Wait up to timeout_ms until all loops have finished their requests. Returns whether they have. */
 bool worker_server_quiet(struct worker_server *s, uint32_t timeout_ms);
 
 /* After stop: wait, end the loops. */

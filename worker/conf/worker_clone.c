@@ -23,7 +23,7 @@ static const char *path_in(const char *dir, const char *name, char out[PATH_MAX]
     return out;
 }
 
-/* On the loopback it serves a cluster of one machine, such as a laptop, whose name may follow the network. */
+/* A worker on the loopback serves a cluster of one machine, such as a laptop, whose name may follow the network. */
 void worker_host_describe(const struct worker_options *o, const char *home, char out[WORKER_HOST_SIZE])
 {
     char name[HOST_NAME_MAX + 1] = LOOPBACK, boot[UUID_STRING];
@@ -36,7 +36,7 @@ void worker_host_describe(const struct worker_options *o, const char *home, char
              (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
 }
 
-/* Either line is enough: a new container has another name, and the same directory. */
+/* One matching line is enough: a new container has another name, but the same directory. */
 enum worker_host worker_host_compare(const struct worker_options *o, const char *home)
 {
     struct buf file cleanup(buf_fini) = {0};
@@ -65,7 +65,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
     return at->level == 0 || strstr(path, "/lost+found") ? 0 : remove(path);
 }
 
-/* Only a directory with the clone's id. */
+/* Empties the directory only if it has the clone's id. */
 static int empty_dir(const char *path, uint64_t worker)
 {
     struct block_identity_options id;

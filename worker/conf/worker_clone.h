@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tells a worker from a copy of its disks, by two files in its home. All functions block.
+ * Distinguishes a worker from a copy of its disks, by two files in its home directory. All functions block.
  *
  * Disks that last served on another host are *foreign*: they were copied or moved, and only a person knows which. The leader admits no
- * such worker. If it hears the original meanwhile, the worker is a *clone*. Only a clone may be emptied.
+ * such worker. If the original contacts the leader meanwhile, the worker is a *clone*. Only a clone may be emptied.
  */
 #pragma once
 
 #include "worker/conf/worker_dir.h"
 
 #define WORKER_HOST_FILE  "host"  /* where it last registered: see worker_host_describe() */
-#define WORKER_CLONE_FILE "clone" /* the leader has heard another process with this id */
+#define WORKER_CLONE_FILE "clone" /* the leader had contact with another process with this id */
 #define WORKER_HOST_SIZE  400
 
 /* Two lines: the name of this host, and what identifies the directory until the next boot. */
@@ -25,5 +25,6 @@ bool worker_is_clone(const char *home);
  * Errors: -EPERM it is no clone; -CV_CONFLICT it has served on this host, and force is not set; -CV_LOCKED it runs; errno. */
 int worker_clone_rejoin(const struct worker_options *o, bool force, uint64_t *ret_worker);
 
-/* These disks are the worker itself: forget both files. Errors: -CV_NOT_FORMATTED; -CV_LOCKED it runs; errno. */
+/* Declare that these disks are the original worker: delete both files. Errors: -CV_NOT_FORMATTED; -CV_LOCKED the worker
+ * runs; errno. */
 int worker_clone_adopt(const struct worker_options *o, uint64_t *ret_worker);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A data directory as the configuration names it: "[KIND:SIZE]PATH", e.g. "[SSD:200GiB]/data/curvine" or just a path.
- * Making it the first of a new worker. All functions block.
+ * Parses, sizes and formats a data directory. The configuration writes it as "[KIND:SIZE]PATH", e.g.
+ * "[SSD:200GiB]/data/curvine", or as just a path. All functions block.
  */
 #pragma once
 
@@ -15,7 +15,7 @@
 
 struct worker_dir {
     char path[WORKER_PATH_MAX];
-    enum block_kind kind; /* BLOCK_SSD unless told */
+    enum block_kind kind; /* BLOCK_SSD unless given */
     bool kind_given;
     uint64_t capacity_bytes; /* 0: what the file system has, less worker.reserve_bytes */
 };
@@ -23,17 +23,19 @@ struct worker_dir {
 /* Errors: -EINVAL; -ENODEV an unknown tier; -ENAMETOOLONG. */
 int worker_dir_parse(const char *text, struct worker_dir *ret);
 
-/* Do two paths name one directory, or one within the other? By their text, and by the file system if both exist. */
+/* Returns whether two paths name the same directory, or one lies within the other. It compares their text, and their
+ * real paths if they exist. */
 bool worker_dirs_overlap(const char *a, const char *b);
 
-/* The one given, or a formatted directory of the configuration, or its first that is not MEM (else its first). Logs. Errors: -EINVAL. */
+/* Choose the worker's first directory: `override`; else a formatted one of the configuration; else the first that is
+ * not MEM; else the first. Logs. Errors: -EINVAL. */
 int worker_dir_choose(const struct worker_options *o, const char *override, struct worker_dir *ret);
 
-/* Make it (mode 0700) if its parent exists, and a worker's of this cluster, with a new random worker id.
+/* Create the directory (mode 0700) if its parent exists, and format it for this cluster with a new random worker id.
  * Errors: as block_store_format(). */
 int worker_dir_format(const struct worker_dir *d, struct uuid cluster, uint64_t *ret_worker);
 
-/* The size in its name, or else what its file system allows. */
+/* Returns the configured SIZE, or else what the file system allows. */
 uint64_t worker_dir_capacity(const struct worker_dir *d, const struct worker_options *o);
 
 /* worker.state_bytes, or its default for one of dir_count directories. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Parses how the configuration writes a data directory. Apart from worker_dir.c, since checking a configuration needs
- * no store.
+ * Parses how the configuration writes a data directory. This is separate from worker_dir.c, since checking a
+ * configuration needs no store.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -47,7 +47,7 @@ int worker_dir_parse(const char *text, struct worker_dir *ret)
     return 0;
 }
 
-/* Names of a path, one after the other. */
+/* Returns the next component of *path, and advances *path. It skips ".". */
 static struct text next_name(const char **path)
 {
     struct text name;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a worker counts: rows in worker/conf/worker_metrics.def. Each loop has a block of its own. */
+/* The worker's metrics. Their rows are in worker/conf/worker_metrics.def. Each loop has its own block of counters. */
 #pragma once
 
 #include "conf/metrics.h"
 #include "ufs/ufs.h"
 
-/* Requests a worker answers: OP(name), of messages_data.def. */
+/* The requests that a worker serves: OP(name), with names of messages_data.def. */
 #define WORKER_OPS(OP)                                                                                                 \
     OP(block_read)                                                                                                     \
     OP(block_open)                                                                                                     \
@@ -45,7 +45,7 @@ enum worker_op {
 };
 extern const char *const worker_op_names[WORKER_OP_COUNT], *const worker_verb_names[UFS_VERBS];
 
-/* WORKER_OP_COUNT: none of ours. */
+/* Returns WORKER_OP_COUNT for any other message type. */
 enum worker_op worker_op_of(uint16_t type);
 
 #define METRICS_DEF "worker/conf/worker_metrics.def"

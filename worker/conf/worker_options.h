@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Section "worker" of curvine.yaml: cv-worker: the data cached on this host. Rows: worker/conf/worker_options.def. */
+/* The options of cv-worker: section "worker" of curvine.yaml. Their rows are in worker/conf/worker_options.def. */
 #pragma once
 
 #include "conf/options.h"

@@ -25,7 +25,7 @@ struct worker_attachment {
     struct ufs *ufs; /* NULL: not opened */
     struct ufs_counters counted;
     bool is_frozen;
-    bool seen; /* in the newest answer */
+    bool seen; /* in the newest response */
 };
 
 struct worker_attachments {
@@ -37,7 +37,7 @@ struct worker_attachments {
     struct worker_usage usage;
     struct loop_timer tick;
     bool requesting, request_again, stopping;
-    bool outdated; /* the last question has failed */
+    bool outdated; /* the last request has failed */
     unsigned closing;
     void (*written_back)(void *arg, uint32_t attachment);
     void *writeback_arg;
@@ -97,7 +97,7 @@ static char *copy(struct text t)
     return strndup(t.p ? t.p : "", t.n);
 }
 
-static struct worker_attachment *make(const struct rec_attachment *r)
+static struct worker_attachment *attachment_new(const struct rec_attachment *r)
 {
     struct worker_attachment *x = calloc(1, sizeof(*x));
     if (!x)
@@ -139,8 +139,8 @@ bool worker_attachments_is_frozen(struct worker_attachments *m, uint32_t attachm
     return x && x->is_frozen;
 }
 
-/* Its store refuses the keys that the master told us: are there others by now? */
-static void doubted(void *arg)
+/* A store has refused the credentials that we got from the master. Fetch them again, since they may have changed. */
+static void on_credentials_refused(void *arg)
 {
     worker_attachments_refresh(arg);
 }
@@ -153,12 +153,12 @@ static int open_attachment(struct worker_attachments *m, struct worker_attachmen
     if (r < 0)
         log_warn(r, "attachment %u: %s", x->id, why);
     else
-        ufs_set_doubted(x->ufs, doubted, m);
+        ufs_set_doubted(x->ufs, on_credentials_refused, m);
     return r;
 }
 
-/* Opened when first used: a bad one says so then, and is tried again then. */
-static void give(struct worker_attachments *m, struct attachment_wait *w, int r)
+/* End the wait. The store is opened at its first use, so a bad one is reported then, and retried at the next. */
+static void end_wait(struct worker_attachments *m, struct attachment_wait *w, int r)
 {
     struct worker_attachment *x = find(m, w->attachment);
     if (r == 0 && !x)
@@ -173,7 +173,7 @@ static void give(struct worker_attachments *m, struct attachment_wait *w, int r)
 
 /* ---- from the master -------------------------------------------------------------------------------------------- */
 
-/* x has other parameters than old: what runs goes on with them. */
+/* x has other parameters than old. Running operations continue with the new ones. */
 static void replace(struct worker_attachments *m, struct worker_attachment *old, struct worker_attachment *x)
 {
     if (old->ufs && strcmp(old->uri, x->uri) == 0 && open_attachment(m, x) == 0) {
@@ -184,7 +184,7 @@ static void replace(struct worker_attachments *m, struct worker_attachment *old,
     forget(m, old);
 }
 
-/* Who doubts its keys knows that these are the newest. */
+/* Notify the stores whose credentials were refused that there are no newer ones. */
 static void notify_unchanged(struct worker_attachments *m)
 {
     list_for_each_safe (e, &m->attachments) {
@@ -201,7 +201,7 @@ static void install(struct worker_attachments *m, const struct msg_worker_attach
     list_for_each (e, &m->attachments)
         list_entry(e, struct worker_attachment, link)->seen = false;
     rec_for_each (attachment, r, &a->attachments) {
-        struct worker_attachment *x = make(&r), *old = find(m, r.attachment);
+        struct worker_attachment *x = attachment_new(&r), *old = find(m, r.attachment);
         if (!x)
             break;
         if (r.flags & ATTACHMENT_WRITEBACK && m->written_back)
@@ -239,7 +239,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     struct list waiting = LIST_INIT(waiting);
     list_append_all(&waiting, &m->waiting);
     for (struct list *e; (e = list_pop_front(&waiting));)
-        give(m, list_entry(e, struct attachment_wait, link), m->stopping ? -CV_STOPPING : result);
+        end_wait(m, list_entry(e, struct attachment_wait, link), m->stopping ? -CV_STOPPING : result);
     if (m->request_again && !m->stopping)
         worker_attachments_refresh(m);
     else if (!m->stopping)
@@ -250,7 +250,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
 void worker_attachments_refresh(struct worker_attachments *m)
 {
     if (m->stopping || m->requesting) {
-        m->request_again = true; /* what is on its way may be older than what we heard of */
+        m->request_again = true; /* the pending response may be older than the announced change */
         return;
     }
     m->requesting = true;
@@ -280,7 +280,7 @@ void worker_attachments_get(struct worker_attachments *m, uint32_t attachment, s
     w->attachment = attachment;
     list_init(&w->link);
     if (m->stopping || find(m, attachment)) {
-        give(m, w, m->stopping ? -CV_STOPPING : 0);
+        end_wait(m, w, m->stopping ? -CV_STOPPING : 0);
         return;
     }
     list_push_back(&m->waiting, &w->link);
@@ -294,16 +294,16 @@ const struct ufs *worker_attachments_peek(struct worker_attachments *m, uint32_t
     return x ? x->ufs : NULL;
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---- */
 
-/* What was asked of the under file systems since the last time goes to the metrics. */
+/* Add the requests to the under file systems since the last tick to the metrics. */
 static void on_tick(struct loop_timer *timer)
 {
     struct worker_attachments *m = container_of(timer, struct worker_attachments, tick);
     list_for_each (e, &m->attachments)
         count(m, list_entry(e, struct worker_attachment, link));
     worker_usage_report(&m->usage, m->master);
-    if (m->outdated && !m->requesting) /* a change is announced only once, and may have taken a TTL away */
+    if (m->outdated && !m->requesting) /* a change is announced only once, and may have removed a TTL */
         worker_attachments_refresh(m);
     loop_timer_start(m->loop, &m->tick, loop_now(m->loop) + TICK_MS * NS_PER_MS);
 }

@@ -16,7 +16,7 @@ int worker_attachments_new(struct loop *loop, struct worker_master *master, stru
 void worker_attachments_stop(struct worker_attachments *m, void (*stopped)(void *arg), void *arg);
 struct worker_attachments *worker_attachments_free(struct worker_attachments *m);
 
-/* Ask the master for its attachments: they have changed, or one we do not know was named. */
+/* Fetch the attachments from the master. Call it when they have changed, or a request names an unknown one. */
 void worker_attachments_refresh(struct worker_attachments *m);
 
 /* seen() runs for each attachment that writes back, whenever the master has listed the attachments. */
@@ -27,11 +27,11 @@ void worker_attachments_on_writeback(struct worker_attachments *m, void (*seen)(
 void worker_attachments_on_list(struct worker_attachments *m,
                                 void (*listed)(void *arg, const struct wire_list *attachments), void *arg);
 
-/* Somebody who wants an attachment's under file system. */
+/* A caller's wait for an attachment's under file system. */
 struct attachment_wait {
-    /* Once, perhaps from inside worker_attachments_get(). result 0: u is good until this returns and while operations run on it;
-     * early: a get fails before its first byte when the object is another one by now. -ENOENT no such attachment;
-     * -CV_STOPPING; what ufs_open() or the master said. */
+    /* Runs once, perhaps from inside worker_attachments_get(). With result 0, u is valid until this returns and while
+     * operations run on it. early: a get of a changed object fails before its first byte. Errors: -ENOENT no such
+     * attachment; -CV_STOPPING; those of ufs_open() and the master. */
     void (*done)(struct attachment_wait *w, int result, struct ufs *u, bool early);
     /* Private. */
     struct list link;

@@ -32,17 +32,17 @@
 
 #define RECORD      24    /* u64 session, u64 file, u32 added, u32 crc */
 #define REWRITE_MIN 65536 /* records in the file before it is written anew */
-#define BATCH       64    /* files for which exports stop once */
+#define BATCH       64    /* files that are released in one pause of the exports */
 
 struct held {
     uint64_t file, session;
-    uint64_t order; /* the newest call that gave it; 0: one before this worker was started */
+    uint64_t order; /* the newest call that exported it; 0: a call before this process */
     uint64_t whole; /* its bytes, if the kernel reads it by itself; not recorded */
 };
 
 struct holder {
     uint64_t session;
-    uint64_t ended; /* it said that its calls up to this one have ended */
+    uint64_t ended; /* the session's calls up to this one have ended */
 };
 
 struct worker_exports {
@@ -54,15 +54,15 @@ struct worker_exports {
     struct holder *holders; /* by session */
     uint32_t holder_count, holder_capacity;
     struct list exporting; /* worker_exporter.link */
-    uint32_t releasing;    /* these wait for those: no new exports begin */
+    uint32_t releasing;    /* threads in free_files(); no new export begins meanwhile */
 
     char dir[WORKER_PATH_MAX];
     uint64_t moves;     /* how often dir has changed */
-    bool writing;       /* a thread does, and has taken fd */
-    int fd;             /* else -1: dir has no file yet */
+    bool writing;       /* a thread writes the file, and has taken fd */
+    int fd;             /* otherwise -1 means that dir has no file yet */
     uint64_t records;   /* in the file */
     struct buf changes; /* records to append */
-    bool whole;         /* the file and those make the table; else it must be written anew */
+    bool whole;         /* the file plus `changes` equals the table; else rewrite the file */
 
     _Atomic uint64_t number; /* not guarded */
 };
@@ -105,7 +105,7 @@ static int grow(void *array, uint32_t count, uint32_t *capacity, size_t size)
     return 0;
 }
 
-/* The session's, made if need be. */
+/* Find the session's holder, or add one. */
 static int holder_of(struct worker_exports *x, uint64_t session, struct holder **ret)
 {
     uint32_t i = holder_place(x, session);
@@ -121,7 +121,7 @@ static int holder_of(struct worker_exports *x, uint64_t session, struct holder *
     return 0;
 }
 
-/* 1: it is new; 0: it was there, and is newer now. */
+/* Returns 1 if the entry is new, and 0 if it existed and only its order was updated. */
 static int insert(struct worker_exports *x, struct held h)
 {
     struct holder *who;
@@ -201,22 +201,22 @@ static void *close_thread(void *arg)
     return NULL;
 }
 
-/* Also a close may wait for a disk that hangs. */
+/* Close in another thread, since even a close may wait for a disk that hangs. */
 static void close_aside(int fd)
 {
     if (fd >= 0 && thread_spawn("close", 0, close_thread, (void *)(intptr_t)fd, NULL) < 0)
         close_fd(fd);
 }
 
-/* Lock held; let go meanwhile. */
+/* Lock held, but released meanwhile. */
 static void wait_for_file(struct worker_exports *x)
 {
     while (x->writing)
         pthread_cond_wait(&x->written, &x->lock);
 }
 
-/* Bring the file up to date. Lock held since wait_for_file(); let go meanwhile.
- * Errors: -CV_BUSY the home has changed, and other threads may have saved and used the changes. */
+/* Bring the file up to date. Lock held since wait_for_file(), but released meanwhile. Errors: -CV_BUSY the home has
+ * changed, and other threads may have saved and used the changes. */
 static int save(struct worker_exports *x)
 {
     assert(!x->writing);
@@ -263,8 +263,9 @@ static int save_anew(void *arg)
 
 /* ---- at start ---- */
 
-/* What the last process has left. It may have died before the file had followed the home, or the home has changed with this start. So
- * the files of all volumes count. An outdated one only keeps files charged until their sessions end. */
+/* The export lists that the last process has left. It may have died before its list had followed the home, or the home
+ * may have changed with this start. So the lists of all volumes count. An outdated list only keeps files charged until
+ * their sessions end. */
 struct heritage {
     char dirs[WORKER_VOLUMES_MAX + 1][WORKER_PATH_MAX]; /* the home first */
     uint32_t count;
@@ -278,7 +279,7 @@ static void add_dir(void *arg, const struct rec_volume *v)
         snprintf(h->dirs[h->count++], WORKER_PATH_MAX, TEXT_FMT, TEXT_ARG(v->path));
 }
 
-/* Into an empty table. A torn record ends it. Errors: -CV_BAD_CHECKSUM damaged records were passed over. */
+/* Read the records into an empty table, up to a torn one. Errors: -CV_BAD_CHECKSUM damaged records were skipped. */
 static int read_records(int fd, struct worker_exports *table)
 {
     uint8_t in[RECORD];
@@ -355,7 +356,7 @@ static int inherit(struct worker_exports *x)
     return r;
 }
 
-/* Unlinked files that stay charged although nobody is known to hold them. */
+/* Release the unlinked files that are still charged although nobody is known to hold them. */
 static int release_unknown(struct worker_exports *x)
 {
     uint64_t ids[256], after = 0;
@@ -408,7 +409,7 @@ struct worker_exports *worker_exports_free(struct worker_exports *x)
     return NULL;
 }
 
-/* ---- giving out ---- */
+/* ---- exporting ---- */
 
 uint64_t worker_exports_number(struct worker_exports *x)
 {
@@ -425,7 +426,8 @@ void worker_exports_begin(struct worker_exports *x, struct worker_exporter *who)
     pthread_mutex_unlock(&x->lock);
 }
 
-/* Is one under way whose file is not known? One at a volume that has left service may never end, and no file is released there. Lock held. */
+/* Returns whether an export is under way whose file is not known yet. Exports at a failed volume do not count: they may
+ * never end, and no file is released there. Lock held. */
 static bool is_exporting(struct worker_exports *x)
 {
     list_for_each (e, &x->exporting) {
@@ -445,8 +447,8 @@ static bool is_wanted(struct worker_exports *x, uint64_t file)
     return anyone_has(x, file);
 }
 
-/* Those of the files that nobody holds may be punched and reused again. Lock held; let go while the store works, since network
- * loops look at the table. */
+/* Release those of the files that nobody holds, so that they may be punched and reused. Lock held, but not while the
+ * store works, since network loops read the table. */
 static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t n)
 {
     int r = 0;
@@ -466,8 +468,8 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
     return r;
 }
 
-/* Enter it in the table and the file. Lock held since wait_for_file(); let go meanwhile. */
-static int give(struct worker_exports *x, struct held h)
+/* Add h to the table and the file. Lock held since wait_for_file(), but released meanwhile. */
+static int record_export(struct worker_exports *x, struct held h)
 {
     const int added = insert(x, h);
     if (added < 0 || (!added && x->fd >= 0))
@@ -492,7 +494,7 @@ int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, ui
     if (gives)
         wait_for_file(x);
     list_remove(&who->link);
-    int r = gives ? give(x, h) : 0;
+    int r = gives ? record_export(x, h) : 0;
     if (file_id && (!given || r < 0)) {
         int e = free_files(x, &file_id, 1);
         r = r < 0 ? r : e;
@@ -537,7 +539,7 @@ bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint
     return fits;
 }
 
-/* ---- taking back ---- */
+/* ---- releasing ---- */
 
 /* Files that left the table, freed a batch at a time. */
 struct batch {
@@ -556,7 +558,7 @@ static int take_back(struct worker_exports *x, uint32_t at, struct batch *b)
     if (b->n < BATCH)
         return 0;
     b->n = 0;
-    return free_files(x, b->files, BATCH); /* the table may be another one now */
+    return free_files(x, b->files, BATCH); /* the table may change meanwhile */
 }
 
 static int compare_ids(const void *a, const void *b)
@@ -596,7 +598,7 @@ static int take_back_files(struct worker_exports *x, uint64_t session, const str
     return r;
 }
 
-/* Lock held; let go meanwhile. */
+/* Lock held, but released meanwhile. */
 static void save_releases(struct worker_exports *x)
 {
     wait_for_file(x);
@@ -631,7 +633,8 @@ int worker_exports_release(struct worker_exports *x, uint64_t session, const str
     return r < 0 ? r : last;
 }
 
-/* The records wait for the next writer, so a disk that hangs does not keep this thread. A restarted worker asks about the session again. */
+/* The records wait for the next writer, so a disk that hangs does not keep this thread. A restarted worker checks the
+ * session again. */
 int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
 {
     struct batch b = {.n = 0};
@@ -640,7 +643,7 @@ int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
     int last = b.n ? free_files(x, b.files, b.n) : 0;
     uint32_t i = holder_place(x, session);
     bool there = i < x->holder_count && x->holders[i].session == session;
-    for (uint32_t k = 0; there && k < x->count; k++) /* given meanwhile: it is asked about again */
+    for (uint32_t k = 0; there && k < x->count; k++) /* got a file meanwhile: the session is checked again */
         there = x->held[k].session != session;
     if (there) {
         x->holder_count--;

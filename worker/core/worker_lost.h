@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Written blocks that this worker could not read, on their way to the leader (master/records/master_lost.h). Several heartbeats name
- * each, so that a change of leader loses none. Any thread.
+ * Collects the written blocks that this worker could not read, for the leader (master/records/master_lost.h). Several
+ * heartbeats name each block, so that a change of leader loses none. Any thread.
  */
 #pragma once
 
@@ -17,13 +17,13 @@ struct worker_lost {
 void worker_lost_init(struct worker_lost *l);
 void worker_lost_fini(struct worker_lost *l);
 
-/* Both of the next two. */
+/* worker_lost_report() and worker_lost_suspect() together. */
 void worker_lost_note(struct worker_lost *l, struct rec_lost_block block);
-/* For the heartbeats: the file is lost if this was its only replica. Of the blocks of one file the first counts. */
+/* Report the block in heartbeats: the file is lost if this was its only replica. One block for each file counts. */
 void worker_lost_report(struct worker_lost *l, struct rec_lost_block block);
-/* For the repair (worker/repair/worker_audit.h): another replica may mend it. */
+/* Queue the block for the repair (worker/repair/worker_audit.h): another replica may mend it. */
 void worker_lost_suspect(struct worker_lost *l, struct rec_lost_block block);
 uint32_t worker_lost_take_suspects(struct worker_lost *l, struct rec_lost_block *out, uint32_t max);
 
-/* For the next heartbeat. The list borrows from *texts, which is empty. */
+/* Returns the blocks for the next heartbeat. The list borrows from *texts, which must be empty. */
 struct wire_list worker_lost_next(struct worker_lost *l, struct buf *texts);

@@ -7,7 +7,7 @@
  *               .------.
  *               v      |                  leader lost, heartbeat or call refused, "register again"
  *      SEEKING ─┴──────┴──► KNOWN ──────────────────────────────────────────────────────────────────► SEEKING
- *                           heartbeat every heartbeat_ms; answers bring removals and versions of map and attachments
+ *                           heartbeat every heartbeat_ms; responses bring removals and versions of map and attachments
  */
 #pragma once
 
@@ -21,10 +21,10 @@ struct worker_master_options {
     struct worker_core *core; /* borrowed, like all below */
     const struct cluster_options *cluster;
     struct worker_metrics *metrics;
-    const char *advertise, *socket; /* what others are told */
-    /* The attachments changed, or a leader was found: both versions as it says. */
+    const char *advertise, *socket; /* the addresses that others get */
+    /* Runs when the attachments have changed, or a leader was found. */
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
-    void (*registered)(void *arg, uint64_t map_version); /* with a master that leads */
+    void (*registered)(void *arg, uint64_t map_version); /* with the leader */
     void (*beaten)(void *arg, const struct msg_worker_heartbeat_response *a);
     void (*describe)(void *arg, struct msg_worker_heartbeat *h); /* adds the state of other parts */
     void *arg;
@@ -33,7 +33,7 @@ struct worker_master_options {
 /* Errors: -ENOMEM; -EINVAL an address. */
 int worker_master_new(struct loop *loop, const struct worker_master_options *o, struct worker_master **ret);
 
-/* Begin to look for the leader. */
+/* Begin to search for the leader. */
 void worker_master_start(struct worker_master *m);
 
 /* Calls that wait or are in flight end with -CV_STOPPING; then stopped() runs and m may be freed. */
@@ -42,7 +42,8 @@ struct worker_master *worker_master_free(struct worker_master *m);
 
 /* A call to the leader, sent again (and waiting meanwhile) when leaders change. All zero before its first use. */
 struct worker_call {
-    /* Once, later. As rpc_call.done; result also -CV_STOPPING. The call may be reused or freed in it. */
+    /* Runs once, and never from inside worker_master_call(). As rpc_call.done; result also -CV_STOPPING. The call may
+     * be reused or freed in it. */
     void (*done)(struct worker_call *call, int result, const struct rpc_frame *f);
     bool patient;                /* it is also sent again when the leader is overloaded */
     struct rpc_leader_call call; /* private */

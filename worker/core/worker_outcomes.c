@@ -47,7 +47,7 @@ void store_get_receives(struct store_get *g)
     g->waited_ns = g->waited_ns ?: clock_ns() - g->sent_ns + 1;
 }
 
-/* The others are about one object, or about this worker's cache. */
+/* Returns whether the error is the store's fault. Other errors concern one object, or this worker's cache. */
 static bool is_of_store(int error)
 {
     return error == -CV_UFS_FAILED || error == -EACCES || error == -EPERM || error == -EIO || error == -CV_UNREACHABLE;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What this worker gets from stores and from other workers, for its next report (report/outcomes.h). A get counts as slow while somebody
- * waits for it and its first byte is overdue, so a store that hangs shows before any request has ended. Owner: the background loop.
+ * Collects the outcomes of this worker's requests to stores and to other workers, for its next report
+ * (report/outcomes.h). A get counts as slow while somebody waits for it and its first byte is overdue, so a store that
+ * hangs shows before any request has ended. Owner: the background loop.
  */
 #pragma once
 
@@ -14,7 +15,7 @@ struct worker_outcomes {
     struct list gets;
 };
 
-/* Embedded in what it serves. */
+/* One get from a store. The caller embeds it in its own state. */
 struct store_get {
     struct list link;
     uint64_t sent_ns, waited_ns; /* for the first byte; 0: it has not come */
@@ -29,11 +30,12 @@ void store_get_begin(struct worker_outcomes *o, struct store_get *g, uint32_t at
 void store_get_receives(struct store_get *g);
 void store_get_end(struct worker_outcomes *o, struct store_get *g, int result);
 
-/* A store could not even be opened. */
+/* Note that a store could not be opened. */
 void worker_outcomes_no_store(struct worker_outcomes *o, uint32_t attachment, int error);
-/* A call to another worker has not reached it. */
+/* Note that a call has not reached another worker. */
 void worker_outcomes_no_peer(struct worker_outcomes *o, uint64_t worker, int error);
-/* It took so long to copy bytes from another worker's cache. With nothing to compare, "slow" only backs a client's complaint. */
+/* Note how long a copy from another worker's cache took. There is nothing to compare with, so "slow" only supports a
+ * client's complaint. */
 void worker_outcomes_copied(struct worker_outcomes *o, uint64_t worker, uint32_t bytes, uint64_t ns);
 
 void worker_outcomes_report(struct worker_outcomes *o, struct rows *rows);

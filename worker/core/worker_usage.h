@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells the leader what this worker has asked of stores (ufs/ufs_meter.h). Owner: the loop of the link to the master. */
+/*
+ * Reports this worker's requests to stores (ufs/ufs_meter.h) to the leader. Owner: the loop of the link to the master.
+ */
 #pragma once
 
 #include "worker/core/worker_master.h"
@@ -13,7 +15,7 @@ struct worker_usage {
     bool sending;
 };
 
-/* Call it every second. It sends nothing while no store is asked. */
+/* Call it every second. It sends nothing while no store gets requests. */
 void worker_usage_report(struct worker_usage *u, struct worker_master *master);
 /* After the link to the master has stopped. */
 void worker_usage_fini(struct worker_usage *u);

@@ -5,21 +5,21 @@
 #include "ufs/ufs_piece.h"
 #include "worker/fill/block_sources.h"
 
-#define PULL_CALLS 8 /* chunks that are asked for, or wait for the disk */
+#define PULL_CALLS 8 /* chunks that are requested, or wait for the disk */
 
 struct block_pull {
     struct loop *loop;
     struct fill_peers *peers;
     struct block_source source;
     const struct rec_block *block;
-    uint64_t left;        /* chunks that are still to be asked for */
+    uint64_t left;        /* chunks that are not requested yet */
     uint32_t bytes;       /* of the block */
-    uint32_t flags;       /* more of them for block_read */
+    uint32_t flags;       /* extra flags for block_read */
     uint64_t deadline_ns; /* it moves while the source's own fetch advances */
-    uint64_t progress_ns; /* result: when that was last heard of, or a chunk came; 0: never */
-    /* It takes the piece, which is the chunk at piece->at. missed: bytes that an under file system gave for it. */
+    uint64_t progress_ns; /* output: when that fetch last advanced, or a chunk came; 0: never */
+    /* Takes over the piece, which is the chunk at piece->at. missed: bytes that an under file system gave for it. */
     void (*arrived)(struct block_pull *p, struct ufs_piece *piece, uint64_t missed);
-    void (*ended)(struct block_pull *p, int result); /* the first error; may free it */
+    void (*ended)(struct block_pull *p, int result); /* the first error; may free p */
 
     /* Private. */
     struct pull_call {
@@ -37,6 +37,6 @@ struct block_pull {
     struct loop_hook step;
 };
 
-/* After both, ended() runs later. */
+/* After either call, ended() runs later. */
 void block_pull_start(struct block_pull *p);
 void block_pull_cancel(struct block_pull *p); /* nothing more arrives */

@@ -11,10 +11,10 @@
 #include "base/error.h"
 
 #define HOLDER_MS 1000
-#define OWNER_MS  3000 /* giving up on it costs a second fetch */
+#define OWNER_MS  3000 /* giving up on the owner costs a second fetch */
 
-static void go(struct block_sources *s);
-static void search_on(struct block_sources *s);
+static void query_sources(struct block_sources *s);
+static void search_next_workers(struct block_sources *s);
 
 static bool is_listed(const struct block_sources *s, struct block_source source)
 {
@@ -60,7 +60,7 @@ static void notify_when_found(struct block_sources *s)
         s->found(s);
 }
 
-/* ---- who has it ---- */
+/* ---- workers that hold the block ---- */
 
 static void on_holder_response(struct peer_call *call, int result, const struct rpc_frame *f)
 {
@@ -72,7 +72,7 @@ static void on_holder_response(struct peer_call *call, int result, const struct 
     else
         s->is_unsure |= s->search == SEARCH_RUNS;
     if (!--s->open && s->search == SEARCH_RUNS)
-        search_on(s);
+        search_next_workers(s);
     end_when_all_responded(s);
     notify_when_found(s);
 }
@@ -131,7 +131,7 @@ void block_sources_find_twins(struct block_sources *s, const struct rec_twin *tw
 }
 
 /* Workers that have nothing new leave the list, and the next ones of the map take their places. */
-static void search_on(struct block_sources *s)
+static void search_next_workers(struct block_sources *s)
 {
     const struct msg_block_verify m = {.block = *s->block, .count = s->block->block_bytes / BLOCK_CHUNK_BYTES};
     uint64_t found = 0, worker;
@@ -160,7 +160,7 @@ void block_sources_search(struct block_sources *s)
     s->has_skipped = false;
     if (s->search == SEARCH_WANTED) {
         s->is_unsure = !fill_peers_are_up(s->core->peers);
-        search_on(s);
+        search_next_workers(s);
     } else {
         s->count = 0;
         s->queried_twins = false;
@@ -188,7 +188,7 @@ static void on_owner_response(struct peer_call *call, int result, const struct r
         result = msg_block_feed_response_decode(f->body, f->header.body_len, &a);
     if (result < 0 && result != -CV_UNKNOWN_MESSAGE) { /* an older owner feeds everybody itself */
         give_up_owner(s, owner.worker);
-        go(s);
+        query_sources(s);
     } else {
         if (a.parent && a.parent != s->core->worker)
             s->list[s->count++] = (struct block_source){SOURCE_PARENT, a.parent, owner.chunks};
@@ -209,9 +209,9 @@ static void query_owner(struct block_sources *s)
         query_source(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, on_owner_response);
 }
 
-/* ---- both ---- */
+/* ---- finding ---- */
 
-static void go(struct block_sources *s)
+static void query_sources(struct block_sources *s)
 {
     if (s->host_copy && s->failed_count < OWNERS_TRIED)
         query_owner(s);
@@ -220,10 +220,10 @@ static void go(struct block_sources *s)
     end_when_all_responded(s);
 }
 
-static void map_came(struct peers_wait *w)
+static void on_map(struct peers_wait *w)
 {
     struct block_sources *s = container_of(w, struct block_sources, map_wait);
-    go(s);
+    query_sources(s);
     notify_when_found(s);
 }
 
@@ -231,9 +231,9 @@ void block_sources_find(struct block_sources *s)
 {
     assert(s->state == SOURCES_UNKNOWN && !s->count);
     s->state = s->block->epoch ? SOURCES_FOUND : SOURCES_FINDING;
-    s->map_wait.done = map_came;
+    s->map_wait.done = on_map;
     if (s->state == SOURCES_FINDING && !fill_peers_wait(s->core->peers, &s->map_wait))
-        go(s);
+        query_sources(s);
 }
 
 struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk)

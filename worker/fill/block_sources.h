@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The workers that a clean block may come from. What none of them has comes from the under file system.
+ * Finds the workers that a clean block may come from. Chunks that none of them has come from the under file system.
  *
  *      for a host copy    the parent that the block's owner names (reader_trees.h), then the owner. Both fetch what they lack
- *      otherwise          those that have some of it already: the first in its order, and who kept it after an upload. They neither
+ *      otherwise          those that have some of it already: the first in its order, and the holders after an upload. They neither
  *                         fetch nor wait for a fetch, so workers whose maps differ cannot wait for each other
  *      after those        the first in the order of each twin (meta/attachment/meta_twins.h), which may be this worker
  *      if the store fails those that were skipped as slow (fill_peers.h)
@@ -24,7 +24,7 @@ enum source_kind { SOURCE_STORE, SOURCE_HOLDER, SOURCE_PARENT, SOURCE_OWNER };
 struct block_source {
     enum source_kind kind;
     uint64_t worker, chunks;
-    struct rec_twin twin; /* inode 0: it has the block itself */
+    struct rec_twin twin; /* inode 0: the source has the block itself, not a twin */
 };
 
 static inline bool block_source_equal(struct block_source a, struct block_source b)
@@ -32,48 +32,48 @@ static inline bool block_source_equal(struct block_source a, struct block_source
     return a.worker == b.worker && a.twin.inode == b.twin.inode;
 }
 
-/* The block that the source is asked for in place of b. */
+/* Returns the block to request from the source: b, or b's twin. */
 struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b);
 
-/* All zero, but for the first fields, before its first use. */
+/* Before its first use, set the first fields and zero the rest. */
 struct block_sources {
     const struct worker_core *core;
     const struct rec_block *block;
     bool host_copy;
-    void (*found)(struct block_sources *s); /* may free it */
+    void (*found)(struct block_sources *s); /* may free s */
 
     enum { SOURCES_UNKNOWN, SOURCES_FINDING, SOURCES_FOUND } state;
 
-    enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search; /* of every worker. The owner sets WANTED */
-    bool is_unsure;                                                       /* a worker gave no response in it */
-    bool has_skipped;                                                     /* slow workers were not asked */
-    bool store_failed; /* so they are to be asked. The owner sets it */
+    enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search; /* of all workers. The owner sets WANTED */
+    bool is_unsure;                                                       /* a worker did not respond to the search */
+    bool has_skipped;                                                     /* slow workers were not queried */
+    bool store_failed; /* the skipped workers must be queried. The owner sets it */
 
     /* Private. */
     struct block_source list[SOURCES_MAX]; /* the best first */
     struct source_question {
         struct peer_call call;
         struct block_sources *all;
-    } * questions; /* one for each of the list, while they are asked */
+    } * questions; /* one for each entry of the list, while they are queried */
     unsigned count, open, failed_count, searched;
     bool queried_twins;
     uint64_t failed_owners[OWNERS_TRIED];
     struct peers_wait map_wait;
 };
 
-/* From SOURCES_UNKNOWN. Unless they are found when it returns, found() follows. */
+/* Find the sources, in state SOURCES_UNKNOWN. If the state is not SOURCES_FOUND on return, found() runs later. */
 void block_sources_find(struct block_sources *s);
-/* The same from SOURCES_FOUND: add the holders of these twins, unless they were asked before. */
+/* The same from SOURCES_FOUND: add the holders of these twins, unless they were queried before. */
 void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count);
 
 /* The same from SOURCES_FOUND, if a search is wanted or skipped workers are needed. */
 void block_sources_search(struct block_sources *s);
 
 struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk);
-uint64_t block_sources_chunks(const struct block_sources *s); /* that some worker gives */
+uint64_t block_sources_chunks(const struct block_sources *s); /* that some worker can send */
 
 /* Does the block come through a parent or an owner, which may wait for yet another worker? */
 bool block_sources_may_wait(const struct block_sources *s);
 
-/* It has failed. Without their owner, the sources are unknown again. */
+/* Drop a source that has failed. If it was the block's owner, the state is SOURCES_UNKNOWN again. */
 void block_sources_drop(struct block_sources *s, const struct block_source *source);

@@ -8,8 +8,8 @@
 #include "base/host.h"
 #include "ufs/ufs_line.h"
 
-#define PACE_MS     20 /* under fill_rate: how often waiting ranges are looked at */
-#define SHARE_FIRST 2u /* of a store that is not open yet */
+#define PACE_MS     20 /* under fill_rate: how often waiting ranges are checked */
+#define SHARE_FIRST 2u /* the share of a store that is not open yet */
 
 static void source_init(struct fetch_source *s, uint32_t attachment)
 {
@@ -75,7 +75,7 @@ void fetch_queue_end(struct fetch_queue *q, struct fetch *f)
     free(s);
 }
 
-/* ---- who is next ---- */
+/* ---- choosing the next fetch ---- */
 
 /* Each fetch keeps a cache file open. */
 static uint32_t slots_of(const struct fetch_queue *q)
@@ -84,7 +84,8 @@ static uint32_t slots_of(const struct fetch_queue *q)
     return min(wanted, descriptors_share(DESCRIPTORS_CACHE_FILES));
 }
 
-/* Some more than there are connections: a free one finds a request ready, and the line sees that more would be used. */
+/* The share is larger than the number of connections. So a free connection finds a request ready, and the ufs_line
+ * notices that more would be used. */
 static bool is_within_share(const struct fetch_queue *q, const struct fetch_source *s)
 {
     const struct ufs *u = worker_attachments_peek(q->attachments, s->attachment);
@@ -98,7 +99,7 @@ bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment)
     return q->active + 2 <= slots_of(q) && (!s || list_empty(&s->waiting[UFS_AHEAD]));
 }
 
-/* The store would refuse more (block_space.c). A reader is then served without the cache, but a load has to wait. */
+/* The cache would refuse more (block_space.c). A reader is then served without it, but a load has to wait. */
 static uint64_t space_for_loads(const struct fetch_queue *q)
 {
     struct block_store_status status;
@@ -133,7 +134,7 @@ static struct fetch *next_of_stores(struct fetch_queue *q, unsigned priority)
     return f;
 }
 
-/* If it does not, the timer looks again. */
+/* If the rate allows no fetch now, the timer checks again later. */
 static bool rate_allows(struct fetch_queue *q)
 {
     uint64_t now = loop_now(q->loop);
@@ -144,8 +145,8 @@ static bool rate_allows(struct fetch_queue *q)
     return false;
 }
 
-/* The last eighth of the slots is for readers that wait. Now and then the order is reversed, so that they starve no load. */
-static struct fetch *next(struct fetch_queue *q)
+/* The last eighth of the slots is for waiting readers. Now and then the order is reversed, so no load starves. */
+static struct fetch *next_fetch(struct fetch_queue *q)
 {
     const uint32_t slots = q->stopping ? UINT32_MAX : slots_of(q);
     const bool reversed = q->started % LINE_FAIR_SHARE == LINE_FAIR_SHARE - 1;
@@ -159,7 +160,7 @@ static struct fetch *next(struct fetch_queue *q)
     return f && rate_allows(q) ? f : NULL;
 }
 
-/* Stores take turns. */
+/* The fetch's store moves to the end of the list, so that stores are served round-robin. */
 static void take_slot(struct fetch_queue *q, struct fetch *f)
 {
     q->active++;
@@ -176,7 +177,7 @@ void fetch_queue_run(struct fetch_queue *q)
     if (q->starting)
         return;
     q->starting = true;
-    for (struct fetch *f; (f = next(q));) {
+    for (struct fetch *f; (f = next_fetch(q));) {
         list_remove(&f->link);
         f->started = true;
         if (!f->from_peer)
@@ -190,7 +191,7 @@ void fetch_queue_run(struct fetch_queue *q)
     q->starting = false;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 static void pace_fired(struct loop_timer *timer)
 {

@@ -3,7 +3,7 @@
  * The queue of all fetches: first those that readers wait for, then read-ahead, then loads. The last two leave the queue only shortly
  * before their store has a connection for them. So a slow store holds neither the slots nor the space that others need.
  *
- * Fetches from peers take no slot, since a peer may need one of ours to answer. Owner: the background loop.
+ * Fetches from peers take no slot, since a peer may need one of ours to respond. Owner: the background loop.
  */
 #pragma once
 
@@ -12,9 +12,9 @@
 
 #define FETCH_RATE_PARTS 4 /* under fill_rate, a range or a burst has at most this part of a second's bytes */
 
-/* Embedded in what it serves. */
+/* One fetch. The caller embeds it in its own state. */
 struct fetch {
-    void (*start)(struct fetch *fetch); /* it may end inside */
+    void (*start)(struct fetch *fetch); /* the fetch may end inside this call */
     enum ufs_priority priority;
     uint32_t attachment, bytes;
     bool from_peer;
@@ -31,7 +31,7 @@ struct fetch_source {
     struct list link, waiting[UFS_PRIORITIES];
     uint32_t attachment;
     uint32_t fetches; /* waiting or started */
-    uint32_t share;   /* started ones that were not urgent, and still need a connection */
+    uint32_t share;   /* started fetches that were not urgent, and still need a connection */
 };
 
 struct fetch_queue {
@@ -52,13 +52,13 @@ void fetch_queue_init(struct fetch_queue *q, struct loop *loop, const struct wor
 /* From now on every fetch starts at once. */
 void fetch_queue_stop(struct fetch_queue *q);
 
-/* Start what may start. None of the functions below does that. */
+/* Start all fetches that may start. None of the functions below does that. */
 void fetch_queue_run(struct fetch_queue *q);
 
 int fetch_queue_add(struct fetch_queue *q, struct fetch *f); /* Errors: -ENOMEM */
 void fetch_queue_hurry(struct fetch *f, enum ufs_priority priority);
-void fetch_queue_received(struct fetch *f); /* it needs its connection no longer */
+void fetch_queue_received(struct fetch *f); /* the fetch no longer needs its connection */
 void fetch_queue_end(struct fetch_queue *q, struct fetch *f);
 
-/* Would two more requests to this store start at once, but for loads? */
+/* Returns whether two more requests to this store would start at once. Waiting loads do not count. */
 bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment);

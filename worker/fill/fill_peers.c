@@ -16,7 +16,7 @@
 #define DOUBLINGS_MAX 6u
 #define ORDER_MAX     16
 
-#define SLOW_COPY_MS      100 /* and so much for each byte: */
+#define SLOW_COPY_MS      100 /* a copy is slow after this time, plus the next for each byte */
 #define SLOW_COPY_BYTE_NS 250
 #define SLOW_FOR_MS       5000
 #define DOUBT_MS          10000
@@ -232,7 +232,7 @@ static int take_map(struct fill_peers *p, const struct msg_workers_response *a)
     return r;
 }
 
-/* After a failure the next heartbeat asks again. */
+/* After a failure, the next heartbeat repeats the request. */
 static void on_map_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct fill_peers *p = container_of(call, struct fill_peers, map_call);
@@ -266,13 +266,14 @@ bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w)
     return waits;
 }
 
-/* A slow owner still gets one call at a time. So we learn when it is fast again, and the leader hears that it is not. */
+/* A slow owner still gets one call at a time. So we learn when it is fast again, and our reports show the leader while
+ * it is slow. */
 static bool is_shunned(const struct fill_peer *owner)
 {
     return owner && !owner->leaving && (owner->sick || (owner->calls && clock_ns() < owner->slow_until_ns));
 }
 
-/* Readers of a shunned owner come to us. Hardly anybody else has its blocks, so asking would only delay the fetch. */
+/* Readers of a shunned owner come to us. Few others have its blocks, so querying them would only delay the fetch. */
 unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
                           unsigned max, uint64_t *ret)
 {
@@ -320,7 +321,7 @@ bool fill_peers_are_up(const struct fill_peers *p)
     return true;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int fill_peers_new(struct loop *loop, const struct worker_core *core, struct worker_master *master,
                    struct fill_peers **ret)

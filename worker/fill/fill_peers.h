@@ -16,33 +16,35 @@ int fill_peers_new(struct loop *loop, const struct worker_core *core, struct wor
 void fill_peers_stop(struct fill_peers *p, void (*stopped)(void *arg), void *arg);
 struct fill_peers *fill_peers_free(struct fill_peers *p);
 
-/* The leader has this version of the map. */
+/* Note the leader's version of the map, and fetch the map if ours differs. */
 void fill_peers_note_version(struct fill_peers *p, uint64_t map_version);
 
-/* Returns true if the first map is on its way. Then done() runs when it has come, or has not. */
+/* fill_peers_wait() returns true if the first map is being fetched. done() then runs when that fetch has ended. */
 struct peers_wait {
     void (*done)(struct peers_wait *w);
     struct list link;
 };
 bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w);
 
-/* The first workers in a block's order that answer, this one included; max is 8 at most. Workers that drain own nothing, but
- * still hold what they had. Only PEERS_ALL includes the holders that are avoided as slow. Returns their number. */
+/* Get the first responsive workers in a block's order, this one included; max is 8 at most. Workers that drain own
+ * nothing, but still hold what they had. Only PEERS_ALL includes the holders that are avoided as slow. Returns their
+ * number. */
 enum peers_kind { PEERS_OWNING, PEERS_HOLDING, PEERS_ALL };
 unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
                           unsigned max, uint64_t *ret);
 
-/* The store is preferred to slow peers only while it works. A fetch that has skipped peers gives it so long to make progress. */
+/* The store is preferred to slow peers only while it works. A fetch that has skipped peers gives the store this long to
+ * make progress. */
 #define STORE_TRIAL_MS 2000
 bool fill_peers_are_skipped(const struct fill_peers *p, const struct rec_block *b);
-/* It has failed. For some seconds, no peer is skipped for that attachment. */
+/* Note that the attachment's store has failed. For some seconds, no peer is skipped for it. */
 void fill_peers_doubt_store(struct fill_peers *p, uint32_t attachment);
 
-/* One of the workers that are up; 0: there are no more. */
+/* Returns the worker at this place among those that are up; 0: there are no more. */
 uint64_t fill_peers_at(const struct fill_peers *p, unsigned place);
-bool fill_peers_are_up(const struct fill_peers *p); /* all that are in */
+bool fill_peers_are_up(const struct fill_peers *p); /* whether all workers that are `in` are up */
 
-/* This worker is the first in the order of this fraction of all blocks. 0: of none, or there is no map yet. */
+/* Returns the fraction of all blocks in whose order this worker is first. 0: none, or there is no map yet. */
 double fill_peers_own_fraction(const struct fill_peers *p);
 
 /* Errors: -CV_NO_WORKER it is down, or left out; then done() does not run. */

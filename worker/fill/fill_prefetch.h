@@ -10,10 +10,11 @@
  * also returns its price. So a program causes at most twice what it would cause alone.
  *
  * Of a *large* file, which has several chunks, only the first block is guessed: its reader fetches ahead from there. We do not see how much
- * of a cached file is read. So a large file counts only when its reader has asked for most of that block, and what guessed ones earn is
- * *pending* until that happens to the next missed one. A program that turns to reading headers soon has no credit.
+ * of a cached file is read. So a large file counts only when its reader has requested most of that block, and what
+ * guessed ones earn is *pending* until that happens to the next missed one. A program that turns to reading headers
+ * soon has no credit.
  *
- * Owner: the background loop, but for fill_prefetch_used().
+ * Owner: the background loop, except for fill_prefetch_used().
  */
 #pragma once
 
@@ -35,17 +36,18 @@ void fill_prefetch_stop(struct fill_prefetch *p);
 bool fill_prefetch_is_quiet(const struct fill_prefetch *p);
 struct fill_prefetch *fill_prefetch_free(struct fill_prefetch *p);
 
-/* A reader waits for this block from the under file system. */
+/* Note that a reader waits for this block from the under file system. */
 void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, const struct origin *origin);
-/* A reader asks for these missing chunks, before or after that call. */
+/* Note that a reader requests these missing chunks, before or after fill_prefetch_missed(). */
 void fill_prefetch_wanted(struct fill_prefetch *p, const struct rec_block *b, uint64_t chunks);
-/* Any thread: may a client's guess (BLOCK_GUESS) be fetched? And so many bytes were fetched for it. */
+/* Any thread. The first returns whether a client's guess (BLOCK_GUESS) may be fetched. The second counts the bytes
+ * fetched for it. */
 bool fill_prefetch_admits(const struct fill_prefetch *p, const struct rec_block *b);
 void fill_prefetch_guessed(struct fill_prefetch *p, const struct rec_block *b, uint32_t bytes);
-/* Any thread, without a lock: a reader asks for this block. */
+/* Note that a reader requests this block. Any thread, without a lock. */
 void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b);
 
 /* Clients count the bytes that came from a bucket for them. A guess has no client, so its first reader is charged. Any thread. */
-void fill_prefetch_charge(struct fill_prefetch *p, const struct rec_block *b); /* its GET begins */
+void fill_prefetch_charge(struct fill_prefetch *p, const struct rec_block *b); /* when the guess's GET begins */
 bool fill_prefetch_has_charge(const struct fill_prefetch *p, const struct rec_block *b);
 uint32_t fill_prefetch_take_charge(struct fill_prefetch *p, const struct rec_block *b); /* bytes */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells those who wait: for chunks, and for the stop. */
+/* Ends the waits of fills: those of requests for chunks, and the wait for the stop. */
 #include "base/slow.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/worker_flight.h"

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "worker/fill/recent_blocks.h"
 
-#define IN_USE_MAX      64 /* copies that one admission tries to drop in vain */
+#define IN_USE_MAX      64 /* an admission gives up after so many copies that are in use */
 #define TRIM_IN_USE_MAX 2  /* the same for a trim, which each fetch repeats */
 #define FULL_PERCENT    90 /* copies beyond their share fill the cache up to here, which is below the start of eviction */
 
@@ -19,7 +19,7 @@ struct copy {
 /* A block that was read from another host. */
 struct visit {
     struct recent_block block;
-    uint64_t travelled; /* of the host, before this read */
+    uint64_t travelled; /* host_copies.travelled before this read */
     uint32_t offset;
     bool known;
 };
@@ -139,7 +139,7 @@ static bool drop(struct host_copies *c, const struct block_key *key)
     return !use.exported && block_store_drop_clean(store, key->inode, key->index) == 0;
 }
 
-/* Errors: -EAGAIN *ret_oldest has to go first; -CV_NO_SPACE. Lock held. */
+/* Errors: -EAGAIN drop *ret_oldest first; -CV_NO_SPACE. Lock held. */
 static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chunks, uint64_t share,
                   struct block_key *ret_oldest)
 {
@@ -210,7 +210,7 @@ uint64_t host_copies_bytes(struct host_copies *c)
     return c->bytes;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int host_copies_new(const struct worker_core *core, struct host_copies **ret)
 {

@@ -6,7 +6,7 @@
 
 #define WORKER_PORT  8997
 #define WATCH_MS     250
-#define SILENT_MS    2000 /* in spite of a ping */
+#define SILENT_MS    2000 /* a peer that is silent so long, despite a ping, is dropped */
 #define RECONNECT_MS 200
 
 struct peer_link {
@@ -17,7 +17,7 @@ struct peer_link {
     void (*closed)(void *arg);
     void *closed_arg;
 
-    /* Its loop's. */
+    /* Owned by the link's loop. */
     struct rpc_client *conn;
     struct rpc_call ping;
     struct loop_timer watch;
@@ -47,7 +47,7 @@ static void pinged(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }
 
-/* A worker that waits for its bucket still answers pings. */
+/* A worker that waits for its bucket still responds to pings. */
 static void watch(struct loop_timer *timer)
 {
     struct peer_link *l = container_of(timer, struct peer_link, watch);
@@ -113,7 +113,7 @@ void peer_link_call(struct peer_link *l, struct peer_call *call)
         send_call(&call->job);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 struct peer_link *peer_link_new(const struct worker_core *core, struct loop *loop, uint64_t worker, const char *address)
 {

@@ -10,12 +10,12 @@ struct peer_link;
 /* All zero before its first use. */
 struct peer_call {
     void (*done)(struct peer_call *call, int result, const struct rpc_frame *f); /* as rpc_call.done */
-    /* For a response with data; else NULL. It takes the response on a store loop, and done() gets its result and no frame. The message must
-     * stay until then. */
+    /* Set it if the response has data. It runs on a store loop, and done() then gets its result and no frame. The
+     * message must stay valid until then. */
     int (*receive)(struct peer_call *call, const struct rpc_frame *f);
     bool prompt; /* the response waits for no fetch: a peer that misses the deadline is at fault */
 
-    /* fill_peers.c */
+    /* Private to fill_peers.c. */
     void (*ended)(struct peer_call *call, int result, const struct rpc_frame *f);
     struct fill_peer *peer;
     const void *message;
@@ -23,7 +23,7 @@ struct peer_call {
     uint32_t loop_index;
     uint64_t sent_ns, deadline_ns;
 
-    /* peer_link.c */
+    /* Private to peer_link.c. */
     struct rpc_call rpc;
     struct peer_link *link;
     struct loop_job job;
@@ -33,7 +33,7 @@ struct peer_call {
 /* NULL: no memory. */
 struct peer_link *peer_link_new(const struct worker_core *core, struct loop *loop, uint64_t worker,
                                 const char *address);
-/* Its calls end. Then it is freed, and closed() runs. */
+/* End the link's calls. Then the link is freed, and closed() runs. */
 void peer_link_close(struct peer_link *l, void (*closed)(void *arg), void *arg);
 
 /* call->ended() runs later. */

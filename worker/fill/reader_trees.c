@@ -11,7 +11,7 @@
 
 #define AT_ONCE_NS   (10 * NS_PER_S)
 #define IDLE_NS      (60 * NS_PER_S)   /* then the members of a tree may have evicted the block */
-#define LENGTH_MIN   BLOCK_CHUNK_BYTES /* a smaller block costs its owner less than the questions would */
+#define LENGTH_MIN   BLOCK_CHUNK_BYTES /* a smaller block costs its owner less than the tree's requests would */
 #define DIRECT_HOSTS 2
 #define CHILDREN     2
 #define CHUNKS       (BLOCK_BYTES_MAX / BLOCK_CHUNK_BYTES)
@@ -19,7 +19,7 @@
 struct tree {
     struct recent_block block;
     uint16_t readers[CHUNKS][DIRECT_HOSTS]; /* hashes of their workers, never 0 */
-    uint64_t counted_ns;                    /* since when */
+    uint64_t counted_ns;                    /* when the counting of readers began */
     uint64_t crowded_until_ns, joined_ns;
     struct buf members; /* u64 */
 };

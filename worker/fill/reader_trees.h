@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the owner of clean blocks knows of the hosts that read them. It serves two hosts itself. When a third reads the same chunk within
- * some seconds, the block is *crowded*: readers go to their own workers, and those form a tree in the order in which they ask.
+ * Distributes a popular clean block through a tree of workers. The block's owner serves two hosts itself. When a third
+ * reads the same chunk within some seconds, the block is *crowded*: readers go to their own workers, and those form a
+ * tree in the order in which they ask.
  *
  *      owner --> 1st --+--> 2nd --> 4th, 5th           So no worker sends a block more than three times,
  *                      +--> 3rd --> 6th, 7th           and 500 hosts are nine steps deep.
@@ -17,7 +18,7 @@ struct reader_trees;
 int reader_trees_new(struct reader_trees **ret); /* Errors: -ENOMEM */
 struct reader_trees *reader_trees_free(struct reader_trees *t);
 
-/* The host of the worker `home` reads these chunks. Returns whether the block is crowded. */
+/* Note that the host of the worker `home` reads these chunks. Returns whether the block is crowded. */
 bool reader_trees_read(struct reader_trees *t, const struct rec_block *b, uint64_t home, uint64_t chunks,
                        uint64_t now_ns);
 

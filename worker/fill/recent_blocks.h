@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A table of blocks in the order of their last use. Entries are part of larger structs, and begin them. The owner does the locking. */
+/*
+ * A table of blocks in the order of their last use. An entry is the first member of a larger struct. The owner does the
+ * locking.
+ */
 #pragma once
 
 #include "base/link_table.h"
@@ -22,10 +25,10 @@ void recent_blocks_fini(struct recent_blocks *t); /* frees the entries */
 
 /* These return the entry, or NULL. It becomes the newest. */
 void *recent_blocks_find(struct recent_blocks *t, const struct block_key *key);
-void *recent_blocks_add(struct recent_blocks *t, const struct block_key *key, size_t size); /* zeros */
+void *recent_blocks_add(struct recent_blocks *t, const struct block_key *key, size_t size); /* the entry is zeroed */
 
 void *recent_blocks_oldest(const struct recent_blocks *t);
 void recent_blocks_delete(struct recent_blocks *t, struct recent_block *b);
 
-/* Find, or add in place of the oldest when there are `most`. For entries that own nothing. */
+/* Find the entry, or add it. With `most` entries, it replaces the oldest, so entries must own no other memory. */
 void *recent_blocks_get(struct recent_blocks *t, const struct block_key *key, size_t size, uint64_t most);

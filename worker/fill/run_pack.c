@@ -27,7 +27,7 @@ static void count_read(const struct run *r)
         block_read_end(worker_route_store(r->route), &read);
 }
 
-/* The result is that of the runs that it has not sealed. */
+/* The result applies to the runs that this has not stored. */
 static int pack_work(struct disk_task *task)
 {
     struct run *first = container_of(task, struct run, task);
@@ -93,7 +93,7 @@ static bool give_copy(struct run *r, struct fill_wait *w)
     return r->was_read = true;
 }
 
-/* True if no reader will wait for the disk, and more files are likely to come. */
+/* Returns whether the run may wait for others: no reader will wait for the disk, and more files are likely to come. */
 static bool try_to_linger(struct run *r)
 {
     const struct list *waits = &r->flight->waits;

@@ -102,7 +102,7 @@ void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const
         saved_blocks_rebase(s, store, &b);
 }
 
-/* ---- telling the others ---- */
+/* ---- notifying other workers ---- */
 
 struct letter {
     struct peer_call call;
@@ -154,7 +154,7 @@ void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, con
     }
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int saved_blocks_new(const struct worker_core *core, struct saved_blocks **ret)
 {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Written blocks that were uploaded lately, and their *holders*: the workers that have the uploaded bytes. The leader tells the worker
- * that uploads, and that one tells the holders and each block's owner. A holder keeps its replica as cache. The owner asks the holders
- * before the under file system. It is only in memory, and whatever is missed costs one fetch. Any thread, unless noted.
+ * Written blocks that were uploaded lately, and their *holders*: the workers that have the uploaded bytes. The leader
+ * notifies the worker that uploads, and that one notifies the holders and each block's owner. A holder keeps its
+ * replica as cache. The owner asks the holders before the under file system. It is only in memory, and whatever is
+ * missed costs one fetch. Any thread, unless noted.
  */
 #pragma once
 
@@ -23,8 +24,9 @@ unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *ke
 /* block_write_rebase(), after which the block needs no adoption. BLOCKING. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b);
 
-/* A reader may come before that. If this worker holds the clean block `key` under its written version, rebase it now. BLOCKING. */
+/* A reader may come before saved_blocks_rebase(). If this worker holds the clean block `key` under its written version,
+ * rebase it now. BLOCKING. */
 void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const struct block_key *key);
 
-/* Send MSG blocks_saved to whom it concerns. On the background loop. */
+/* Send blocks_saved to the blocks' holders and owners. On the background loop. */
 void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks);

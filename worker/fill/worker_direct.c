@@ -36,9 +36,9 @@ struct direct {
     struct origin_notice notice;
     struct block_sources holders;
     struct block_pull pull;
-    uint32_t first, got;         /* its part of the wait has fetch.bytes from here on */
-    uint32_t pulled;             /* the first of those that it got came from peers */
-    struct list pieces, copying; /* the second are a file thread's */
+    uint32_t first, got;         /* this part covers fetch.bytes of the wait's range from `first` on */
+    uint32_t pulled;             /* the first so many bytes came from peers */
+    struct list pieces, copying; /* a file thread owns `copying` */
     struct io_op copy;
     bool ended;
     bool is_trial; /* peers were skipped for the store */
@@ -114,7 +114,7 @@ static void on_change_reported(struct origin_notice *t)
     direct_end(container_of(t, struct direct, notice), t->result);
 }
 
-/* In the object. */
+/* Returns where this part begins in the object. */
 static uint64_t offset_of(const struct direct *d)
 {
     return (uint64_t)d->wait->block.index * d->wait->block.block_bytes + d->wait->offset + d->first;
@@ -158,7 +158,7 @@ static void pull_next(struct block_sources *holders)
     if (d->got == d->fetch.bytes)
         return direct_end(d, 0);
     const uint32_t chunk = (d->wait->offset + d->first + d->got) / BLOCK_CHUNK_BYTES;
-    const bool store_is_next = holders->search == SEARCH_NONE; /* then it keeps half of the time */
+    const bool store_is_next = holders->search == SEARCH_NONE; /* then half of the time is left for the store */
     d->pull = (struct block_pull){.loop = d->fill->loop,
                                   .peers = holders->core->peers,
                                   .source = block_sources_of(holders, chunk),
@@ -178,7 +178,7 @@ static void pull_next(struct block_sources *holders)
     end_as_changed(d);
 }
 
-/* A reader that jumps asks again for a flight, which caches the block. */
+/* Search all workers for the block. A random reader instead retries with a flight, which caches the block. */
 static void search_workers(struct direct *d)
 {
     if (d->wait->random)
@@ -190,14 +190,14 @@ static void search_workers(struct direct *d)
         pull_next(&d->holders);
 }
 
-/* The reader asks again, and then no peer is skipped. */
+/* The store has failed its trial. The reader retries, and then no peer is skipped. */
 static void end_trial(struct direct *d)
 {
     fill_peers_doubt_store(d->fill->o.core->peers, d->wait->block.attachment);
     direct_end(d, -EAGAIN);
 }
 
-static void got(struct ufs_op *op)
+static void on_get_done(struct ufs_op *op)
 {
     struct direct *d = container_of(op, struct direct, op);
     store_get_end(d->fill->o.core->outcomes, &d->get, op->result);
@@ -214,7 +214,7 @@ static void got(struct ufs_op *op)
     if (e == -CV_STALE_IDENTITY)
         return end_as_changed(d);
     e = run_error_of(op, e);
-    if (e == -CV_DEADLINE && d->wait->patient && d->watch.progress_ns) /* they then ask for less */
+    if (e == -CV_DEADLINE && d->wait->patient && d->watch.progress_ns) /* the reader then requests less */
         e = -CV_STORE_WORKS;
     direct_end(d, e);
 }
@@ -250,7 +250,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     d->op.version = d->origin.object_version;
     store_get_begin(d->fill->o.core->outcomes, &d->get, d->origin.attachment, true);
     ufs_get(u, &d->op, text_of(d->origin.key), &d->origin.identity, offset_of(d) + d->got, d->fetch.bytes - d->got,
-            on_piece, got);
+            on_piece, on_get_done);
 }
 
 static void with_origin(struct origin_wait *w, int result, const struct origin *o)

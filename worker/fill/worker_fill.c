@@ -13,10 +13,10 @@
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/worker_flight.h"
 
-#define GET_MS_MIN 1000   /* a range gets at least this long, also for impatient askers */
+#define GET_MS_MIN 1000   /* a range gets at least this long, even if the request's deadline is nearer */
 #define GET_MS_MAX 120000 /* and at most */
-#define POLL_MS    100    /* between looks at the progress of a patient wait */
-#define PASSED_MAX 16     /* of one run: a crowd shares its range */
+#define POLL_MS    100    /* between checks of a patient wait's progress */
+#define PASSED_MAX 16     /* readers that may bypass one run: a crowd shares its range */
 
 /* ---- flights ---------------------------------------------------------------------------------------------------- */
 
@@ -47,7 +47,7 @@ static void flight_free_when_idle(struct flight *f)
 
 static void run_left(struct flight *f);
 
-/* Runs of chunks that are not taken: neighbours with one source together, up to the size of a range. */
+/* Make runs of the wanted chunks that have none. Neighbours with one source share a run, up to a range's size. */
 static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, uint32_t range_chunks,
                       uint64_t deadline_ns)
 {
@@ -87,7 +87,7 @@ static void hurry(struct flight *f, const struct fill_wait *w)
 
 /* ---- readers that jump ---- */
 
-/* Would a request for its own bytes be faster than its chunks? Not if those are arriving. */
+/* Returns whether fetching only the reader's bytes beats waiting for its chunks. Not if those are arriving. */
 static bool may_pass(struct flight *f, const struct fill_wait *w)
 {
     const struct ufs *u = worker_attachments_peek(f->fill->o.attachments, f->origin.attachment);
@@ -122,19 +122,19 @@ static struct scattered *scattered_of(struct worker_fill *f, const struct rec_bl
 }
 
 /* With prefetch=no a chunk is cached when a third of it was read. So readers pay at most four times their bytes. */
-static bool is_too_dear(struct flight *f, const struct fill_wait *w)
+static bool costs_too_much(struct flight *f, const struct fill_wait *w)
 {
     const uint64_t unrequested = w->left & ~f->taken & ~block_sources_chunks(&f->sources);
     const struct scattered *s = unrequested ? scattered_of(f->fill, &w->block) : NULL;
     return s && s->bytes[__builtin_ctzll(unrequested)] <= BLOCK_CHUNK_BYTES / 3;
 }
 
-/* The chunks are still cached, as read-ahead, unless they are too dear. */
+/* Let random readers bypass the flight. Their chunks are still cached, as read-ahead, unless that costs too much. */
 static void let_readers_pass(struct flight *f)
 {
     list_for_each_safe (e, &f->waits) {
         struct fill_wait *w = list_entry(e, struct fill_wait, link);
-        if (w->random && is_too_dear(f, w)) {
+        if (w->random && costs_too_much(f, w)) {
             fill_wait_end(w, -EAGAIN);
             continue;
         }
@@ -147,7 +147,7 @@ static void let_readers_pass(struct flight *f)
 
 /* ---- the steps of a flight ---- */
 
-/* Only if no worker has all that is wanted. So copies are made while no master answers, too. */
+/* Request the origin only if the peers lack a wanted chunk. So copies are also made while no master responds. */
 static void request_origin(struct flight *f)
 {
     uint64_t wanted = 0, deadline_ns = 0;
@@ -164,8 +164,9 @@ static void request_origin(struct flight *f)
     f->holds--;
 }
 
-/* What is needed makes ranges together, whoever asked; who reads ahead knows which ranges are best. */
-static void flight_go(struct flight *f)
+/* Advance the flight: find its sources, then make runs. The needed chunks of all waits form ranges together. A
+ * read-ahead keeps its own ranges. */
+static void flight_advance(struct flight *f)
 {
     uint64_t needed = 0, deadline_ns = 0;
     struct run_kind kind = {.load = true, .host_copy = true};
@@ -208,35 +209,35 @@ static void flight_go(struct flight *f)
     f->holds--;
 }
 
-static void go_posted(struct loop_job *job)
+static void advance_posted(struct loop_job *job)
 {
     struct flight *f = container_of(job, struct flight, go);
     f->going = false;
     if (f->fill->stopping)
         flight_fail(f, ~0ull, -CV_STOPPING);
     else
-        flight_go(f);
+        flight_advance(f);
     flight_free_when_idle(f);
 }
 
-/* On the next turn: requests that come in one turn become ranges together. */
-static void flight_go_soon(struct flight *f)
+/* Advance the flight in the next iteration of the loop, so that the requests of one iteration share ranges. */
+static void flight_advance_soon(struct flight *f)
 {
     if (f->going)
         return;
     f->going = true;
-    f->go = (struct loop_job){.run = go_posted};
+    f->go = (struct loop_job){.run = advance_posted};
     loop_post(f->fill->loop, &f->go);
 }
 
 static void run_left(struct flight *f)
 {
     if (!list_empty(&f->waits))
-        flight_go(f); /* came while it ended, or it left something */
+        flight_advance(f); /* waits came while the run ended, or it left chunks */
     flight_free_when_idle(f);
 }
 
-/* ---- where it comes from ---------------------------------------------------------------------------------------- */
+/* ---- origin and sources ---- */
 
 static bool began_with_reader(const struct flight *f)
 {
@@ -260,18 +261,18 @@ static void with_origin(struct origin_wait *w, int result, const struct origin *
     if (result < 0)
         flight_fail(f, ~block_sources_chunks(&f->sources), result);
     else
-        flight_go(f);
+        flight_advance(f);
     flight_free_when_idle(f);
 }
 
 static void with_sources(struct block_sources *s)
 {
     struct flight *f = container_of(s, struct flight, sources);
-    flight_go(f);
+    flight_advance(f);
     flight_free_when_idle(f);
 }
 
-/* Of the block's flight in this version; 0: it has made none, or there is no flight. */
+/* Returns when the flight of this version of the block last advanced; 0: never, or there is no flight. */
 static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uint64_t version)
 {
     block.version = version;
@@ -284,8 +285,9 @@ static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uin
     return progress_ns;
 }
 
-/* The GET goes on while the peers are asked, so a slow store gets no second request. Read-ahead and loads may only be queued. */
-static void judge_store(struct loop_timer *timer)
+/* The store's trial time is over. The GET continues while the peers are queried, so a slow store gets no second
+ * request. Read-ahead and loads may only be queued. */
+static void on_trial_timeout(struct loop_timer *timer)
 {
     struct flight *f = container_of(timer, struct flight, trial);
     const bool is_silent = progress_of(f->fill, f->block, f->block.version) + STORE_TRIAL_MS * NS_PER_MS <= clock_ns();
@@ -295,7 +297,7 @@ static void judge_store(struct loop_timer *timer)
     }
     if (f->sources.store_failed)
         fill_peers_doubt_store(f->fill->o.core->peers, f->block.attachment);
-    flight_go_soon(f);
+    flight_advance_soon(f);
 }
 
 static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *w)
@@ -312,7 +314,7 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     n->block = w->block;
     n->origin_wait.done = with_origin;
     n->sources = (struct block_sources){f->o.core, &n->block, w->host_copy, with_sources};
-    loop_timer_init(&n->trial, judge_store);
+    loop_timer_init(&n->trial, on_trial_timeout);
     list_init(&n->waits);
     list_init(&n->runs);
     f->flight_count++;
@@ -320,7 +322,7 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     return n;
 }
 
-/* The deadline counts from the last progress, but only the asker can move it. The runs go on meanwhile. */
+/* The deadline counts from the last progress, but only the requester can move it. The runs continue meanwhile. */
 static void check_progress(struct loop_timer *timer)
 {
     struct fill_wait *w = container_of(timer, struct fill_wait, poll_timer);
@@ -367,7 +369,7 @@ static void want(struct loop_job *job)
             flight_free_when_idle(n);
         return;
     }
-    /* We stand in for an owner that has failed, or the maps differ. Our own copy may come through the asker. */
+    /* We stand in for an owner that has failed, or the maps differ. Our own copy may come through the requester. */
     if (w->as_owner && block_sources_may_wait(&n->sources))
         return fill_wait_end(w, -CV_NO_SPACE);
     if (w->left & n->taken)
@@ -379,9 +381,9 @@ static void want(struct loop_job *job)
         fill_prefetch_wanted(f->prefetch, &w->block, w->chunks);
     hurry(n, w);
     if (n->known)
-        flight_go_soon(n);
+        flight_advance_soon(n);
     else
-        flight_go(n);
+        flight_advance(n);
     flight_free_when_idle(n);
 }
 
@@ -397,7 +399,7 @@ struct fill_prefetch *worker_fill_prefetch(const struct worker_fill *f)
     return f->prefetch;
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---- */
 
 int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, struct worker_fill **ret)
 {
@@ -419,7 +421,7 @@ int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, stru
     return 0;
 }
 
-/* The master's calls are ended before (worker_master_stop). */
+/* Call worker_master_stop() first, which ends the calls to the master. */
 void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *arg)
 {
     f->stopping = true;

@@ -13,53 +13,51 @@
 
 struct worker_fill;
 
-/* One who waits for chunks; part of a request. All zero before its first use. */
+/* A request's wait for chunks. All zero before its first use. */
 struct fill_wait {
     struct rec_block block;
     uint64_t chunks;       /* wanted: bit c stands for chunk c */
     bool ahead;            /* nobody needs them yet: fetched after those that are needed */
-    bool guess;            /* nobody has asked for its file: it ends at once if the block is being fetched */
+    bool guess;            /* nobody has requested the file: the wait ends at once if the block is being fetched */
     bool random;           /* BLOCK_RANDOM */
-    uint32_t range_chunks; /* with ahead: in ranges of at most so many; 0: as large as they may be */
+    uint32_t range_chunks; /* with ahead: at most so many chunks in a range; 0: no limit */
     bool pin;              /* keep them */
-    bool load;             /* a job asks: it waits while other fetches take half of the cache */
+    bool load;             /* for a job: it waits while other fetches take half of the cache */
     bool host_copy;        /* BLOCK_HOST_COPY */
     bool as_owner;         /* another worker takes this one for the block's owner */
     bool check_only;       /* BLOCK_CHECK_ONLY */
     bool patient;          /* BLOCK_PATIENT */
     bool takes_copy;       /* it reads all of a clean block, and may get `copy` */
-    uint32_t purpose;      /* BLOCK_LOAD, BLOCK_PIN: a peer that is read from hears them, only for cv why */
-    uint8_t tiers;         /* the set that a load asks for */
-    uint64_t deadline_ns;  /* of the asker */
-    uint64_t since_ns;     /* not 0: it only asks whether a fetch of the block has advanced since then */
-    /* Not to be cached: only n bytes of the block from offset, into this memory. */
+    uint32_t purpose;      /* BLOCK_LOAD, BLOCK_PIN: passed on to a peer, only for cv why */
+    uint8_t tiers;         /* the set of tiers that a load wants */
+    uint64_t deadline_ns;  /* of the request */
+    uint64_t since_ns;     /* not 0: only check whether a fetch of the block has advanced since then */
+    /* With `into`, nothing is cached: only n bytes of the block from offset are fetched, into this memory. */
     uint8_t *into;
     uint32_t offset, n;
-    bool is_silent; /* with into: the master is not told when the object has changed */
-    bool
-        check; /* nothing is fetched: may we list and read the store of block.attachment? If not, into gets the reason */
-    bool check_writing; /* and write there? */
+    bool is_silent;     /* with into: do not notify the master if the object has changed */
+    bool check;         /* only check that we may list and read block.attachment's store; into gets the reason */
+    bool check_writing; /* also check that we may write there */
     bool or_peers;      /* with into: other workers may give the bytes. After -EAGAIN, begin again without random */
 
     struct loop *home;
-    /* Once, on home. result: 0 they were readable; -CV_NO_SPACE they cannot be cached: ask again with into;
-     * -EAGAIN (random) asking again with into is faster, or cheaper; -CV_STORE_WORKS (patient, since_ns) the fetch advances;
-     * -EINPROGRESS (check_only) the chunks are arriving;
-     * -CV_STALE_IDENTITY the object is another one; -CV_STALE_EPOCH the layout is out of date; what the under file system
-     * or the master answered. */
+    /* Runs once, on the loop `home`. Results: 0 the chunks were readable; -CV_NO_SPACE they cannot be cached: retry
+     * with into; -EAGAIN (random) a retry with into is faster, or cheaper; -CV_STORE_WORKS (patient, since_ns) the
+     * fetch advances; -EINPROGRESS (check_only) the chunks are arriving; -CV_STALE_IDENTITY the object has changed;
+     * -CV_STALE_EPOCH the layout is out of date; errors of the under file system or the master. */
     void (*done)(struct fill_wait *w);
     int result;
     struct hops *hops; /* of the request that waits; may be NULL */
     uint64_t fetched;  /* bytes that the under file system gave this worker for it */
     uint64_t missed;   /* bytes that it gave any worker, and that count for no other wait */
     uint64_t peer;     /* a worker that gave some; 0: none */
-    uint8_t *copy;     /* not NULL: the block, which is not readable yet. The asker frees it with rpc_buffer_free() */
+    uint8_t *copy;     /* not NULL: the block, which is not readable yet. The caller frees it with rpc_buffer_free() */
 
     /* Private. */
     struct loop_job job;
     struct worker_fill *fill;
     struct list link;
-    struct loop_timer poll_timer; /* patient: for progress, in the second half of its time */
+    struct loop_timer poll_timer; /* patient: polls for progress in the second half of its time */
     uint64_t left, began_ns;
     uint32_t parts; /* with into: directs that have not ended */
 };
@@ -74,8 +72,8 @@ struct worker_fill_options {
 /* Errors: -ENOMEM. */
 int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, struct worker_fill **ret);
 
-/* What waits ends with -CV_STOPPING; stopped() runs when nothing is under way: what is being got ends when the under file
- * systems are closed (worker_attachments_stop). Nobody calls worker_fill_want() any more. */
+/* All waits end with -CV_STOPPING, and stopped() runs when nothing is under way. Running gets end when the under file
+ * systems are closed (worker_attachments_stop). Do not call worker_fill_want() any more. */
 void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *arg);
 struct worker_fill *worker_fill_free(struct worker_fill *f);
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of filling (worker_fill.h):
+ * The structures that the files of worker_fill.h share:
  *
  *      flight   one version of one block of which something is wanted: waiting requests, chunks being fetched
  *      run      a stretch of up to fill_range_bytes of it: one fill of the store, from one source
- *      direct   a range fetched into memory for one asker, not cached
+ *      direct   a range fetched into memory for one request, not cached
  *
- *      want ──► flight ──sources, origin──► runs queued ──slot──► begin ──► get ──pieces──► write, seal ──► end
+ *      want ──► flight ──sources, origin──► runs queued ──slot──► begin ──► get ──pieces──► write, CRCs ──► end
  *               waits     peers    master   fetch_queue.h         disk      store loop      disk    │       disk
  *                 ▲                                                                                 │
  *                 └────────────────────────────────── chunks are readable ◄─────────────────────────┘
@@ -15,7 +15,7 @@
  * has left service, also if its disk task is stuck (volume_queue.h).
  *
  * The files from the top down: worker_fill.c has flights, worker_run.c runs, run_pack.c groups of small ones, worker_direct.c directs,
- * fill_waits.c those who wait.
+ * fill_waits.c the waits.
  * All run on the background loop, which touches no bytes (ufs/ufs_piece.h), except to copy a small file for its reader.
  */
 #pragma once
@@ -37,28 +37,28 @@ struct flight {
     struct rec_block block;
     struct list waits;      /* fill_wait.link */
     struct list runs;       /* run.of_flight */
-    uint64_t taken;         /* their chunks */
+    uint64_t taken;         /* the chunks of those runs */
     uint64_t progress_ns;   /* of runs that have left */
-    uint32_t active;        /* those that have started */
-    bool requesting, known; /* the origin */
-    bool going;             /* go is posted */
-    uint32_t holds;         /* callers that go on using it */
+    uint32_t active;        /* runs that have started */
+    bool requesting, known; /* the origin is being requested; is known */
+    bool going;             /* the job `go` is posted */
+    uint32_t holds;         /* callers that still use the flight */
     struct block_sources sources;
     struct loop_timer trial; /* of the store, while peers are skipped */
     struct loop_job go;
-    bool early; /* a get of another object fails before its first byte: chunks may be sealed as they come */
+    bool early; /* a get of a changed object fails before its first byte, so chunks may be checksummed as they come */
     struct origin_wait origin_wait;
     struct origin origin; /* key is ours */
 };
 
 struct run_kind {
     bool ahead, pin, load; /* load: only jobs wait for it */
-    bool host_copy;        /* it counts as one */
+    bool host_copy;        /* its chunks count as a host copy */
     uint8_t tiers;
     uint32_t purpose; /* as in struct fill_wait */
 };
 
-/* It orders the wait for a slot, and then for a connection. */
+/* The priority orders the wait for a slot, and then for a connection. */
 static inline enum ufs_priority run_priority(struct run_kind kind)
 {
     return kind.load ? UFS_BULK : kind.ahead ? UFS_AHEAD : UFS_URGENT;
@@ -68,8 +68,8 @@ struct run {
     struct fetch fetch;
     struct list of_flight;
     struct worker_fill *all;
-    struct flight *flight;          /* NULL: it has left, and waits only for its disk */
-    void (*left)(struct flight *f); /* its chunks may be taken again */
+    struct flight *flight;          /* NULL: the run has left it, and waits only for its disk */
+    void (*left)(struct flight *f); /* runs when the run's chunks may be taken again */
     struct rec_block block;
     uint32_t first, count;
     struct run_kind kind;
@@ -80,14 +80,14 @@ struct run {
     int result;
 
     /* The source. */
-    bool getting; /* or the master is told that its object changed */
+    bool getting; /* also while the master is notified of a changed object */
     bool source_failed;
     bool is_trial;             /* peers were skipped before this run began */
-    bool follows_search;       /* every worker was asked for the block before this run began */
+    bool follows_search;       /* all workers were searched for the block before this run began */
     uint64_t requested_ns;     /* 0: not yet */
     uint32_t at, until;        /* of the get under way */
     uint64_t got, checksummed; /* chunks of which all bytes have come; that are readable */
-    uint64_t missed;           /* as the peer says, since chunks were last sealed */
+    uint64_t missed;           /* as the peer reports, since chunks last became readable */
     struct list pieces;        /* that wait for the disk */
     struct block_pull pull;
     struct attachment_wait attachment_wait;
@@ -109,7 +109,8 @@ struct run {
     bool was_read;           /* its reader has got a copy */
 };
 
-/* What the store cannot take is served without it. A disk may fail with any error. */
+/* Maps an error of the block store to -CV_NO_SPACE, so that the data is served without the cache. A disk may fail with
+ * any error. */
 static inline int run_store_error(const struct run *r, int e)
 {
     bool refused = e == -ENOSPC || e == -EFBIG || e == -EIO || e == -CV_STOPPING || disk_error_is_shortage(e) ||
@@ -130,7 +131,7 @@ struct worker_fill {
     struct flight *flights[FLIGHT_BUCKETS];
     uint32_t flight_count, fetch_count; /* the second: runs and directs */
     struct fetch_queue queue;
-    struct recent_blocks scattered; /* that random readers have fetched bytes of */
+    struct recent_blocks scattered; /* blocks of which random readers have fetched bytes */
     struct packing {                /* small files that have arrived, and wait for each other */
         struct run *runs[BLOCK_PACK_MAX];
         unsigned count;
@@ -147,29 +148,29 @@ struct worker_fill {
 /* --- worker_run.c, worker_direct.c. Errors: -ENOMEM --- */
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,
             void (*left)(struct flight *f));
-/* When its bytes last came, or the queue before it last moved; 0: never. */
+/* Returns when the run's bytes last came, or the queue before it last moved; 0: never. */
 uint64_t run_progress_ns(const struct run *r);
-/* If its store is silent and a peer has its next chunk, it ends soon, and the flight makes new runs. */
+/* End the run soon if its store is on trial and a peer has its next chunk. The flight then makes new runs. */
 void run_yield(struct run *r);
-/* The error of a GET for those who wait. After -CV_DEADLINE they ask again, until their own deadline.
- * They would take the store's -CV_UNREACHABLE for a fault of this worker. */
+/* Maps the error of a GET for the waiting clients. After -CV_DEADLINE they retry, until their own deadline. They would
+ * take the store's -CV_UNREACHABLE for a fault of this worker. */
 int run_error_of(const struct ufs_op *op, int error);
 void direct_add(struct worker_fill *f, struct fill_wait *w);
 
 /* --- run_pack.c --- */
-/* Write and seal a small file whose only piece is in r->writing. done gets each run's own task, and stuck the first of a group.
- * All runs pass the same two. */
+/* Write and checksum a small file whose only piece is in r->writing. done gets each run's own task, and stuck the first
+ * of a group. All runs pass the same two. */
 void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *));
 
 /* --- fill_waits.c --- */
-/* Chunks are readable: requests that waited for no others continue. */
+/* flight_settle(): these chunks are readable, so the requests that wait for no others continue. */
 struct fill_cost {
     uint64_t fetched, missed, peer; /* as in struct fill_wait */
 };
 void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
-/* End a wait, and go on with its chunks as read-ahead. Without memory it goes on waiting. */
+/* End a wait, and keep fetching its chunks as read-ahead. Without memory the wait continues. */
 void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t missed);
-/* They will not be: whoever waits for any of them ends with error. */
+/* End all waits for any of these chunks with the error. */
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 void fill_wait_end(struct fill_wait *w, int result);
 void fill_stopped_when_quiet(struct worker_fill *f);

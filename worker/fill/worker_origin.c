@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Nobody may read a mix of two objects. S3 refuses a range of another object before its first byte. A directory tells only at the end which
- * file was read, so its chunks become readable when the range is complete. If the object has changed, the master hears origin_changed and
- * looks the name up again. Only then does the reader get -CV_STALE_IDENTITY.
+ * Nobody may read a mix of two objects. S3 refuses a range of another object before its first byte. A directory tells
+ * only at the end which file was read, so its chunks become readable when the range is complete. If the object has
+ * changed, the master gets origin_changed and looks the name up again. Only then does the reader get
+ * -CV_STALE_IDENTITY.
  */
 #include "worker/fill/worker_origin.h"
 
@@ -106,10 +107,10 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     for (struct list *l; (l = list_pop_front(&waiting));) {
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         int r = result == 0 && w->version != e->origin.version ? -CV_STALE_EPOCH : result;
-        w->done(w, r, &e->origin); /* may ask anew: then it waits in e->waiting, which asking prevents being sent */
+        w->done(w, r, &e->origin); /* may request again, which only queues in e->waiting */
     }
     e->requesting = false;
-    for (struct list *l; (l = list_pop_front(&e->waiting));) { /* those that came from inside done() */
+    for (struct list *l; (l = list_pop_front(&e->waiting));) { /* the waits that done() has added */
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         w->done(w, -CV_BUSY, NULL);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where the clean content of an inode comes from. The master knows; its responses are cached (the most recently used), and
- * each question is asked once, however many requests wait for it. Owner: the background loop.
+ * Finds the object that has the clean content of an inode: its origin. The master knows it. This module caches the most
+ * recently used responses, and sends one request however many callers wait. Owner: the background loop.
  */
 #pragma once
 
@@ -19,13 +19,13 @@ struct origin {
     char object_version[UFS_VERSION_SIZE]; /* for ufs_op.version */
     struct rec_twin twins[TWINS_MAX];
     uint32_t twin_count;
-    char *key; /* zero-terminated; borrowed by whoever is given it, for the time of the call */
+    char *key; /* zero-terminated; a callback only borrows it */
 };
 
-/* Somebody who wants to know. */
+/* A caller's wait for an origin. */
 struct origin_wait {
-    /* Once, perhaps from inside worker_origins_get(). Errors: -ENOENT; -ENODATA; -CV_STALE_EPOCH the master has another
-     * version; -CV_DEADLINE; -CV_STOPPING. */
+    /* Runs once, perhaps from inside worker_origins_get(). Errors: -ENOENT; -ENODATA; -CV_STALE_EPOCH the master has
+     * another version; -CV_DEADLINE; -CV_STOPPING. */
     void (*done)(struct origin_wait *w, int result, const struct origin *o);
     /* Private. */
     struct list link;
@@ -33,19 +33,20 @@ struct origin_wait {
 };
 
 int worker_origins_new(struct worker_master *master, struct worker_metrics *metrics, struct worker_origins **ret);
-struct worker_origins *worker_origins_free(struct worker_origins *o); /* no question may be under way */
+struct worker_origins *worker_origins_free(struct worker_origins *o); /* no request may be under way */
 
 void worker_origins_get(struct worker_origins *o, uint64_t inode, uint64_t version, uint64_t deadline_ns,
                         struct origin_wait *w);
 
-/* The object is another one now: forget it, and have the master look at its name again. told() runs when it has (or cannot, within
- * 10 s): only then whoever reads may hear of the change, since who looks the name up next shall find what is there now. */
+/* worker_origins_changed() forgets an origin whose object has changed, and has the master check its name again. done()
+ * runs when the master has done so, or after 10 s. Only then may the reader get the error, so that the next lookup
+ * finds the new object. */
 struct origin_notice {
     void (*done)(struct origin_notice *t);
     /* For the reader: -CV_STALE_IDENTITY; -CV_BUSY write-back has only moved the content; -CV_STALE_EPOCH the file was
      * truncated and uploaded after the reader got its layout. */
     int result;
-    uint64_t end; /* of the bytes that were asked for; the caller sets it */
+    uint64_t end; /* of the requested bytes; the caller sets it */
     /* Private. */
     struct worker_call call;
     struct worker_origins *all;

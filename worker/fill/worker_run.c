@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One run, a stretch of a block that is fetched: begin (disk thread), GETs of what the store does not have or a pull from a peer, writing and
- * sealing of chunks (disk thread, beside the GET), end (disk thread). A store that tells only after the last byte which object it
- * was (file://) has its chunks sealed only then, so nobody reads a mix of two objects.
+ * checksumming of chunks (disk thread, beside the GET), end (disk thread). A store that tells only after the last byte
+ * which object it was (file://) has its chunks checksummed only then, so nobody reads a mix of two objects.
  *
  * For a small file, the changes of thread cost more than its bytes. So it begins on the loop if the store knows that it is absent, and
  * run_pack.c writes it.
@@ -21,12 +21,12 @@
 #include "worker/fill/worker_flight.h"
 #include "attachment/object_growth.h"
 
-/* A range that was asked for late, because others were before it, is not given up before it can be here: who wanted it asks
- * again, and would find a slow store at its beginning each time. Half of the time a reader has. */
+/* A range that is sent late, behind others, still gets this long for its response. Otherwise its reader would retry,
+ * and a slow store would start over each time. This is half of the time that a reader has. */
 #define RESPONSE_MS 15000
 #define PULL_MS     2000 /* at least */
 
-static void go_on(struct run *r);
+static void run_advance(struct run *r);
 
 static uint64_t run_chunks(const struct run *r)
 {
@@ -46,7 +46,7 @@ static bool advances(struct ufs_watch *watch)
     return watch->progress_ns && clock_ns() < watch->progress_ns + RESPONSE_MS * NS_PER_MS * 2;
 }
 
-/* The first error counts; what has come in whole by then is kept. */
+/* The first error counts. Chunks that are complete by then are kept. */
 static void run_fail(struct run *r, int error)
 {
     if (r->result == 0)
@@ -133,7 +133,8 @@ static int write_work(struct disk_task *task)
 
 /* ---- the end ---- */
 
-/* Its slot and its chunks are free for others. If its volume has failed, the waits stay, and the flight makes new runs in another one. */
+/* Free the run's slot and its chunks for others. If its volume has failed, the waits stay, and the flight makes new
+ * runs in another volume. */
 static void leave_flight(struct run *r)
 {
     struct flight *f = take(r->flight);
@@ -166,7 +167,7 @@ static void run_free(struct run *r)
 
 /* ---- the disk ---- */
 
-/* Nothing more is written or sealed. */
+/* Fail the run. Nothing more is written or checksummed. */
 static void abandon(struct run *r, int error)
 {
     run_fail(r, error);
@@ -183,7 +184,7 @@ static void on_stuck(struct disk_task *task)
     for (struct run *r = container_of(task, struct run, task); r; r = r->packed_next) {
         r->lost_volume = true;
         abandon(r, -CV_STOPPING);
-        go_on(r);
+        run_advance(r);
     }
 }
 
@@ -223,7 +224,7 @@ static void written(struct disk_task *task, int result)
     if (result < 0)
         abandon(r, result);
     ufs_pieces_free(&r->writing);
-    go_on(r);
+    run_advance(r);
 }
 
 static void write_some(struct run *r)
@@ -239,7 +240,8 @@ static void write_some(struct run *r)
 
 /* ---- getting ---- */
 
-/* The store has accepted the object's identity. The open that has begun this flight needs no more, and its reader may want the footer. */
+/* The store has accepted the object's identity. That is all that the open which began this flight needs, so end its
+ * wait: its reader may want the footer. */
 static void release_open(struct run *r)
 {
     struct flight *f = r->flight;
@@ -270,8 +272,8 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     const uint32_t whole = r->at == r->until ? r->at + BLOCK_CHUNK_BYTES - 1 : r->at;
     for (uint64_t c = piece->at / BLOCK_CHUNK_BYTES; r->flight->early && c < whole / BLOCK_CHUNK_BYTES; c++)
         r->got |= 1ull << c;
-    if ((r->flight->early && r->bytes > BLOCK_PACKED_MAX) || r->at < r->until) /* or one task will do the rest */
-        go_on(r);
+    if ((r->flight->early && r->bytes > BLOCK_PACKED_MAX) || r->at < r->until) /* else one task does the rest */
+        run_advance(r);
     return 0;
 }
 
@@ -280,10 +282,10 @@ static void on_change_reported(struct origin_notice *t)
     struct run *r = container_of(t, struct run, notice);
     r->getting = false;
     run_fail(r, t->result);
-    go_on(r);
+    run_advance(r);
 }
 
-/* The store has lost the bytes. Returns whether the flight goes on, to ask every worker for a frozen block. */
+/* The store has lost the bytes. Returns whether the flight continues, to search all workers for a frozen block. */
 static bool searches_elsewhere(struct run *r)
 {
     struct flight *f = r->flight;
@@ -296,7 +298,7 @@ static bool searches_elsewhere(struct run *r)
     return r->source_failed = !r->follows_search;
 }
 
-/* The store has failed. Returns whether the flight goes on, to ask the peers that it has skipped. */
+/* The store has failed. Returns whether the flight continues, to query the peers that it has skipped. */
 static bool falls_back_to_peers(struct run *r)
 {
     if (r->result < 0 || r->all->stopping)
@@ -319,7 +321,7 @@ int run_error_of(const struct ufs_op *op, int error)
     return error == -ECANCELED ? -CV_UFS_FAILED : error;
 }
 
-static void got(struct ufs_op *op)
+static void on_get_done(struct ufs_op *op)
 {
     struct run *r = container_of(op, struct run, op);
     struct flight *f = r->flight;
@@ -329,10 +331,10 @@ static void got(struct ufs_op *op)
     fetch_queue_run(&r->all->queue);
     int e = op->result;
     if (e == 0 && r->at != r->until)
-        e = -CV_STALE_IDENTITY; /* shorter than it was */
+        e = -CV_STALE_IDENTITY; /* the object has become shorter */
     if (e == -CV_STALE_IDENTITY || e == -ENOENT) {
         if (searches_elsewhere(r))
-            return go_on(r);
+            return run_advance(r);
         log_warn(e, "inode %llu, '%s': %s", (unsigned long long)f->block.inode, f->origin.key,
                  op->message[0] ? op->message : "the object has changed");
         WORKER_COUNT(f->fill->o.metrics, identity_changes, 1);
@@ -348,14 +350,14 @@ static void got(struct ufs_op *op)
         log_warn(e, "inode %llu, '%s': %s", (unsigned long long)f->block.inode, f->origin.key, op->message);
     }
     if (e < 0 && falls_back_to_peers(r))
-        return go_on(r);
+        return run_advance(r);
     if (e < 0)
         run_fail(r, run_error_of(op, e));
     else if (r->result == 0) /* after a failed write, chunks that came are not on the disk */
         for (uint32_t c = r->first; c < r->first + r->count; c++)
             if (r->mine >> c & 1 && c * BLOCK_CHUNK_BYTES < r->until)
                 r->got |= 1ull << c;
-    go_on(r);
+    run_advance(r);
 }
 
 static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool early)
@@ -367,7 +369,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
         r->getting = false;
         if (!falls_back_to_peers(r))
             run_fail(r, result);
-        go_on(r);
+        run_advance(r);
         return;
     }
     f->early = early;
@@ -380,11 +382,11 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     r->requested_ns = clock_ns();
     uint64_t from = (uint64_t)f->block.index * f->block.block_bytes + r->at;
     store_get_begin(r->all->o.core->outcomes, &r->get, f->origin.attachment, r->fetch.priority == UFS_URGENT);
-    ufs_get(u, &r->op, text_of(f->origin.key), &f->origin.identity, from, r->until - r->at, on_piece, got);
+    ufs_get(u, &r->op, text_of(f->origin.key), &f->origin.identity, from, r->until - r->at, on_piece, on_get_done);
     fetch_queue_run(&r->all->queue); /* the store may have been opened just now */
 }
 
-/* The next stretch the store does not have. */
+/* Get the next consecutive chunks that the cache lacks. */
 static void get_next(struct run *r, uint64_t left)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(left), n = 0;
@@ -408,10 +410,10 @@ static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t mis
         list_push_back(&r->pieces, &piece->link);
     else
         ufs_piece_free(piece);
-    go_on(r);
+    run_advance(r);
 }
 
-/* What the owner says of the under file system is final: otherwise every reader's host would try a store that fails. */
+/* The owner's error from the under file system is final. Otherwise every reader's host would try a store that fails. */
 static bool is_final(const struct run *r, int e)
 {
     return r->source.kind == SOURCE_OWNER && e != -CV_UNREACHABLE && e != -CV_CLOSED && e != -CV_STOPPING &&
@@ -429,10 +431,10 @@ static void pulled(struct block_pull *p, int result)
     } else {
         run_fail(r, result);
     }
-    go_on(r);
+    run_advance(r);
 }
 
-/* All but the owner leave half of the time to the next source. */
+/* A source gets half of the time, so that the next one has the rest. Only the owner gets all of it. */
 static void pull(struct run *r, uint64_t left)
 {
     uint64_t now = clock_ns(), time_ns = r->deadline_ns - min(now, r->deadline_ns);
@@ -454,7 +456,7 @@ static void pull(struct run *r, uint64_t left)
 
 /* ---- one step after the other ----------------------------------------------------------------------------------- */
 
-static void go_on(struct run *r)
+static void run_advance(struct run *r)
 {
     if (r->lost_volume && r->flight && !r->getting)
         leave_flight(r);
@@ -479,7 +481,7 @@ static void begun(struct disk_task *task, int result)
     switch (r->result ?: result) {
     case 0:
     case -EALREADY:
-        r->got = r->checksummed = run_chunks(r) & ~r->mine; /* somebody was faster */
+        r->got = r->checksummed = run_chunks(r) & ~r->mine; /* another fill was faster */
         flight_settle(r->flight, r->checksummed, (struct fill_cost){0});
         break;
     case -CV_NO_SPACE:
@@ -490,7 +492,7 @@ static void begun(struct disk_task *task, int result)
     case -ESTALE: run_fail(r, -CV_STALE_EPOCH); break;
     default: run_fail(r, result);
     }
-    go_on(r);
+    run_advance(r);
 }
 
 static bool begin_on_loop(struct run *r)
@@ -499,7 +501,7 @@ static bool begin_on_loop(struct run *r)
     const struct block_shape place = shape_of(r);
     if (!r->route || r->block.epoch || r->first || !worker_route_admits_all(r->route))
         return false;
-    if (r->kind.ahead && place.file_bytes <= BLOCK_PACKED_MAX) /* no request has looked for a guess */
+    if (r->kind.ahead && place.file_bytes <= BLOCK_PACKED_MAX) /* no request has prepared the block of a guess */
         (void)block_prepare_absent(worker_route_store(r->route), key.inode, key.index);
     r->fill = block_fill_begin_absent(worker_route_store(r->route), &key, &place, flags_of(r));
     r->mine = r->fill != NULL;
@@ -517,7 +519,7 @@ static void start(struct fetch *fetch)
     if (!is_host_copy(r) && !host_copies_exceed_share(r->all->o.core->host_copies)) /* else find_place() has work */
         (void)worker_route_take_in(r->all->o.core->volumes, &r->block, ROUTE_READ, r->kind.tiers, false, &r->route);
     if (begin_on_loop(r))
-        go_on(r);
+        run_advance(r);
     else
         start_work(r, begin_work, begun);
 }

@@ -8,14 +8,14 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-#define ALLOWED_MS 20 /* between two looks at what the limit allows */
+#define ALLOWED_MS 20 /* between two checks of the bandwidth limit */
 
 /* ---- on the loop: wait for the limit, then read ----------------------------------------------------------------------------------- */
 
 struct reading {
     struct copy_reader *reader;
     struct ufs_read *read;
-    uint64_t needs; /* of task.allowed */
+    uint64_t needs; /* the read starts when task.allowed reaches this */
     bool cancelled;
     struct loop_timer timer;
     struct curvine_request request;
@@ -30,7 +30,7 @@ static void reading_end(struct reading *g, int result)
     read->done(read, result);
 }
 
-static void come_back(struct curvine_request *q)
+static void post_result(struct curvine_request *q)
 {
     struct reading *g = container_of(q, struct reading, request);
     loop_post(g->reader->end->loop, &g->back);
@@ -40,7 +40,7 @@ static void submit(struct reading *g, struct curvine_request request, void (*bac
 {
     g->request = request;
     g->request.caller = g->reader->caller;
-    g->request.done = come_back;
+    g->request.done = post_result;
     g->back.run = back;
     curvine_submit(g->reader->end->cv, &g->request);
 }
@@ -53,7 +53,7 @@ static void on_file_stat(struct loop_job *job)
     reading_end(g, g->request.result < 0 ? g->request.result : same ? 0 : -CV_SOURCE_CHANGED);
 }
 
-/* The open file keeps to one state. A look after each read shows that this is the state that was listed. */
+/* The open file stays at one state. A getattr after each read checks that this is the state that was listed. */
 static void file_read(struct loop_job *job)
 {
     struct reading *g = container_of(job, struct reading, back);
@@ -64,7 +64,7 @@ static void file_read(struct loop_job *job)
                                                                                       : -CV_SOURCE_CHANGED);
 }
 
-static void reading_go(struct loop_timer *timer)
+static void reading_start(struct loop_timer *timer)
 {
     struct reading *g = container_of(timer, struct reading, timer);
     struct copy_reader *r = g->reader;
@@ -106,8 +106,8 @@ static void source_read(struct ufs_source *source, struct ufs_read *read)
     *g = (struct reading){.reader = r, .read = read, .needs = atomic_fetch_add(&r->task->wanted, read->n) + read->n};
     read->state = g;
     read->cancel = reading_cancel;
-    loop_timer_init(&g->timer, reading_go);
-    reading_go(&g->timer);
+    loop_timer_init(&g->timer, reading_start);
+    reading_start(&g->timer);
 }
 
 /* ---- on the task's thread ----------------------------------------------------------------------------------------------------------- */

@@ -28,12 +28,12 @@ struct copy_reader {
     uint64_t requested, taken; /* pieces */
 };
 
-/* All zero before. copy_reader_close() is due in every case. */
+/* *r must be all zero. Call copy_reader_close() even after an error. */
 int copy_reader_open(struct copy_reader *r, struct copy_task *task, const struct job_end *end,
                      const struct job_entry *entry);
 void copy_reader_close(struct copy_reader *r);
 
-/* The next piece, valid until the next call. Returns its bytes, or 0 at the end. */
+/* Get the next piece, which is valid until the next call. Returns its length, or 0 at the end. */
 int copy_reader_next(struct copy_reader *r, const void **ret);
 
 /* curvine_file_close(), also for a task that is cancelled. */

@@ -62,7 +62,8 @@ static void md5_end(EVP_MD_CTX *md5, char hex[MD5_HEX + 1])
         sprintf(hex + 2 * i, "%02x", sum[i]);
 }
 
-/* Did we read what the source has? The etag of an encrypted object only looks like an MD5: then a second reading decides. */
+/* Check the bytes that we read against the source's etag. The etag of an encrypted object only looks like an MD5, so
+ * after a mismatch a second read decides. */
 static int md5_check(struct copy_task *t, EVP_MD_CTX *md5)
 {
     struct copy_reader again cleanup(copy_reader_close) = {0};
@@ -148,7 +149,7 @@ static bool is_between_buckets(const struct copy_task *t)
     return t->ends->to_bucket && t->ends->from.ufs && ufs_abilities(t->ends->from.ufs) & UFS_CAN_DESCRIBE;
 }
 
-/* What the source has besides bytes, mode, owners and time. The destination keeps it, or says that it cannot. */
+/* The source's metadata besides mode, owners and time. The destination keeps it, or reports that it cannot. */
 struct extras {
     struct buf description, list;
     struct buf xattrs; /* struct ufs_xattr, which borrow from list */
@@ -249,7 +250,7 @@ static int create(struct copy_task *t, char *path, struct curvine_file **ret)
     int r = curvine_file_open(cv, path, flags, mode, ret);
     if (r != -ENOENT && r != -EEXIST)
         return r;
-    if (r == -EEXIST) { /* a worker that was lost left it */
+    if (r == -EEXIST) { /* a lost worker has left the temporary file */
         r = curvine_unlink(cv, path);
     } else {
         *slash = '\0';
@@ -336,7 +337,7 @@ static int remove_copy(struct copy_task *t)
     return r == -ENOENT ? 0 : r;
 }
 
-/* The listings could not tell. Sets t->unchanged. */
+/* Compare a file about which the listings could not decide. Sets t->unchanged. */
 static int compare_closely(struct copy_task *t)
 {
     struct job_entry copy;

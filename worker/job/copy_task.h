@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One file of a copy, on a thread of its own. Each line calls those below it:
+ * Copies one file of a copy job, on a thread of its own. Each line calls those below it:
  *
  *      worker_jobs.c     the jobs that this worker drives
  *      worker_copies.c   the tasks that drivers have given to this worker
@@ -27,7 +27,7 @@ struct copy_task {
 
     /* Any thread. The counters are those of copy_task and its response. */
     _Atomic bool cancelled;
-    const _Atomic bool *out_of_time; /* even to tidy up: the worker stops */
+    const _Atomic bool *out_of_time; /* the worker stops, and has no time left even to clean up */
     _Atomic uint64_t allowed, wanted, bytes, moved_bytes, server_bytes;
     pthread_mutex_t *mutex; /* guards upload */
     char upload[UFS_UPLOAD_ID_MAX];
@@ -38,8 +38,8 @@ struct copy_task {
     char why[JOB_WHY_SIZE]; /* after a success: what the destination could not hold */
 };
 
-/* The thread must give up by t->cancelled. After an error an upload may be open. */
+/* The caller must set client_thread.give_up to &t->cancelled. After an error an upload may be open. */
 int copy_task_run(struct copy_task *t);
 
-/* What it needs for buffers at most. */
+/* Returns the most memory that the task needs for buffers. */
 uint64_t copy_task_memory(const struct copy_task *t);

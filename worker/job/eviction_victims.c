@@ -55,7 +55,8 @@ static int64_t used_ns_of(const struct curvine_attr *a)
     return atime_ns > (int64_t)clock_wall_ns() + FUTURE_NS ? ctime_ns : max(atime_ns, ctime_ns);
 }
 
-/* Of files that were used at about the same time, the younger goes first: the later chunks of a prompt need the earlier ones. */
+/* Of files that were used at about the same time, the younger goes first: the later chunks of an LLM prompt need the
+ * earlier ones. */
 static int by_use(const void *first, const void *second, void *group_ns)
 {
     const struct victim *a = first, *b = second;
@@ -106,7 +107,7 @@ static int check_block(const struct block_place *b, void *arg)
 
 static int visit(struct walk *w, const struct client_listing *l)
 {
-    if (S_ISDIR(l->attr->mode)) /* the parts of uploads end by gateway.upload_expiry_ms */
+    if (S_ISDIR(l->attr->mode)) /* parts of uploads expire by gateway.upload_expiry_ms */
         return strcmp(l->name, STAGING_NAME) == 0 ? 0 : buf_append(&w->directories, &l->attr->inode, sizeof(uint64_t));
     if (!S_ISREG(l->attr->mode) || l->attr->size < w->victims->min_bytes)
         return 0;
@@ -151,7 +152,7 @@ int victims_add_path(struct victims *v, struct curvine *cv, const char *path, ui
 
 /* ---- deleting ---- */
 
-/* Those that have an operation travel at once. */
+/* Submit all requests at once, and wait for them. */
 static int run_all(struct curvine *cv, struct curvine_request *all, unsigned count)
 {
     struct curvine_queue *queue;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The least recently used files of one tree, found by one walk. Whatever is written or read later is younger than all of them. So
- * deleting them in order, but for those that were used meanwhile, is an exact LRU until the list is used up. One thread; it waits.
+ * The least recently used files of one tree, found by one walk. Whatever is written or read later is younger than all
+ * of them. So deleting them in order, except those that were used meanwhile, is an exact LRU until the list is used up.
+ * For one thread; the functions block.
  */
 #pragma once
 
@@ -21,7 +22,7 @@ struct victim {
 struct victims {
     struct buf all; /* struct victim */
     size_t next;
-    uint64_t min_bytes; /* a walk passes over smaller files */
+    uint64_t min_bytes; /* a walk skips smaller files */
 };
 
 void victims_fini(struct victims *v);
@@ -31,11 +32,11 @@ bool victims_are_left(const struct victims *v);
  * thread is to stop. */
 int victims_find(struct victims *v, struct curvine *cv, uint64_t root, const struct cluster_map *map,
                  const struct thread *thread);
-/* The file at this path, if it is that inode. */
+/* Add the file at this path. It is deleted only if it still is that inode. */
 int victims_add_path(struct victims *v, struct curvine *cv, const char *path, uint64_t inode);
 
-/* Delete the next few, which have about so many bytes, unless they are open. With only_old, spare what was used after the walk, and stop
- * at a file of the last second. */
+/* Delete the next few victims, of about `bytes` together, unless they are open. With only_old, keep those that were
+ * used after the walk, and stop at a file of the last second. */
 struct evicted {
     uint64_t files, bytes;
     uint32_t kept;

@@ -17,5 +17,5 @@ struct worker_options;
 int job_session_take_job(const char *masters, const struct worker_options *options, const struct rec_job *job,
                          struct curvine **cv);
 
-/* Append `masters` for that, with its final zero. Errors: -ENOMEM. */
+/* Append the argument `masters` of these functions to *ret, with its final zero. Errors: -ENOMEM. */
 int job_session_masters(const struct cluster_options *cluster, struct buf *ret);

@@ -15,8 +15,8 @@
 #include "worker/job/job_session.h"
 
 #define TICK_MS     50
-#define RESPONSE_MS 400                /* a driver hears of a task's progress this often */
-#define ORPHAN_MS   (4 * JOB_LEASE_MS) /* a task that nobody has asked about for so long is cancelled */
+#define RESPONSE_MS 400                /* a driver gets a task's progress this often */
+#define ORPHAN_MS   (4 * JOB_LEASE_MS) /* a task that no driver has polled for so long is cancelled */
 #define TIDY_MS     2000               /* then a worker that stops leaves its temporary files to the next worker */
 #define IDLE_MS     5000               /* then the ends of a job without tasks are closed */
 
@@ -54,7 +54,7 @@ struct slot {
     struct list link;
     struct thread_task run;
     struct copy_job *job;
-    struct copy_requester requester; /* answer NULL: nobody waits */
+    struct copy_requester requester; /* respond NULL: nobody waits */
     uint64_t requested_ms;
     bool upload_reported; /* a driver knows the upload, and will continue or abort it */
     bool abort, ended;
@@ -64,8 +64,8 @@ struct slot {
 
 /* ---- tasks ---------------------------------------------------------------------------------------------------------------------------- */
 
-/* What all jobs of its key use. That counts twice against a bound, so a key takes at most half of what the others have left.
- * Jobs whose key is not known yet count as of one key. */
+/* Returns what all jobs of j's key use. That counts twice against a bound, so a key takes at most half of what the
+ * others have left. Jobs whose key is not known yet count as one key. */
 static struct copy_use use_of_key(const struct copy_job *j)
 {
     struct copy_use sum = {0};
@@ -89,7 +89,7 @@ static void slot_free(struct slot *s)
     free(s);
 }
 
-/* Frees a slot whose end has been told. */
+/* Respond to the waiting driver, if there is one. If the response reports the task's end, this frees the slot. */
 static void slot_respond(struct slot *s)
 {
     const struct copy_task *t = &s->task;
@@ -219,7 +219,7 @@ static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct sl
     return 0;
 }
 
-/* One task a name: one for other content has to end first. */
+/* Each name has at most one task. A task for other content has to end first. */
 static int slot_get(struct copy_job *j, const struct msg_copy_task *m, struct slot **ret)
 {
     list_for_each (e, &j->slots) {
@@ -306,7 +306,7 @@ static struct copy_job *job_find(struct worker_copies *c, uint64_t id)
     return NULL;
 }
 
-/* NULL: not now. */
+/* Find or start the job. NULL: that is not possible now. */
 static struct copy_job *job_get(struct worker_copies *c, uint64_t id)
 {
     struct copy_job *j = job_find(c, id);
@@ -328,7 +328,7 @@ static struct copy_job *job_get(struct worker_copies *c, uint64_t id)
     return j;
 }
 
-/* ---- all of them -------------------------------------------------------------------------------------------------------------------------- */
+/* ---- the interface ---- */
 
 void worker_copies_submit(struct worker_copies *c, const struct msg_copy_task *m, struct copy_requester requester)
 {
@@ -340,7 +340,7 @@ void worker_copies_submit(struct worker_copies *c, const struct msg_copy_task *m
     const int r = j ? slot_get(j, m, &s) : c->stopping ? -CV_STOPPING : -CV_BUSY;
     if (s) {
         if (!s->ended)
-            slot_respond(s); /* an earlier driver */
+            slot_respond(s); /* to an earlier driver */
         assert(!s->requester.respond);
         s->requester = requester;
         s->requested_ms = clock_ms();

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The tasks of copies that run on this worker. A task lives as long as some driver asks about it, so it outlasts a change of the
- * driver. Each job has a thread that opens its two ends and watches its tasks. Any thread.
+ * Runs the tasks of copy jobs on this worker. A task lives as long as some driver polls it, so it outlasts a change of
+ * the driver. Each job has a thread that opens its two ends and watches its tasks. Any thread.
  */
 #pragma once
 
@@ -17,7 +17,8 @@ struct worker_copies *worker_copies_new(const char *masters, const struct worker
 void worker_copies_stop(struct worker_copies *c);
 struct worker_copies *worker_copies_free(struct worker_copies *c);
 
-/* answer() runs once, on any thread, perhaps inside this call, and must not wait. Its errors: -CV_BUSY; -CV_STOPPING; -EINVAL. */
+/* respond() runs once, on any thread, maybe inside the call, and must not wait. Errors: -CV_BUSY; -CV_STOPPING;
+ * -EINVAL. */
 struct copy_requester {
     void (*respond)(void *arg, int error, const struct msg_copy_task_response *a);
     void *arg;

@@ -17,10 +17,10 @@
 #include "worker/job/eviction_victims.h"
 #include "worker/job/job_session.h"
 
-#define BUSY_NS    (20 * NS_PER_MS) /* between rounds, while files come */
+#define BUSY_NS    (20 * NS_PER_MS) /* between rounds, while files are being added */
 #define IDLE_NS    (500 * NS_PER_MS)
-#define LOSSES_NS  NS_PER_S /* between looks at the workers */
-#define REST_TIMES 4        /* as long as a walk took that has freed nothing */
+#define LOSSES_NS  NS_PER_S /* between checks for lost data */
+#define REST_TIMES 4        /* after a walk that freed nothing, rest so many times its duration */
 #define CALL_MS    3000     /* short, because a worker that stops waits for it */
 
 struct space {
@@ -28,9 +28,9 @@ struct space {
     uint32_t attachment;
     uint64_t inode;
     _Atomic uint64_t limit; /* 0: it is gone, or evicts no more. The thread then frees it */
-    /* The thread's. */
+    /* Owned by the thread. */
     struct victims victims;
-    bool freed;                /* these victims have given room */
+    bool freed;                /* deleting these victims has freed space */
     uint64_t walk_ns, rest_ns; /* how long the walk for them took; no other begins before this time */
     bool requested;            /* the next two are known */
     uint64_t used, wanted;     /* of the last response */
@@ -47,7 +47,7 @@ struct worker_eviction {
     struct thread thread; /* starts with the first space, under the lock */
     pthread_mutex_t lock; /* guards the list. Only the thread removes from it */
     struct list spaces;
-    /* The thread's. */
+    /* Owned by the thread. */
     struct curvine *cv;
     uint64_t losses_ns;
 };
@@ -72,7 +72,7 @@ static int delete_all(struct worker_eviction *e, struct space *s, struct victims
     return kept > 0;
 }
 
-/* ---- room ---- */
+/* ---- space ---- */
 
 static uint64_t target_of(const struct space *s)
 {
@@ -82,7 +82,7 @@ static uint64_t target_of(const struct space *s)
 static int find_victims(struct worker_eviction *e, struct space *s)
 {
     const uint64_t now = clock_ns();
-    if (!s->freed && s->walk_ns) /* all were open */
+    if (!s->freed && s->walk_ns) /* all victims were open */
         s->rest_ns = now + max(REST_TIMES * s->walk_ns, (uint64_t)IDLE_NS);
     s->walk_ns = 0;
     if (now < s->rest_ns)
@@ -111,7 +111,7 @@ static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t
     return r < 0 ? r : found;
 }
 
-/* Returns whether files come or go. */
+/* Returns whether files are being added or deleted. */
 static int make_space(struct worker_eviction *e, struct space *s)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -144,7 +144,7 @@ static int make_space(struct worker_eviction *e, struct space *s)
 
 /* ---- lost data ---- */
 
-/* Of the workers that keep what they have. 0: all do. */
+/* Returns a hash of the workers that are down or draining; 0: there are none. */
 static uint64_t signature_of(const struct cluster_map *map)
 {
     uint64_t signature = 0;
@@ -153,7 +153,8 @@ static uint64_t signature_of(const struct cluster_map *map)
     return signature;
 }
 
-/* It costs a request for each file, so it runs only when other workers are missing than before. */
+/* Delete the files that lack a block. That costs a request for each file, so it runs only when the set of missing
+ * workers has changed. */
 static int sweep(struct worker_eviction *e, struct space *s, const struct cluster_map *map)
 {
     struct victims lost cleanup(victims_fini) = {0};
@@ -201,7 +202,7 @@ static int delete_damaged(struct worker_eviction *e, struct space *s)
 
 /* ---- the thread ---- */
 
-/* The one after s, or the first. NULL: there is no more. */
+/* Returns the space after s, or the first. NULL: there is no more. It frees s if that no longer evicts. */
 static struct space *next_space(struct worker_eviction *e, struct space *s)
 {
     pthread_mutex_lock(&e->lock);
@@ -215,7 +216,7 @@ static struct space *next_space(struct worker_eviction *e, struct space *s)
     return next == &e->spaces ? NULL : list_entry(next, struct space, link);
 }
 
-static int tend(struct worker_eviction *e, struct space *s, bool searches_for_losses)
+static int evict_in_space(struct worker_eviction *e, struct space *s, bool searches_for_losses)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     int r = e->cv ? 0 : job_session_open(e->masters, &e->cv);
@@ -232,12 +233,12 @@ static int tend(struct worker_eviction *e, struct space *s, bool searches_for_lo
 }
 
 /* Returns whether the next round is to follow soon. */
-static bool tend_all(struct worker_eviction *e, int *last_error)
+static bool evict_in_all_spaces(struct worker_eviction *e, int *last_error)
 {
     const bool chosen = e->core->expires && e->core->registered, checks = clock_ns() >= e->losses_ns;
     bool busy = false, needed = false;
     for (struct space *s = NULL; (s = next_space(e, s));) {
-        const int r = chosen && s->limit && !e->thread.stopping ? tend(e, s, checks) : 0;
+        const int r = chosen && s->limit && !e->thread.stopping ? evict_in_space(e, s, checks) : 0;
         if (r < 0 && r != *last_error && r != -ECANCELED && r != -ESTALE && !e->thread.stopping)
             log_warn(r, "evict files of :%s, retrying", s->path);
         *last_error = r < 0 ? r : *last_error;
@@ -257,12 +258,12 @@ static void *run(void *arg)
     int last_error = 0;
     client_thread.head_flags |= OP_IF_UNUSED | OP_NO_TRASH;
     for (uint64_t pause_ns = 0; thread_sleep(&e->thread, clock_ns() + pause_ns);)
-        pause_ns = tend_all(e, &last_error) ? BUSY_NS : min(2 * pause_ns + BUSY_NS, (uint64_t)IDLE_NS);
+        pause_ns = evict_in_all_spaces(e, &last_error) ? BUSY_NS : min(2 * pause_ns + BUSY_NS, (uint64_t)IDLE_NS);
     curvine_close(take(e->cv));
     return NULL;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 static uint64_t limit_of(const struct rec_attachment *a)
 {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Deletes whole files of scratch space that has the parameter evict: the least recently used above nine tenths of the limit, or when a
- * worker is full, and those that have lost data. It deletes names, and no worker evicts blocks: so a name that exists can be read. The
- * worker that deletes expired files does this, too, as an ordinary client. The master's part: meta/step/meta_eviction.h. Any thread.
+ * Evicts whole files from scratch attachments that have the parameter evict. It deletes the least recently used files
+ * above nine tenths of the limit, or when a worker is full, and files that have lost data. It deletes names, and no
+ * worker evicts their blocks, so a name that exists can be read. The worker that deletes expired files does this too,
+ * as an ordinary client. The master's part is in meta/step/meta_eviction.h. Any thread.
  */
 #pragma once
 
@@ -16,7 +17,7 @@ int worker_eviction_new(const struct worker_core *core, const char *masters, str
 struct worker_eviction *worker_eviction_free(struct worker_eviction *e); /* after stop; NULL is fine */
 void worker_eviction_stop(struct worker_eviction *e);
 
-/* All attachments (REC attachment). */
+/* Pass the list of all attachments (REC attachment). */
 void worker_eviction_set(struct worker_eviction *e, const struct wire_list *attachments);
 
 uint64_t worker_eviction_files(const struct worker_eviction *e); /* deleted since the start */

@@ -19,7 +19,7 @@
 
 #define WALKS_PER_TTL 10
 #define REST_MAX_MS   3600000ull
-#define REST_TIMES    4    /* as long as the walk took, at least */
+#define REST_TIMES    4    /* the rest lasts at least so many times the walk's duration */
 #define DEPTH_MAX     2048 /* more than a path can have */
 #define STACK_BYTES   (64u << 20)
 #define LAG_NS        (10 * (int64_t)NS_PER_S) /* a heartbeat's date may be so old */
@@ -47,7 +47,7 @@ struct worker_expiry {
     struct worker_eviction *eviction;
     struct worker_forgetting *forgetting;
     _Atomic uint64_t files;
-    _Atomic uint32_t changes; /* of the targets: a walk ends, since its TTL may be longer now */
+    _Atomic uint32_t changes; /* of the targets: a change ends a walk, since its TTL may be longer now */
     struct thread thread;     /* starts with the first target, under the lock */
     pthread_mutex_t lock;     /* guards all below */
     struct buf targets;       /* struct target */
@@ -77,7 +77,7 @@ struct walk {
     uint32_t changes;
     uint64_t parent;
     unsigned depth;
-    uint64_t deleted; /* names in parent; each has raised its version by one */
+    uint64_t deleted; /* names deleted in parent; each has raised its version by one */
 };
 
 static bool is_root(struct worker_expiry *e, uint64_t inode)
@@ -110,7 +110,7 @@ static bool is_old(const struct walk *w, const struct curvine_attr *a)
            clock_ns() - m->future_seen_ns >= ttl_ns;
 }
 
-/* What was changed or removed since the listing stays as it is. */
+/* An entry that was changed or removed since the listing is left alone. */
 static int delete_entry(struct walk *w, const struct curvine_dirent *entry, uint64_t deleted_below)
 {
     bool directory = S_ISDIR(entry->attr.mode);
@@ -136,7 +136,7 @@ static int visit(const struct curvine_dirent *entry, void *arg)
         return -ECANCELED;
     if (S_ISDIR(entry->attr.mode) &&
         text_equal((struct text){entry->name.p, (uint32_t)entry->name.n}, TEXT(STAGING_NAME)))
-        return 0; /* the parts of uploads, which gateway.upload_expiry_ms ends */
+        return 0; /* parts of uploads expire by gateway.upload_expiry_ms */
     if (S_ISDIR(entry->attr.mode)) {
         below.parent = entry->inode;
         if (++below.depth > DEPTH_MAX || is_root(w->e, entry->inode))
@@ -248,7 +248,7 @@ void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachme
     worker_forgetting_set(e->forgetting, attachments);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int worker_expiry_new(const struct worker_core *core, const struct cluster_options *cluster, struct worker_expiry **ret)
 {

@@ -18,7 +18,7 @@ int worker_expiry_new(const struct worker_core *core, const struct cluster_optio
 struct worker_expiry *worker_expiry_free(struct worker_expiry *e); /* after stop; NULL is fine */
 void worker_expiry_stop(struct worker_expiry *e);
 
-/* All attachments (REC attachment). */
+/* Pass the list of all attachments (REC attachment). */
 void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments);
 
 uint64_t worker_expiry_files(const struct worker_expiry *e);   /* deleted since the start */

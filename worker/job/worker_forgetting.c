@@ -3,8 +3,9 @@
  * A *pass* goes once through the leader's names, in *rounds*. A round takes the files that the leader offers, leaves out the cached
  * ones, and has the leader forget the others.
  *
- * Any worker may have blocks of a file: its owner, a former owner, or a host with a copy. To ask each worker about each file would cost
- * their product. So a round sorts its files, and merges them with the sorted inodes of each worker.
+ * Any worker may have blocks of a file: its owner, a former owner, or a host with a copy. Querying each worker for each
+ * file would cost workers times files. So a round sorts its files, and merges them with the sorted inodes of each
+ * worker.
  *
  * The leader refuses a round with ESTALE once it has lasted for more than master.forget_after_ms. The next rounds are then smaller.
  *
@@ -32,7 +33,7 @@
 #define POLL_NS      (500 * NS_PER_MS)
 #define ROUND_PAGES  1024u /* that a round scans at most, also if they offer nothing */
 #define RECALL_TRIES 30    /* a recall lasts for one lease */
-#define REST_TIMES   20    /* as long as a pass took that has forgotten nothing */
+#define REST_TIMES   20    /* after a pass that forgot nothing, rest so many times its duration */
 #define REST_MIN_NS  NS_PER_S
 #define REST_MAX_NS  (600 * NS_PER_S)
 
@@ -48,7 +49,7 @@ struct worker_forgetting {
     const char *masters;
     struct thread thread; /* starts under the lock */
     pthread_mutex_t lock;
-    /* The thread's. */
+    /* Owned by the thread. */
     struct curvine *cv;
     struct position at;
     unsigned round_pages;         /* at most ROUND_PAGES */
@@ -185,7 +186,7 @@ static void list_of_files_fini(struct list_of_files *l)
     buf_fini(&l->files);
 }
 
-/* It empties the page. If the leader first has to recall some of its files, the page joins `again`. */
+/* Send the page, and empty it. If the leader first has to recall some of its files, the page joins `again`. */
 static int forget_page(struct round *n, struct list_of_files *page, struct list_of_files *again)
 {
     const struct msg_forget m = {.period = n->period, .files = wire_list_of(&page->files, page->count)};
@@ -284,7 +285,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 void worker_forgetting_set(struct worker_forgetting *f, const struct wire_list *attachments)
 {

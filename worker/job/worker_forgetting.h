@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * While the masters have too many names, one worker tells the leader which imported files no worker has blocks of. The leader then forgets
- * them (meta/op/meta_op_forget.c). It is the worker that deletes expired files. Any thread.
+ * While the masters have too many names, one worker reports to the leader which imported files no worker has blocks of.
+ * The leader then forgets them (meta/op/meta_op_forget.c). It is the worker that deletes expired files. Any thread.
  */
 #pragma once
 
@@ -15,5 +15,5 @@ int worker_forgetting_new(const struct worker_core *core, const char *masters, s
 struct worker_forgetting *worker_forgetting_free(struct worker_forgetting *f); /* after stop; NULL is fine */
 void worker_forgetting_stop(struct worker_forgetting *f);
 
-/* All attachments (REC attachment). */
+/* Pass the list of all attachments (REC attachment). */
 void worker_forgetting_set(struct worker_forgetting *f, const struct wire_list *attachments);

@@ -29,7 +29,7 @@ struct driven {
     _Atomic bool ended, yields; /* yields: it gives its place to another owner's job */
 };
 
-/* Since when we see a job at this version. */
+/* Since when this worker has seen a job at this version. */
 struct sighting {
     uint64_t id, version, since_ms;
 };
@@ -58,7 +58,7 @@ static enum job_wish on_tick(void *arg, const struct rec_job *now)
     return d->all->stopping || d->yields ? JOB_HAND_OVER : JOB_GO_ON;
 }
 
-/* Nobody could drive it again. */
+/* Fail a job whose key is revoked or expired, since nobody could drive it again. */
 static int end_without_key(struct curvine *cv, struct rec_job *job, int error)
 {
     job->state = JOB_FAILED;
@@ -111,7 +111,7 @@ static void *drive(void *arg)
 
 /* ---- on the loop ---------------------------------------------------------------------------------------------------------------------- */
 
-/* Its key, or else its user. */
+/* A job's owner is its key, or else its user. */
 static uint64_t owner_of(const struct rec_job *job)
 {
     return job->holder ?: job->uid;
@@ -177,7 +177,7 @@ static void reap(struct worker_jobs *j)
     }
 }
 
-/* By our own clock, so that the clocks of two hosts are never compared. */
+/* Uses our own clock, so that the clocks of two hosts are never compared. */
 static struct sighting sighting_of(const struct worker_jobs *j, const struct rec_job *job)
 {
     const struct sighting *before = (const struct sighting *)j->sightings.p;
@@ -193,7 +193,7 @@ static uint64_t waited_ms(const struct worker_jobs *j, const struct rec_job *job
     return clock_ms() - since_ms;
 }
 
-/* The oldest job of the owner with the fewest places. Its id is 0 if none waits. */
+/* Returns the oldest waiting job of the owner with the fewest places. Its id is 0 if none waits. */
 static struct rec_job next_to_drive(struct worker_jobs *j, const struct wire_list *jobs)
 {
     struct rec_job next = {0};

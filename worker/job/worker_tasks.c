@@ -37,7 +37,7 @@ void worker_cache_look_begin(struct worker_request *q)
     worker_request_work(q, check_work, worker_request_respond_out);
 }
 
-/* Read the sealed ones of these chunks from the disk. */
+/* With deep, read and verify the checksummed ones of these chunks. */
 static int verify_chunks(struct worker_request *q, uint64_t chunks, bool deep, struct msg_block_verify_response *a)
 {
     struct block_store *store = q->store;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests of wire/messages_jobs.def to a worker, on its network loops. */
+/* Handles the requests of wire/messages_jobs.def on a worker's network loops. */
 #pragma once
 
 #include "worker/request/worker_request.h"

@@ -16,10 +16,10 @@
 #define CHUNK_BYTES (1u << 20)
 #define CHUNKS_MAX  64u
 
-/* One worker's share. */
+/* One worker's part in the copy. */
 struct part {
     uint64_t worker;
-    struct rec_block block; /* as it is asked */
+    struct rec_block block; /* as our requests name it */
     bool ok, missing;
     bool blind; /* an earlier release, which has no sums */
     bool written;
@@ -56,7 +56,7 @@ static int call_peer(struct copy *c, struct part *p, uint16_t type, const void *
     return c->peers->call(c->peers->arg, p->worker, type, message, data, n, &c->response);
 }
 
-/* ---- what each has ------------------------------------------------------------------------------------------------------ */
+/* ---- what each replica has ---- */
 
 static void request_sums(struct copy *c, struct part *p)
 {
@@ -107,7 +107,7 @@ static struct part *source_of(struct copy *c, uint32_t chunk)
     return NULL;
 }
 
-/* A stale replica may have missed a cut, so what it takes for the under file system's bytes need not be content. */
+/* A stale replica may have missed a truncation, so a chunk that it leaves to the bucket need not be content. */
 static bool differs(const struct copy *c, const struct part *p, const struct part *source, uint32_t chunk)
 {
     return p != source && (p->blind || source->blind || p->sums[chunk] != source->sums[chunk] ||
@@ -116,7 +116,7 @@ static bool differs(const struct copy *c, const struct part *p, const struct par
 
 /* ---- moving bytes ------------------------------------------------------------------------------------------------------- */
 
-/* Within one chunk, into c->data. */
+/* Read a piece that lies within one chunk into c->data. */
 static int read_piece(struct copy *c, uint32_t at, uint32_t n)
 {
     assert(n && at % CHUNK_BYTES + n <= CHUNK_BYTES && at + n <= c->plan->block.valid_length);
@@ -129,8 +129,8 @@ static int read_piece(struct copy *c, uint32_t at, uint32_t n)
     return r < 0 || c->data.n != n ? fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED) : 0;
 }
 
-/* block_write and block_space have the same answer. Later requests name what is acknowledged, up to end: a worker whose volume fails
- * then refuses them, and does not begin the block anew in another. */
+/* block_write and block_space have the same response. Later requests name what is acknowledged, up to end: a worker
+ * whose volume fails then refuses them, and does not begin the block anew in another. */
 static int change(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n,
                   uint32_t end)
 {
@@ -175,7 +175,7 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
         if (!is_read && read_piece(c, at, min(CHUNK_BYTES, c->plan->block.valid_length - at)) < 0)
             return -EIO;
         is_read = true;
-        if (p != c->target && send_lineage(c, p) < 0) /* it may get younger bytes than it had */
+        if (p != c->target && send_lineage(c, p) < 0) /* the replica may get newer bytes than it had */
             continue;
         if (write_piece(c, p, at) == 0)
             p->sums[chunk] = source->sums[chunk];
@@ -202,8 +202,8 @@ static int copy_data(struct copy *c, uint32_t at, uint32_t end, bool gap)
     return r;
 }
 
-/* In a block without holes, what is not data was reserved by fallocate(2). A data file that was cut short looks like a hole, so the gap
- * is read unless sums have shown that. The last byte gives the copy its length. */
+/* In a block without holes, what is not data was reserved by fallocate(2). A data file that was truncated looks like a
+ * hole, so the gap is read unless sums have shown that. The last byte gives the copy its length. */
 static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint32_t end)
 {
     assert(at < end && source != c->target);
@@ -215,7 +215,7 @@ static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint
     return r == 0 && end == c->plan->block.valid_length ? copy_data(c, end - 1, end, false) : r;
 }
 
-/* The next range of data, [data, hole), at or after an offset. A small block is not worth the question. */
+/* Find the next range of data, [data, hole), at or after an offset. A small block is not worth the request. */
 static int find_data(struct copy *c, struct part *source, uint32_t at, struct msg_block_holes_response *ret)
 {
     const struct msg_block_holes m = {.block = source->block, .offset = at};
@@ -232,7 +232,7 @@ static int find_data(struct copy *c, struct part *source, uint32_t at, struct ms
     return r < 0 ? fail(c, source, r) : 0;
 }
 
-/* The sources are equal by now. With length 0, the first write cuts off whatever the target had of the block. */
+/* The sources are equal by now. With length 0, the first write truncates away whatever the target had of the block. */
 static void copy_whole(struct copy *c)
 {
     assert(c->whole && !c->broken && c->target->missing && !c->target->written);
@@ -251,9 +251,9 @@ static void copy_whole(struct copy *c)
     c->target->ok = r == 0;
 }
 
-/* ---- all of it ----------------------------------------------------------------------------------------------------------- */
+/* ---- the whole copy ---- */
 
-/* Damage is final only if every replica in sync has answered. */
+/* Damage is final only if every replica in sync has responded. */
 static bool all_have_responded(const struct copy *c)
 {
     for (const struct part *p = c->parts; p < c->parts + c->sources; p++)
@@ -262,7 +262,7 @@ static bool all_have_responded(const struct copy *c)
     return c->sources == c->plan->replicas;
 }
 
-/* What can be mended is, even if other chunks cannot. */
+/* Mends all chunks that it can, even if others cannot be mended. */
 static void make_equal(struct copy *c)
 {
     for (struct part *p = c->parts; p < c->parts + c->count; p++)

@@ -8,7 +8,7 @@
  *         replica that the target has. A target without one gets all of the block; holes stay holes.
  *      3. All that were written sync. The target gets the lineage of the sources (worker/block/store/block_lineage.h).
  *
- * It uses the requests of clients, with their checksums. Any thread; it blocks in ask().
+ * It uses the requests of clients, with their checksums. Any thread; it blocks in copy_peers.call().
  */
 #pragma once
 
@@ -27,13 +27,13 @@ struct copy_outcome {
     uint8_t equal[8 * COPY_WORKERS_MAX]; /* packed: for copy_end */
     uint32_t equal_bytes;                /* 0: the copy has failed */
     uint64_t copied_bytes;
-    int error;       /* the first; others may be equal all the same */
-    uint64_t worker; /* that it came from */
+    int error;       /* the first error; other replicas may still be equal */
+    uint64_t worker; /* the worker that gave the error */
     bool lost;       /* no replica has all of the block */
 };
 
 /* Steps 1 and 2. The arguments are borrowed until copy_block_sync(). NULL: it has failed, as *ret says. */
 struct copy *copy_block_write(const struct copy_peers *peers, const struct rec_copy_plan *plan,
                               struct copy_outcome *ret);
-/* Step 3, apart so that many blocks share their syncs. It completes the outcome, and frees c. NULL is fine. */
+/* Step 3, separate so that many blocks share their syncs. It completes the outcome, and frees c. NULL is fine. */
 void copy_block_sync(struct copy *c);

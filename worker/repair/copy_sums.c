@@ -11,7 +11,7 @@
 #include "worker/block/store/block_lineage.h"
 #include "worker/request/worker_request.h"
 
-/* Does a target have written data of the block that can be mended? What cannot is deleted. Returns 1 or 0. */
+/* Returns 1 if the target has written data of the block that can be mended, else 0. Other written data is deleted. */
 static int has_old_replica(struct block_store *s, const struct rec_block *b)
 {
     struct block_info info;
@@ -65,7 +65,7 @@ static int sum_chunks(struct worker_request *q)
     return r;
 }
 
-/* Before the block takes the new version. A target gets its lineage when it is complete. */
+/* Call it before the block takes the new version. A target gets its lineage when it is complete. */
 static int extend_lineage(struct worker_request *q)
 {
     const struct block_key key = worker_block_key(&q->block);
@@ -113,7 +113,7 @@ static void bundled_work(struct worker_request *const *requests, unsigned count,
         results[i] = files[i].done && !results[i] ? put_lineage(requests[i]) ?: sum_chunks(requests[i]) : -EAGAIN;
 }
 
-/* The usual way knows what an error means. */
+/* After an error, repeat the request unbatched, which knows what the error means. */
 static void bundled_summed(struct worker_request *q, int r)
 {
     if (r < 0)

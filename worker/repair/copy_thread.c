@@ -35,7 +35,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     struct question *q = container_of(call, struct question, call);
     q->result = result == 0 && q->response && f->header.body_len ? buf_append(q->response, f->body, f->header.body_len)
                                                                  : result;
-    sem_post(&q->ended); /* q is gone */
+    sem_post(&q->ended); /* q may be gone from here on */
 }
 
 static void on_question(struct loop_job *job)

@@ -13,7 +13,7 @@ struct worker_audit {
     _Atomic bool requested;
     bool running;
     struct rec_block_id at;
-    uint64_t losses, missing; /* of the volumes, when the audit began; blocks that it has found */
+    uint64_t losses, missing; /* losses_of() when the audit began; missing blocks that it has found */
 };
 
 /* A master that takes no such report has no replicas either. */
@@ -78,7 +78,7 @@ static int report_damaged(struct worker_audit *a)
 
 /* ---- the audit -------------------------------------------------------------------------------------------------------------- */
 
-/* Returns 1 or 0. A block that nobody has written to under its row need not be here. */
+/* Returns 1 if the block is missing, else 0. A block that nobody has written to under its row need not be here. */
 static int is_missing(struct worker_audit *a, const struct rec_block *b)
 {
     struct block_info info;
@@ -103,12 +103,12 @@ static int audit_page(struct worker_audit *a)
     if (r < 0 || (r = msg_replica_list_response_decode(response.p, response.n, &page)) < 0)
         return a->running ? r : 0;
     rec_for_each (block, b, &page.blocks) {
-        const bool awaited = worker_volumes_await_disk(a->core->volumes); /* it may return during the look */
+        const bool awaited = worker_volumes_await_disk(a->core->volumes); /* the disk may return during the check */
         if (r < 0 || (r = is_missing(a, &b)) <= 0)
             continue;
         missing[n] = (struct rec_lost_block){b.inode, b.index, b.version};
         if (!awaited && !worker_volumes_await_disk(a->core->volumes))
-            worker_lost_report(&a->core->lost, missing[n]); /* if it was the only one */
+            worker_lost_report(&a->core->lost, missing[n]); /* in case it was the only replica */
         n++;
         a->missing++;
         r = n == REPLICA_BATCH_MAX ? report(a, REPLICA_MISSING, missing, n) : 0;
@@ -131,7 +131,7 @@ static uint64_t losses_of(const struct worker_audit *a)
     return s.lost_blocks + (worker_volumes_changes(a->core->volumes) << 32);
 }
 
-/* What fails is tried again after the next heartbeat. */
+/* A step that fails is tried again after the next heartbeat. */
 static void *run(void *arg)
 {
     struct worker_audit *a = arg;

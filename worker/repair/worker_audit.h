@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tells the leader what is wrong with this worker's own replicas (MSG replica_report). A thread of its own reports:
+ * Reports to the leader what is wrong with this worker's replicas (MSG replica_report). A thread of its own reports:
  *
  *      interrupted   blocks that were being written at a power cut. Until the leader has that, unsettled ones are refused
  *      damaged       blocks in which a reader or the scrub found damage
  *      missing       the audit: blocks whose rows name this worker, and that its index lacks. It runs after the start, after a
- *                    volume has left service, and when it is asked for
+ *                    volume has left service, and on request
  */
 #pragma once
 
@@ -17,7 +17,7 @@ struct worker_audit;
 int worker_audit_new(struct loop *background, struct worker_master *master, struct worker_core *core,
                      struct worker_audit **ret);
 int worker_audit_start(struct worker_audit *a);
-/* To stop and join it; and to wake it after each heartbeat. */
+/* Returns the thread, which the caller stops, joins, and wakes after each heartbeat. */
 struct copy_thread *worker_audit_thread(struct worker_audit *a);
 struct worker_audit *worker_audit_free(struct worker_audit *a);
 

@@ -21,8 +21,8 @@
 #define SYNC_THREADS         8u
 #define WRITE_LEASE_WAIT_NS  (3 * NS_PER_S) /* for the writers of an open file to yield */
 #define WRITE_LEASE_RETRY_NS (20 * NS_PER_MS)
-#define LINGER_NS            (5 * NS_PER_S)   /* of the session, without work */
-#define FOLLOW_NS            (50 * NS_PER_MS) /* the leader may be looking for more */
+#define LINGER_NS            (5 * NS_PER_S)   /* the session stays open so long without work */
+#define FOLLOW_NS            (50 * NS_PER_MS) /* between retries, since the leader may be searching for more work */
 #define FOLLOWS              4
 
 struct worker_repair {
@@ -158,7 +158,7 @@ static void confirm_damage(struct batch *b)
     }
 }
 
-/* Also of those that failed: the writers of an open file wait for it. */
+/* Send copy_end, also for the copies that failed: the writers of an open file wait for it. */
 static int end(struct batch *b)
 {
     struct worker_repair *r = b->repair;
@@ -188,7 +188,7 @@ static uint64_t rate(void *arg)
     return ((const struct worker_repair *)arg)->core->options->repair_rate;
 }
 
-/* It rests afterwards, not in between: writers may be waiting. */
+/* It rests for the rate limit only after the batch, since writers may be waiting. */
 static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
 {
     struct buf plans cleanup(buf_fini) = {0};

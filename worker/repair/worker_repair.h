@@ -16,6 +16,6 @@ struct worker_repair;
 int worker_repair_new(struct loop *background, struct worker_master *master, struct worker_core *core,
                       const struct cluster_options *cluster, struct worker_repair **ret);
 int worker_repair_start(struct worker_repair *r);
-/* To wake, stop and join it. */
+/* Returns the thread, which the caller wakes, stops and joins. */
 struct copy_thread *worker_repair_thread(struct worker_repair *r);
 struct worker_repair *worker_repair_free(struct worker_repair *r);

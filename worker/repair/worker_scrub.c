@@ -18,7 +18,7 @@ struct worker_scrub {
     struct worker_core *core;
     struct worker_audit *audit;
 
-    /* The thread's. */
+    /* Owned by the thread. */
     struct block_cursor cursor;
     uint64_t since_ns; /* wall clock: the end of the last pass, or the making of the directory */
     uint64_t saved_ns;
@@ -29,7 +29,7 @@ struct worker_scrub {
     bool ordered;
 };
 
-/* ---- its place over restarts ---------------------------------------------------------------------------------------------- */
+/* ---- the saved position ---- */
 
 static const char *path_of(const struct worker_scrub *s, const char *name, char out[PATH_MAX + 16])
 {
@@ -64,7 +64,7 @@ static void load(struct worker_scrub *s)
     s->since_ns = max(s->since_ns, s->state.finished_ns);
 }
 
-/* If that fails, some data is checked twice. */
+/* If the save fails, some data is only checked twice. */
 static void save(struct worker_scrub *s)
 {
     char line[256];
@@ -99,7 +99,7 @@ static int check_chunk(struct worker_volumes *v, void *arg)
         return 0;
     r = block_inspect(worker_route_store(route), &c->key, c->index);
     if (r == -ENODATA || r == -CV_DATA_DAMAGED)
-        (void)block_read_verify(worker_route_store(route), &c->key, c->index); /* drops it, or stops serving it */
+        (void)block_read_verify(worker_route_store(route), &c->key, c->index); /* drops or flags the chunk */
     return r;
 }
 
@@ -199,7 +199,7 @@ struct rec_scrub_state worker_scrub_state(struct worker_scrub *s)
     return state;
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---- */
 
 int worker_scrub_new(struct worker_core *core, struct worker_audit *audit, struct worker_scrub **ret)
 {

@@ -16,10 +16,10 @@ struct worker_scrub;
 /* All arguments are borrowed. Errors: -ENOMEM. */
 int worker_scrub_new(struct worker_core *core, struct worker_audit *audit, struct worker_scrub **ret);
 int worker_scrub_start(struct worker_scrub *s);
-/* To stop and join it. */
+/* Returns the thread, which the caller stops and joins. */
 struct copy_thread *worker_scrub_thread(struct worker_scrub *s);
 struct worker_scrub *worker_scrub_free(struct worker_scrub *s);
 
-/* Any thread. It does nothing before the first order. */
+/* Any thread. The scrub does nothing before the leader's first order. */
 void worker_scrub_order(struct worker_scrub *s, const struct rec_scrub_order *order);
 struct rec_scrub_state worker_scrub_state(struct worker_scrub *s);

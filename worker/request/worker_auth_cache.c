@@ -17,12 +17,12 @@
 #include "worker/core/worker_master.h"
 
 #define REQUEST_MS      1000
-#define GRACE_MS        10000           /* after a question that no leader answered */
+#define GRACE_MS        10000           /* known rights stay valid so long after a request without response */
 #define PERIOD_NS       (10 * NS_PER_S) /* of bound(worker_new_sessions) */
 #define GROUPS_MAX      1024
 #define MESSAGE_MAX     512 /* bytes of a decoded message */
 #define WARN_NS         (600 * NS_PER_S)
-#define FILES_A_SPAN    4u /* single files are remembered in a table that is smaller, but made whole */
+#define FILES_A_SPAN    4u /* the table of single files is smaller, but allocated whole */
 #define SPAN_NEIGHBOURS 64u
 #define ID_BYTES        ((uint32_t)sizeof(uint64_t))
 
@@ -36,13 +36,13 @@ struct span {
     uint8_t readable[CAPABILITY_SPAN / 8];
 };
 
-/* Is a table too small? It follows one entry that was displaced while it was valid. */
+/* Detects a table that is too small. It follows one entry that was displaced while it was valid. */
 struct crowding {
     uint64_t id, until_ns;
     uint32_t displaced; /* since then */
 };
 
-/* What the leader has said of a key or a user as a whole. */
+/* The leader's response about a key or a user as a whole. */
 struct role {
     uint64_t until_ns, subtree;
     uint8_t role;
@@ -57,8 +57,8 @@ struct reader {
     struct buf identity;
     pthread_mutex_t lock; /* guards the rest */
     struct role role;
-    uint64_t period_ends_ns, last_session; /* of the sessions that have checked their key themselves, */
-    uint32_t sessions;                     /* and how many did in this period */
+    uint64_t period_ends_ns, last_session; /* for counting the sessions that check their key themselves */
+    uint32_t sessions;                     /* how many did so in this period */
     uint32_t span_count;
     struct crowding crowding;
     struct span **spans; /* by number; all made at the first use */
@@ -78,7 +78,7 @@ struct worker_auth_cache {
     struct buf groups;
     struct reader *reader;
     bool known, every_file, ended;
-    bool shares_role; /* it may take the reader's without a question */
+    bool shares_role; /* it may take the reader's role without a request */
     uint64_t until_ns, grace_until_ns;
     struct capability job, *files; /* files: by hash; made at the first use */
     uint32_t file_count;
@@ -101,14 +101,14 @@ struct question {
     char inodes[];
 };
 
-/* What a request is about. */
+/* The files, or the job, that a request is about. */
 struct subject {
     struct text inodes;
     uint64_t job;
     char one[ID_BYTES];
 };
 
-static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh);
+static void authorize(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh);
 
 /* ---- readers ---- */
 
@@ -169,14 +169,14 @@ static bool reader_is_crowd(struct reader *r, uint64_t session)
     return is_crowd;
 }
 
-/* ---- questions ---- */
+/* ---- requests to the leader ---- */
 
 static struct capability *slot_of(const struct worker_auth_cache *g, uint64_t inode)
 {
     return &g->files[hash_u64(inode) % g->file_count];
 }
 
-/* `id` takes the slot of `old`. True: it was asked for again only because the table lacks room. */
+/* `id` takes the slot of `old`. Returns true if id was requested again only because the table is too small. */
 static bool is_crowded(struct crowding *c, uint32_t slots, uint64_t id, uint64_t old, uint64_t old_until_ns)
 {
     const uint64_t now_ns = clock_ns();
@@ -193,7 +193,7 @@ static bool is_crowded(struct crowding *c, uint32_t slots, uint64_t id, uint64_t
 
 static void warn_of_bound(uint64_t count, const char *what)
 {
-    static _Atomic uint64_t silent_until_ns; /* of all gates */
+    static _Atomic uint64_t silent_until_ns; /* shared by all caches */
     if (clock_ns() < silent_until_ns)
         return;
     silent_until_ns = clock_ns() + WARN_NS;
@@ -218,7 +218,7 @@ static void remember_span(struct reader *r, uint64_t number, struct text readabl
     memcpy(s->readable, readable.p, sizeof(s->readable));
 }
 
-/* However old. */
+/* Returns the inode's span, even an expired one. */
 static struct span *span_of(const struct reader *r, uint64_t inode)
 {
     struct span *s = r->spans ? r->spans[inode / CAPABILITY_SPAN % r->span_count] : NULL;
@@ -236,7 +236,8 @@ static void take_role(struct worker_auth_cache *g, const struct role *role)
     memcpy(g->who.name, role->name, sizeof(role->name));
 }
 
-/* A span that is still valid may have the bit of a file that the leader has refused since. */
+/* Share the response with the reader's other connections. A span that is still valid may have the bit of a file that
+ * the leader has refused since. */
 static void share(struct worker_auth_cache *g, const struct question *q)
 {
     const struct msg_capability_response *a = &q->response;
@@ -347,7 +348,7 @@ static void process_response(struct loop_job *job)
         if (atomic_load(&rpc->cancelled) || rpc->deadline_ns < clock_ns())
             refuse(g, rpc, -CV_DEADLINE, 0);
         else if (r == 0 || no_response)
-            judge(g, rpc, r == 0 ? q : NULL);
+            authorize(g, rpc, r == 0 ? q : NULL);
         else
             refuse(g, rpc, r, 0);
     }
@@ -356,7 +357,7 @@ static void process_response(struct loop_job *job)
     free_when_quiet(g);
 }
 
-/* On the background loop, like the next one. They read only what a gate never changes. */
+/* On the background loop, like the next one. They read only fields of the cache that never change. */
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct question *q = container_of(call, struct question, call);
@@ -399,7 +400,7 @@ static bool is_worth_a_span(struct text inodes, const struct question *fresh)
     return neighbours >= SPAN_NEIGHBOURS;
 }
 
-/* The request waits for the response. Requests with the same question share it, and keep their order. */
+/* The request waits for the response. Requests that need the same capabilities share one call, and keep their order. */
 static void request_capability(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
                                const struct question *fresh)
 {
@@ -477,7 +478,7 @@ static bool is_in_span(const struct worker_auth_cache *g, uint64_t inode)
     return until_ns && is_valid(g, until_ns);
 }
 
-/* What is remembered allows; only the leader refuses. Returns 1: it may; 0: it may not; -EAGAIN: ask. */
+/* Cached rights can only allow; only the leader refuses. Returns 1: allowed; 0: refused; -EAGAIN: query the leader. */
 static int may_use(const struct worker_auth_cache *g, uint64_t inode, enum auth_need need, const struct question *fresh)
 {
     const struct capability *c = g->files ? slot_of(g, inode) : NULL;
@@ -512,7 +513,8 @@ static void serve(const struct worker_auth_cache *g, struct rpc_request *rpc)
     g->o.serve(rpc, g->o.user);
 }
 
-static void judge_job(struct worker_auth_cache *g, struct rpc_request *rpc, uint64_t job, const struct question *fresh)
+static void authorize_job(struct worker_auth_cache *g, struct rpc_request *rpc, uint64_t job,
+                          const struct question *fresh)
 {
     if (g->job.id == job && g->job.rights && is_valid(g, g->job.until_ns))
         serve(g, rpc);
@@ -522,8 +524,8 @@ static void judge_job(struct worker_auth_cache *g, struct rpc_request *rpc, uint
         request_capability(g, rpc, TEXT(""), job, fresh);
 }
 
-static void judge_files(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, enum auth_need need,
-                        const struct question *fresh)
+static void authorize_files(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes,
+                            enum auth_need need, const struct question *fresh)
 {
     for (uint32_t at = (uint32_t)(uintptr_t)rpc->user; at < inodes.n; at += ID_BYTES) {
         uint64_t inode = get_le64(inodes.p + at);
@@ -539,8 +541,8 @@ static void judge_files(struct worker_auth_cache *g, struct rpc_request *rpc, st
     serve(g, rpc);
 }
 
-/* fresh: the response that it has waited for. */
-static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh)
+/* Serve or refuse the request, or query the leader. fresh: the response that the request has waited for, or NULL. */
+static void authorize(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh)
 {
     enum auth_need need = auth_need_of(rpc->header.type);
     bool valid = fresh || is_valid(g, g->until_ns), by_role = !need || (g->every_file && need != NEED_JOB);
@@ -555,15 +557,15 @@ static void judge(struct worker_auth_cache *g, struct rpc_request *rpc, const st
     else if (by_role)
         serve(g, rpc);
     else if (need == NEED_JOB)
-        judge_job(g, rpc, s.job, fresh);
+        authorize_job(g, rpc, s.job, fresh);
     else
-        judge_files(g, rpc, s.inodes, need, fresh);
+        authorize_files(g, rpc, s.inodes, need, fresh);
 }
 
 void worker_auth_cache_request(struct worker_auth_cache *g, struct rpc_request *rpc)
 {
     update_role(g);
-    judge(g, rpc, NULL);
+    authorize(g, rpc, NULL);
 }
 
 bool worker_auth_cache_allows_all(const struct worker_auth_cache *g)
@@ -576,7 +578,7 @@ uint64_t worker_auth_cache_subtree(const struct worker_auth_cache *g)
     return g ? g->who.subtree : 0;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int worker_auth_cache_admit(struct auth_principal *p, void *user)
 {
@@ -586,7 +588,7 @@ int worker_auth_cache_admit(struct auth_principal *p, void *user)
 static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
 {
     gid_t groups[GROUPS_MAX];
-    int count = rpc_conn_groups(c, groups, GROUPS_MAX); /* on an error: only the group it has */
+    int count = rpc_conn_groups(c, groups, GROUPS_MAX); /* on an error the user has only its primary group */
     if (count > 0 && buf_reserve(&g->groups, (size_t)count * sizeof(uint32_t)) < 0)
         return -ENOMEM;
     for (int i = 0; i < count; i++, g->groups.n += sizeof(uint32_t))
@@ -594,7 +596,7 @@ static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
     return 0;
 }
 
-/* The identity has all that a question says of the client, except its session. No shared right depends on that. */
+/* The identity has all that the leader learns of the client, except its session. No shared right depends on that. */
 static int join_reader(struct worker_auth_cache *g, uint32_t span_count)
 {
     struct buf identity cleanup(buf_fini) = {0};

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a client may do at this worker. Daemons and the cluster key pass. For a client key, and for a plain user of this host, the worker
- * asks the leader for capabilities: the role, and the rights to each file, for some seconds. They come from the leader directly, so the
- * client has nothing to forge or to pass on, and older clients need not know of them.
+ * Caches what a client may do at this worker. Daemons and the cluster key pass. For a client key, and for a plain user
+ * of this host, the worker asks the leader for capabilities: the role, and the rights to each file, for some seconds.
+ * They come from the leader directly, so the client has nothing to forge or to pass on, and older clients need not know
+ * of them.
  *
  *      request --> known, and still valid? -- yes --> served, or refused
  *                        | no                              ^
  *                        '--> MSG capability (background loop) --'
  *
  * All connections of a key share its role and the spans of its data sets, so their number does not matter to the leader. A key for all
- * files costs one question per period. Any other key costs one per span and period, and one per connection for each file outside a
- * span. While no leader answers, what is known stays valid: open files remain readable. One cache for each connection. Owner: its
- * network loop.
+ * files costs one request per period. Any other key costs one per span and period, and one per connection for each file
+ * outside a span. While no leader responds, what is known stays valid: open files remain readable. One cache for each
+ * connection. Owner: its network loop.
  */
 #pragma once
 
@@ -28,19 +29,19 @@ struct worker_auth_cache_options {
     uint64_t bytes; /* worker.rights_bytes */
 };
 
-/* rpc_server_options.admit: the gate finds out the rest. */
+/* For rpc_server_options.admit. It admits everybody, since the cache checks each request. */
 int worker_auth_cache_admit(struct auth_principal *p, void *user);
 
-/* At HELLO. *ret is NULL when this peer needs no gate. Errors: -ENOMEM. */
+/* At HELLO. *ret is NULL when this peer needs no checks. Errors: -ENOMEM. */
 int worker_auth_cache_new(const struct worker_auth_cache_options *o, struct rpc_peer *peer,
                           const struct msg_hello *hello, struct worker_auth_cache **ret);
-/* The connection is gone. The gate frees itself when its questions are answered. NULL is fine. */
+/* The connection is gone. The cache frees itself when its requests to the leader have ended. NULL is fine. */
 void worker_auth_cache_end(struct worker_auth_cache *g);
 
-/* Calls serve(), now or later, or answers with a refusal. */
+/* Calls serve(), now or later, or responds with a refusal. */
 void worker_auth_cache_request(struct worker_auth_cache *g, struct rpc_request *rpc);
 
-/* May it read every file? True of NULL. */
+/* Returns whether the client may read every file. True for NULL. */
 bool worker_auth_cache_allows_all(const struct worker_auth_cache *g);
-/* The subtree of its key, or 0. */
+/* Returns the subtree of the client's key, or 0. */
 uint64_t worker_auth_cache_subtree(const struct worker_auth_cache *g);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests for small files. Those that arrive while a disk thread works on some go next, together. So many of them share one wake-up,
- * one batch of the index or one sync, and no threads contend for the bundle.
+ * Batches requests for small files. Those that arrive while a disk thread works on one batch form the next. So many of
+ * them share one wake-up, one batch of the index or one sync, and no threads contend for the bundle.
  */
 #include <assert.h>
 #include <errno.h>
@@ -10,13 +10,13 @@
 #include "base/error.h"
 #include "worker/request/worker_request.h"
 
-/* Neighbours that go to the same volume share a call. */
+/* Consecutive requests for the same volume share a call. */
 static int work_on_all(struct disk_task *task)
 {
     struct worker_batch *b = container_of(task, struct worker_batch, task);
     for (unsigned i = 0; i < b->count; i++) {
         b->results[i] = -EAGAIN;
-        (void)worker_request_route(b->requests[i], true); /* without a store it goes the usual way */
+        (void)worker_request_route(b->requests[i], true); /* without a store it runs unbatched */
     }
     for (unsigned first = 0, end; first < b->count; first = end) {
         struct block_store *store = b->requests[first]->store;
@@ -60,7 +60,7 @@ static void start(struct loop_hook *hook)
         disk_task_start(&b->task, b->requests[0]->net->core->volumes, NULL);
 }
 
-/* A batch on a disk that hangs may never end, and the other volumes still work. So those behind it go the usual way. */
+/* A batch on a disk that hangs may never end, while other volumes work. So the requests behind it run unbatched. */
 static void pass_stuck_batch(struct worker_batch *b, uint64_t now_ns)
 {
     const struct worker_request *first = b->count ? b->requests[0] : NULL;

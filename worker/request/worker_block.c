@@ -52,7 +52,7 @@ struct block_grant worker_block_grant(const struct rec_block *b)
     };
 }
 
-/* Only an upload gives a base a version above 1. What was written before it is cache now. */
+/* Only an upload gives a base a version above 1. So data that was written before that version is now only cached. */
 static int note_upload(struct block_store *s, const struct rec_block *b)
 {
     return b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
@@ -64,7 +64,7 @@ static int find_held(struct block_store *s, const struct rec_block *b, struct wo
     struct block_presence p = {0};
     int r = block_prepare(s, b->inode, b->index);
     while (r == 0 && (r = block_presence(s, b->inode, b->index, &p)) == -CV_NOT_PREPARED)
-        r = block_prepare(s, b->inode, b->index); /* left memory meanwhile */
+        r = block_prepare(s, b->inode, b->index); /* unloaded meanwhile */
     if (r == 0)
         *ret = (struct worker_held){p.version, p.epoch, p.length, p.dirty};
     return r;
@@ -136,7 +136,7 @@ int worker_block_contact_to_write(struct block_store *s, const struct rec_block 
     int r = note_upload(s, b);
     if (r == 0 && worker_was_written(b))
         r = check_written(s, b);
-    if (r == -ENODATA) /* if there are other replicas, the writer is to go on with those */
+    if (r == -ENODATA) /* with other replicas, the writer is to continue with those */
         r = first_bytes && !b->unsettled ? begin_empty(s, b) : -CV_DATA_DAMAGED;
     if (r < 0)
         return r;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Does a worker have what a request names? Pure, so that tests/unit/meta/test_replica_sim.c runs the same rule. */
+/*
+ * Decides whether a worker has the content that a request names. It does no I/O, so that
+ * tests/unit/meta/test_replica_sim.c runs the same rule.
+ */
 #pragma once
 
 #include "wire/message.h"
@@ -19,7 +22,8 @@ enum worker_verdict {
     HELD_LESS,    /* written bytes are missing */
 };
 
-/* Bytes after the base, and writes under min_epoch, were acknowledged by each replica. */
+/* Returns whether the replicas must have written data: each has acknowledged the bytes after the base, and the writes
+ * under min_epoch. */
 static inline bool worker_was_written(const struct rec_block *b)
 {
     return b->valid_length > b->base_length || (b->min_epoch && b->valid_length);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* block_space, block_holes: what clients do with fallocate(2) and lseek(2) to written blocks. On disk threads. */
+/* The requests block_space and block_holes serve fallocate(2) and lseek(2) on written blocks, on disk threads. */
 #include <errno.h>
 
 #include "base/error.h"
@@ -89,7 +89,7 @@ void worker_holes_begin(struct worker_request *q)
     q->count = m.count;
     r = worker_block_check(q);
     if (r == 0 && q->block.epoch == 0)
-        r = -EOPNOTSUPP; /* nobody wrote it: data from end to end */
+        r = -EOPNOTSUPP; /* a block that nobody wrote has no holes */
     if (r < 0)
         return end(q, r);
     worker_request_work(q, holes_work, holes_found);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What cv fsck, cv doctor and cv why ask of a worker. The course of block_inspect:
+ * The requests of cv fsck, cv doctor and cv why to a worker. The course of block_inspect:
  *
- *      disk thread: read the chunks ──► background loop: fetch some again ──► disk thread: compare ──► answer
+ *      disk thread: read the chunks ──► background loop: fetch some again ──► disk thread: compare ──► respond
  *                                             ▲─────────────────────────────────┘
  *
  * The disk is compared with the checksums in the index, and so is the under file system.
@@ -32,7 +32,8 @@ static void note(struct worker_request *q, enum fsck_damage damage, uint64_t chu
     a->damage = (uint8_t)damage;
 }
 
-/* A grant gives a block a new version before the worker hears of it. */
+/* The version that the store has. It may be older than the layout's, since a grant gives a new version before the
+ * worker learns of it. */
 static struct block_key held_key(const struct worker_request *q)
 {
     return (struct block_key){.inode = q->block.inode, .index = q->block.index, .version = q->presence.version};
@@ -55,12 +56,12 @@ static int read_chunks(struct worker_request *q)
             return r;
         note(q, r == -ENODATA ? DAMAGE_CACHE_CORRUPT : DAMAGE_DATA_CORRUPT, 1ull << chunk);
         if (q->flags & INSPECT_REPAIR)
-            (void)block_read_verify(s, &key, chunk); /* cv looks again */
+            (void)block_read_verify(s, &key, chunk); /* cv inspects the block again */
     }
     return 0;
 }
 
-/* It was written in a part of the journal that was given up, or it is an old copy. Reads of it fail. */
+/* Returns whether the block was written in a discarded part of the journal, or is an old copy. Reads of it fail. */
 static bool is_unusable(const struct worker_request *q)
 {
     const struct rec_block *b = &q->block;
@@ -84,13 +85,13 @@ static int disk_work(struct worker_request *q)
         note(q, DAMAGE_DATA_MISSING, b->epoch ? all : 0);
     if (r < 0)
         return r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
-    if (!b->epoch && (p->dirty || p->version != b->version)) /* nobody reads that by this layout */
+    if (!b->epoch && (p->dirty || p->version != b->version)) /* no read by this layout uses that version */
         return 0;
     if (b->epoch && is_unusable(q)) {
         note(q, DAMAGE_DATA_MISSING, all);
         return 0;
     }
-    if (p->dirty && p->version > b->version) /* it has just changed, or a restored master has not judged it yet */
+    if (p->dirty && p->version > b->version) /* it has just changed, or a restored master has not decided on it yet */
         return -CV_STALE_EPOCH;
     if (b->epoch && !(q->flags & INSPECT_CHECKSUMS) && block_inspect_file(s, b->inode, b->index) == -CV_DATA_DAMAGED)
         note(q, DAMAGE_DATA_MISSING, all);
@@ -105,7 +106,7 @@ static int disk_work(struct worker_request *q)
 
 /* ---- the under file system: q->missing is what is left to compare --------------------------------------------------- */
 
-/* Of a chunk that was cut, or that has grown by zeros, the last unit cannot be compared. */
+/* Of a chunk that was truncated, or that has grown by zeros, the last unit cannot be compared. */
 static bool differs(const uint8_t *data, uint32_t n, const uint32_t *crc, uint32_t crc_bytes)
 {
     uint32_t end = n == crc_bytes ? n : min(n, crc_bytes) / BLOCK_UNIT_BYTES * BLOCK_UNIT_BYTES;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * block_open, block_release: descriptors for clients on this host. Export first, then look at the presence: what is
- * readable then stays in that file. Of sealed chunks only those that the store trusts (block_trust.c) are
- * said to be readable: block_fill verifies the others. Blocks of a few MiB are verified right away.
+ * The requests block_open and block_release, which give descriptors to clients on this host. An open first exports the
+ * file and then checks which chunks are present, so those stay in that file. A checksummed chunk is reported as
+ * readable only while the store trusts it (block_trust.c); block_fill verifies the others. Blocks of a few MiB are
+ * verified right away.
  */
 #include <errno.h>
 
@@ -39,8 +40,7 @@ static uint64_t natural_offset(const struct worker_request *q)
     return (uint64_t)q->block.index * q->block.block_bytes;
 }
 
-/* The presence of this version, or why not.
- * Errors: -ENODATA; -CV_NOT_PREPARED. */
+/* Set q->presence for this version. Errors: -ENODATA; -CV_NOT_PREPARED. */
 static int check_presence(struct worker_request *q)
 {
     int r = block_presence(q->store, q->block.inode, q->block.index, &q->presence);
@@ -49,7 +49,7 @@ static int check_presence(struct worker_request *q)
     return r == 0 && !q->presence.readable ? -ENODATA : r;
 }
 
-/* Begin a read of any stretch, so that the file stays while its descriptor is made. */
+/* Begin a read of any byte, so that the file stays while its descriptor is made. */
 static int hold_file(struct worker_request *q)
 {
     struct block_key key = worker_block_key(&q->block);
@@ -74,7 +74,7 @@ static int hold_file(struct worker_request *q)
     return -CV_BUSY;
 }
 
-/* The session holds the file only if it is still the block's: otherwise the client never hears of it. */
+/* The session holds the file only if it is still the block's. Otherwise the client never gets the descriptor. */
 static int export_file(struct worker_request *q)
 {
     struct worker_core *c = q->net->core;
@@ -85,12 +85,12 @@ static int export_file(struct worker_request *q)
     if (r == 0)
         r = check_presence(q);
     if (r == 0 && q->presence.file_id != file)
-        r = -CV_BUSY; /* replaced meanwhile: once more */
+        r = -CV_BUSY; /* replaced meanwhile: retry */
     int e = worker_exports_end(c->exports, &who, q->session, q->order, file, r == 0);
     return r < 0 ? r : e;
 }
 
-/* Chunks that may have left the page cache without the asker noticing. */
+/* Chunks that may have left the page cache without the client noticing. */
 static uint64_t unwatched(const struct worker_request *q)
 {
     return q->flags & BLOCK_WATCHES ? 0 : q->presence.watch;
@@ -111,13 +111,13 @@ static int hold_verified_file(struct worker_request *q)
     return r < 0 && r != -ENODATA ? r : hold_file(q);
 }
 
-/* Reads by descriptor do not come to us, so opening stands for them. */
+/* Reads by descriptor bypass the worker, so the open counts as the use. */
 static void count_use(const struct worker_request *q)
 {
     block_store_opened(q->store, q->block.inode, q->block.index, q->flags & BLOCK_OPEN_AGAIN);
 }
 
-/* An earlier release would go on reading the place that a written block has left. */
+/* A client of an earlier release would keep reading the old place of a written block that has moved. */
 static bool may_give(const struct worker_request *q)
 {
     return !q->block.epoch || q->flags & BLOCK_FOLLOWS_MOVES || !worker_route_may_move(q->route);
@@ -179,7 +179,7 @@ static void opened(struct worker_request *q, int r)
     memcpy(&a, q->out.p, sizeof(a));
     const int fds[] = {q->export.fd, block_store_generations(q->store)};
     bool both = q->flags & BLOCK_GENERATIONS_WANTED;
-    if (q->have && q->have == a.file && !both) { /* it has one already */
+    if (q->have && q->have == a.file && !both) { /* the client has the descriptor already */
         q->export.fd = close_fd(q->export.fd);
         return worker_request_end(q, 0, msg_block_open_response_desc(), &a);
     }
@@ -203,7 +203,7 @@ int worker_open_allowed(const struct worker_request *q)
     if (r < 0)
         return r;
     if (!q->session)
-        return -CV_SESSION_UNKNOWN; /* nobody could say when it is over */
+        return -CV_SESSION_UNKNOWN; /* without a session, the export would never end */
     return q->net->core->options->verify == VERIFY_ALWAYS ? -EOPNOTSUPP : 0;
 }
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * block_read. On the loop: find the stretch; whole units go out by sendfile with the checksums the index has of them (the
- * reader checks), anything else is copied, with a checksum of the piece, from verified chunks (block_trust.c). Whatever
- * needs the disk goes through its queue before the response is queued, so no other answer waits for it. What is not here
- * is fetched; what cannot be cached for want of space is fetched for this one answer.
+ * The request block_read. Whole units are sent by sendfile with their checksums from the index, which the reader
+ * checks. Other ranges are copied from verified chunks (block_trust.c), with one checksum. Disk I/O runs in the disk's
+ * queue before the response is queued, so no other response waits for it. Missing data is fetched. If there is no space
+ * to cache it, it is fetched for this one response.
  *
- * A response is shorter than asked only at the end of the block's content. Holes are zeros, also beyond the end of the file on disk. If the
- * checksums do not match, the reader asks again with BLOCK_VERIFY. Bundled files, and the intact parts of a torn chunk, are read only here.
+ * A response is shorter than requested only at the end of the block's content. Holes are zeros, also beyond the end of
+ * the file on disk. If the checksums do not match, the reader retries with BLOCK_VERIFY. Bundled files, and the
+ * intact parts of a torn chunk, are read only here.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -22,7 +23,7 @@
 
 #define CRCS_MAX (WORKER_READ_MAX / BLOCK_UNIT_BYTES + 1)
 
-static void read_on(struct worker_request *q);
+static void try_read(struct worker_request *q);
 
 /* May the response carry checksums of units? Then the reader checks. */
 static bool by_units(const struct worker_request *q)
@@ -37,12 +38,12 @@ static void end_read(struct worker_request *q)
 
 static void fail(struct worker_request *q, int r)
 {
-    const bool has_left = r == -CV_STOPPING && q->read.block; /* its volume */
+    const bool has_left = r == -CV_STOPPING && q->read.block; /* the volume has left service */
     end_read(q);
     if (!has_left)
         return worker_request_end(q, r, NULL, NULL);
     worker_request_release_route(q);
-    read_on(q);
+    try_read(q);
 }
 
 static void count_sent(struct worker_request *q, uint32_t n, bool file)
@@ -54,7 +55,7 @@ static void count_sent(struct worker_request *q, uint32_t n, bool file)
         WORKER_COUNT(q->net->metrics, read_file_bytes, n);
 }
 
-/* ---- answers ---------------------------------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 static void file_sent(struct rpc_release *release)
 {
@@ -73,7 +74,7 @@ static uint32_t at_hand(const struct worker_request *q)
     return q->wait.done ? 0 : BLOCK_AT_HAND;
 }
 
-/* q->buffer has it all. */
+/* q->buffer has all of the data. */
 static void respond_from_buffer(struct worker_request *q)
 {
     struct msg_block_read_response a = {
@@ -95,8 +96,8 @@ static void respond_small(struct worker_request *q, const void *p, uint32_t crc)
 
 /* ---- checksums of units ----------------------------------------------------------------------------------------- */
 
-/* Of the units [offset, offset + length) touches, from the index. Errors: -CV_NOT_PREPARED; -ENODATA there are none, or
- * not of exactly these bytes. */
+/* Collect from the index the CRCs of the units that [offset, offset + length) touches. Errors: -CV_NOT_PREPARED;
+ * -ENODATA there are none, or they do not cover exactly these bytes. */
 static int gather_crcs(const struct worker_request *q, uint32_t offset, uint32_t length, bool may_block, uint8_t *out,
                        uint32_t *ret_n)
 {
@@ -127,7 +128,7 @@ static void respond_from_file(struct worker_request *q, const uint8_t *crcs, uin
                                         .missed = worker_request_missed(q)};
     count_sent(q, q->length, true);
     q->release =
-        (struct rpc_release){.run = file_sent, .or_zeros = true}; /* the reader finds them, and has us verify */
+        (struct rpc_release){.run = file_sent, .or_zeros = true}; /* the reader notices zeros, and has us verify */
     rpc_respond_file(q->rpc, 0, msg_block_read_response_desc(), &a, q->read.fd, q->read.fd_offset, q->length,
                      &q->release);
 }
@@ -140,8 +141,8 @@ static bool file_reaches(const struct worker_request *q)
 
 /* ---- copies ----------------------------------------------------------------------------------------------------- */
 
-/* On a disk thread: q->read is held; the file may end early: zeros, once that was verified. Errors: -EIO it has to be;
- * -ERESTART the file may have been cut meanwhile. */
+/* On a disk thread, with q->read held. If the file ends early, the rest is zeros, but only after the chunks were
+ * verified. Errors: -EIO they have to be verified; -ERESTART the file may have been truncated meanwhile. */
 static int copy_work(struct worker_request *q)
 {
     size_t got = 0;
@@ -162,13 +163,12 @@ static int copy_work(struct worker_request *q)
 static void copied(struct worker_request *q, int r)
 {
     end_read(q);
-    if (r == -EIO &&
-        !q->doubtful) { /* what is damaged is dropped and fetched again; another replica has what was written */
+    if (r == -EIO && !q->doubtful) { /* verifying drops damaged clean data, which is then fetched again */
         q->doubtful = true;
         q->flags |= BLOCK_VERIFY;
-        read_on(q);
+        try_read(q);
     } else if (r == -ERESTART) {
-        read_on(q);
+        try_read(q);
     } else if (r < 0) {
         fail(q, r == -EIO ? -CV_DATA_DAMAGED : r);
     } else {
@@ -176,7 +176,7 @@ static void copied(struct worker_request *q, int r)
     }
 }
 
-/* Only what is in memory. tmpfs refuses RWF_NOWAIT, although it never waits. */
+/* Reads only from the page cache. tmpfs refuses RWF_NOWAIT, although it never waits. */
 static bool read_into_scratch(const struct worker_request *q)
 {
     const struct iovec v = {q->net->scratch, q->length};
@@ -195,8 +195,9 @@ static void copy(struct worker_request *q)
 
 /* ---- units from the disk ---- */
 
-/* Pages count as cached while the kernel is still reading them ahead, and the last one comes last. Its byte also shows that the file
- * is long enough. Errors: -CV_NOT_PREPARED not in memory; -ENODATA the file ends early. */
+/* Pages count as cached while the kernel is still reading them ahead, so read a byte of the last page, which arrives
+ * last. That also shows that the file is long enough. Errors: -CV_NOT_PREPARED not in memory; -ENODATA the file ends
+ * early. */
 static int check_in_memory(const struct worker_request *q)
 {
     const struct iovec v = {q->net->scratch, 1};
@@ -224,7 +225,7 @@ static void loaded(struct worker_request *q, int r)
     } else if (r == -ENODATA) {
         end_read(q);
         q->plain = true;
-        read_on(q);
+        try_read(q);
     } else {
         fail(q, r);
     }
@@ -245,7 +246,7 @@ static void send_units(struct worker_request *q)
 
 /* ---- not to be cached ------------------------------------------------------------------------------------------- */
 
-/* On a disk thread: what was fetched is the base; what is here of a written block lies above it. */
+/* On a disk thread: q->buffer has the fetched base. Overlay it with the written data that is here. */
 static int overlay_work(struct worker_request *q)
 {
     struct block_key key = worker_block_key(&q->block);
@@ -254,7 +255,7 @@ static int overlay_work(struct worker_request *q)
         int r = q->block.epoch ? block_read(q->store, &key, at, q->buffer + (at - q->offset), end - at) : 0;
         if (r < 0 && r != -ENODATA)
             return r;
-        at = r > 0 ? at + (uint32_t)r : end; /* one that ends early does so before what is damaged */
+        at = r > 0 ? at + (uint32_t)r : end; /* a short read ends before damaged bytes */
     }
     q->buffer_crc = crc32c(0, q->buffer, q->length);
     /* If a writer has brought a new version meanwhile, written chunks looked absent. */
@@ -276,7 +277,7 @@ static void fetched_directly(struct fill_wait *w)
         return direct_done(q, w->result);
     q->flags &= ~(uint32_t)BLOCK_RANDOM;
     rpc_buffer_free(take(q->buffer));
-    read_on(q);
+    try_read(q);
 }
 
 static void fetch_directly(struct worker_request *q)
@@ -313,19 +314,19 @@ static void filled(struct worker_request *q, int r)
         q->buffer_crc = crc32c(0, q->buffer, q->length);
         return respond_from_buffer(q);
     }
-    if (r == -CV_NO_SPACE) /* a peer may have the bytes, and a random fetch asks none */
+    if (r == -CV_NO_SPACE) /* a peer may have the bytes, but a random fetch queries no peer */
         q->flags &= ~(uint32_t)BLOCK_RANDOM;
     if (r == -EAGAIN || (r == -CV_NO_SPACE && !(q->flags & BLOCK_HOST_COPY)))
         fetch_directly(q);
     else if (r < 0)
         fail(q, r);
     else
-        read_on(q);
+        try_read(q);
 }
 
-/* ---- finding it ------------------------------------------------------------------------------------------------- */
+/* ---- finding the data ---- */
 
-/* Into q->buffer, if the units from start on, which q->read holds, match their checksums. */
+/* Copy the requested bytes into q->buffer, if the units from start on, which q->read holds, match their checksums. */
 static bool copy_from_units(struct worker_request *q, uint32_t start)
 {
     uint8_t crcs[4 * CRCS_MAX];
@@ -344,7 +345,7 @@ static bool copy_from_units(struct worker_request *q, uint32_t start)
     return true;
 }
 
-/* Then the checksum of the response is that of the index, so one pass reads and verifies it. */
+/* For such a read, the response's checksum is the one in the index, so one pass reads and verifies it. */
 static bool is_whole_small_block(const struct worker_request *q)
 {
     return q->length == q->content && q->length < BLOCK_UNIT_BYTES;
@@ -358,7 +359,7 @@ static bool begin_unchecked(struct worker_request *q, const struct block_key *ke
     return begun;
 }
 
-/* On the loop. False: it needs the disk, or it is damaged. */
+/* On the loop. Returns false if the block needs the disk, or is damaged. */
 static bool respond_with_small_block(struct worker_request *q, const struct block_key *key)
 {
     uint8_t crc[4];
@@ -376,7 +377,8 @@ static bool respond_with_small_block(struct worker_request *q, const struct bloc
     return is_good;
 }
 
-/* A small read from the disk takes only its units, not all of its chunk. That is verified when a read finds its bytes in memory. */
+/* A small read from the disk takes only its units, not all of its chunk. The chunk is verified when a read finds its
+ * bytes in memory. */
 static bool read_own_units(struct worker_request *q, const struct block_key *key)
 {
     const uint32_t start = q->offset / BLOCK_UNIT_BYTES * BLOCK_UNIT_BYTES;
@@ -393,7 +395,7 @@ static bool read_own_units(struct worker_request *q, const struct block_key *key
     return done;
 }
 
-/* This saves a second visit to the disk's queue. */
+/* Load the units right away, which saves a second visit to the disk's queue. */
 static bool load_units(struct worker_request *q, const struct block_key *key)
 {
     if (!by_units(q) || q->missing || !begin_unchecked(q, key, q->offset, q->length))
@@ -406,7 +408,7 @@ static bool load_units(struct worker_request *q, const struct block_key *key)
 
 enum { FOUND_IN_BUFFER = 1, FOUND_LOADED };
 
-/* On a disk thread: resolve, load, verify; then what is still missing. Returns 0, or how the response is ready. */
+/* On a disk thread: resolve, load and verify the block, and set q->missing. FOUND_*: the response is ready. */
 static int find_work(struct worker_request *q)
 {
     int r = worker_block_resolve(q, q->offset + q->length);
@@ -417,7 +419,7 @@ static int find_work(struct worker_request *q)
     if (q->flags & BLOCK_VERIFY)
         for (uint64_t left = chunks; r == 0 && left; left &= left - 1) {
             r = block_read_verify(q->store, &key, (uint32_t)__builtin_ctzll(left));
-            r = r == -ENODATA ? 0 : r; /* not sealed, or dropped: it will be missing */
+            r = r == -ENODATA ? 0 : r; /* not checksummed, or dropped and so missing */
         }
     q->flags &= ~(uint32_t)BLOCK_VERIFY;
     if (r == 0)
@@ -428,7 +430,7 @@ static int find_work(struct worker_request *q)
     return r == 0 && load_units(q, &key) ? FOUND_LOADED : r;
 }
 
-static void go_on(struct worker_request *q, int r)
+static void after_find(struct worker_request *q, int r)
 {
     if (r < 0)
         fail(q, r);
@@ -437,7 +439,7 @@ static void go_on(struct worker_request *q, int r)
     else if (r == FOUND_LOADED)
         loaded(q, 0);
     else if (!q->missing)
-        read_on(q);
+        try_read(q);
     else if (q->flags & BLOCK_NO_FILL)
         fail(q, -ENODATA);
     else
@@ -448,10 +450,10 @@ static void find(struct worker_request *q)
 {
     if (q->tries++ >= WORKER_TRIES_MAX)
         return fail(q, -CV_BUSY);
-    worker_request_work(q, find_work, go_on);
+    worker_request_work(q, find_work, after_find);
 }
 
-static void read_on(struct worker_request *q)
+static void try_read(struct worker_request *q)
 {
     struct worker_core *c = q->net->core;
     struct block_key key = worker_block_key(&q->block);
@@ -466,12 +468,12 @@ static void read_on(struct worker_request *q)
     if (r == -CV_NOT_PREPARED && respond_with_small_block(q, &key))
         return;
     if (r == -CV_NOT_PREPARED && worker_request_misses(q))
-        return go_on(q, 0);
+        return after_find(q, 0);
     q->counted |= r == 0;
     if (r == -ENODATA && q->requested.epoch == 0) { /* the common miss */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);
         if (r == 0 && q->missing)
-            return go_on(q, 0);
+            return after_find(q, 0);
         r = -CV_NOT_PREPARED;
     }
     if (r == -CV_NOT_PREPARED || r == -ENODATA)
@@ -480,7 +482,7 @@ static void read_on(struct worker_request *q)
         return fail(q, r);
     if (q->read.length == q->length)
         return units ? send_units(q) : copy(q);
-    /* Why no more? Not readable yet, longer than what is here, or torn. */
+    /* The read is short. The next byte is not readable yet, beyond the stored length, or torn. */
     uint32_t at = q->offset + q->read.length;
     end_read(q);
     r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED | BLOCK_READ_UNCOUNTED, &q->read);
@@ -517,5 +519,5 @@ void worker_read_begin(struct worker_request *q)
     }
     bool end = q->offset + q->length == q->content;
     q->plain = q->flags & BLOCK_VERIFY || q->offset % BLOCK_UNIT_BYTES || (q->length % BLOCK_UNIT_BYTES && !end);
-    read_on(q);
+    try_read(q);
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One network loop of a worker and the requests on it. What is in memory is answered on the loop; what may block runs in
- * a disk queue (volume_queue.h) and comes back; what is not here waits for the background loop (worker_fill.h).
+ * One network loop of a worker and the requests on it. A request for data in memory is served on the loop. Work that
+ * may block runs in a disk queue (volume_queue.h) and comes back. A request for missing data waits for the background
+ * loop (worker_fill.h).
  *
- *      request ──► begin ──► answered
+ *      request ──► begin ──► response
  *                  │   ▲
  *                  ▼   │ result (and again after a pause when something was busy)
  *                disk thread ──► missing chunks ──► background loop ──► disk thread or loop again
@@ -32,7 +33,7 @@
 
 struct worker_request;
 
-/* On a disk thread; the requests have the same store. A result of -EAGAIN sends that one the usual way. */
+/* On a disk thread; the requests have the same store. A result of -EAGAIN makes that request run unbatched. */
 typedef void worker_batch_work(struct worker_request *const *requests, unsigned count, int *results);
 
 /* Requests of one kind (worker_batch.c). All zero: unused so far. */
@@ -64,7 +65,7 @@ struct worker_net {
 
 /* The state of a connection: rpc_peer_user(). */
 struct worker_peer {
-    uint64_t session;                     /* it speaks for */
+    uint64_t session;                     /* that the connection belongs to */
     struct worker_auth_cache *auth_cache; /* NULL: it may do everything */
     struct worker_memory *memory;         /* NULL: it has none */
     char client[HISTORY_CLIENT_MAX];      /* who it is, for people */
@@ -80,7 +81,7 @@ struct worker_request {
     uint64_t started_ns;
     struct hops hops;
     char program[SLOW_PROGRAM_SIZE]; /* of its sender */
-    struct list link;                /* spare, or waiting for its batch */
+    struct list link;                /* in the spare list, or waiting for its batch */
 
     /* On a disk thread, then back on the loop. */
     struct disk_task task;
@@ -108,7 +109,7 @@ struct worker_request {
     /* Where the block is: worker_request_route(). */
     struct worker_route *route;
     struct block_store *store;
-    bool lacked_disk; /* one was awaited then, so what the request misses may not be lost */
+    bool lacked_disk; /* a disk was awaited at that time, so missing data may not be lost */
 
     /* What was found. */
     uint64_t missing; /* chunks to be fetched before it can continue */
@@ -142,60 +143,65 @@ struct worker_request *worker_request_new(struct worker_net *n);
 int worker_request_route(struct worker_request *q, bool may_block);
 void worker_request_release_route(struct worker_request *q); /* does nothing while q reads the block */
 
-/* The set of tiers that a load asks for. */
+/* Returns the set of tiers that a load wants. */
 static inline unsigned worker_request_tiers(const struct worker_request *q)
 {
     return q->op == WORKER_OP_block_fill ? q->flags >> BLOCK_TIERS_SHIFT & TIER_SET_ALL : 0;
 }
 
-/* Run work on a disk thread, then back on the loop. If q names a block, both find q->store set; back only after a success.
- * -CV_BUSY: again after a pause, for 30 s or until the deadline. While q holds a read, back gets -CV_STOPPING if its volume has failed. */
+/* Run work() on a disk thread, then back() on the loop. If q names a block, work() finds q->store set, and so does
+ * back() after a success. After -CV_BUSY the work is retried with pauses, for 30 s or until the deadline. While q holds
+ * a read, back() gets -CV_STOPPING if its volume has failed. */
 void worker_request_work(struct worker_request *q, int (*work)(struct worker_request *),
                          void (*back)(struct worker_request *, int));
 
-/* Have q->missing fetched, then back on the loop with the result. */
+/* Fetch q->missing, then run back() on the loop with the result. */
 void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(struct worker_request *, int));
-/* For its response, once: bytes that came from the under file system for it, or for a guess that it is the first to read. */
+/* Returns the bytes that came from the under file system for q, or for a guess that q is the first to read. Call it
+ * once, for the response. */
 uint64_t worker_request_missed(const struct worker_request *q);
 
-/* Answer, count, forget. desc NULL or error < 0: no body. */
+/* Respond, count the request, and release q. With desc NULL or error < 0, the response has no body. */
 void worker_request_end(struct worker_request *q, int error, const struct wire_desc *desc, const void *record);
 
 /* The same with the body in q->out. */
 void worker_request_respond_out(struct worker_request *q, int r);
 
-/* For answers given by other functions of rpc_server.h: counts, and forgets q, whose rpc is gone. */
+/* Count the request and release q, after another function of rpc_server.h has responded. q->rpc is gone by then. */
 void worker_request_done(struct worker_request *q, int error);
 
-/* Nobody waits any more, or nobody will when it is done. */
+/* Returns whether the client no longer waits for the response, or will not when it is ready. */
 bool worker_request_dead(const struct worker_request *q);
 
-/* Check the block of a request and set q->asked and q->content. Errors: -EINVAL; of an unsettled block, those of the next. */
+/* Check the block of a request, and set q->requested and q->content. Errors: -EINVAL; for an unsettled block, those of
+ * worker_check_interrupted(). */
 int worker_block_check(struct worker_request *q);
-/* Errors: -CV_NOT_OWNER a power cut may have taken writes to the inode, and the leader has not heard yet: use the other replicas. */
+/* Errors: -CV_NOT_OWNER a power cut may have taken writes to the inode, and the leader does not know yet: use the other
+ * replicas. */
 int worker_check_interrupted(struct worker_core *c, uint64_t inode);
 struct block_key worker_block_key(const struct rec_block *b);
 struct block_grant worker_block_grant(const struct rec_block *b);
 
-/* For a reader of the first `needed` bytes: set q->block to the version that has the content of q->asked. That may be an older one, or the
- * base, if nothing was written since. It changes no block. On a disk thread.
- * Errors: -CV_DATA_DAMAGED the content should be here and is not; -CV_STALE_EPOCH the reader's layout is old. */
+/* For a reader of the first `needed` bytes: set q->block to the version that has the content of q->requested. That may
+ * be an older one, or the base, if nothing was written since. It changes no block. On a disk thread. Errors:
+ * -CV_DATA_DAMAGED the content should be here and is not; -CV_STALE_EPOCH the reader's layout is old. */
 int worker_block_resolve(struct worker_request *q, uint32_t needed);
-/* True if q asks for a small clean file, and memory shows that it is not here. Then q->missing is set. Fast. */
+/* True if q requests a small clean file, and memory shows that it is not here. Then q->missing is set. Fast. */
 bool worker_request_misses(struct worker_request *q);
 /* The chunks that a client of this host may read in place. */
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p);
 
-/* For writers and repairs: first contact under the block's epoch, if there was none. It cuts the block to valid_length. On a disk thread.
- * Errors: -CV_DATA_DAMAGED its content should be here and is not; -CV_STALE_EPOCH; -CV_BUSY; -CV_NO_SPACE. */
+/* For writers and repairs: first contact under the block's epoch, if there was none. It truncates the block to
+ * valid_length. On a disk thread. Errors: -CV_DATA_DAMAGED its content should be here and is not; -CV_STALE_EPOCH;
+ * -CV_BUSY; -CV_NO_SPACE. */
 int worker_block_contact(struct block_store *s, const struct rec_block *b);
 int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b,
                                   uint32_t first_bytes); /* as in the grant */
 
-/* Which of the chunks are missing and can be fetched. Fast. Errors: -CV_NOT_PREPARED: block_prepare(); -CV_DATA_DAMAGED;
- * -CV_STALE_EPOCH a newer version is here. */
+/* Find which of the chunks are missing and can be fetched. Fast. Errors: -CV_NOT_PREPARED call block_prepare();
+ * -CV_DATA_DAMAGED; -CV_STALE_EPOCH a newer version is here. */
 int worker_block_missing(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
-/* The same where a disk may be waited for: reads the block's row when it has to. */
+/* The same, but it may block: it reads the block's row when it has to. */
 int worker_block_missing_prepared(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
 
 /* Chunks that have content in the under file system, and keep some of it when [offset, offset + n) is replaced. */
@@ -207,11 +213,11 @@ static inline uint64_t worker_chunks(uint32_t offset, uint32_t n)
     return bits_touched(offset, n, BLOCK_CHUNK_BYTES);
 }
 
-/* --- one kind each: the message is decoded and checked there --- */
+/* --- the handlers: each decodes and checks its message --- */
 void worker_read_begin(struct worker_request *q);
 void worker_open_begin(struct worker_request *q);
 void worker_whole_begin(struct worker_request *q);
-/* May the asker have descriptors? Errors: -ENOTSUP not a unix socket; -CV_SESSION_UNKNOWN; -EOPNOTSUPP. */
+/* Check that the client may get descriptors. Errors: -ENOTSUP not a unix socket; -CV_SESSION_UNKNOWN; -EOPNOTSUPP. */
 int worker_open_allowed(const struct worker_request *q);
 /* q->export becomes the file of q->block, held by the session. Nothing is verified. On a disk thread. */
 int worker_open_export(struct worker_request *q);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests block_keep, block_feed and blocks_saved: cached data across hosts. */
+/* The requests block_keep, block_feed and blocks_saved, by which workers share cached data across hosts. */
 #include "base/error.h"
 #include "worker/fill/host_copies.h"
 #include "worker/fill/reader_trees.h"

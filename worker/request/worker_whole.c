@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * block_open_whole: a file for the kernel to read by itself (docs/internals/client.md). The kernel takes the backing file's length for the file's,
- * and its holes for zeros. It is exported first: from then on what is there stays there.
+ * The request block_open_whole exports a file that the kernel reads by itself (docs/internals/client.md). The kernel
+ * takes the backing file's length for the file's, and its holes for zeros. The file is exported first, so the chunks
+ * that are found present stay present.
  *
  * - Until the host reboots, the worker may unlink that file but never punch it, because mappings outlive RELEASE.
  * - The mount waits 50 ms for it. The first open decides for the inode until the last RELEASE, also across a restart, or the kernel gives EIO.
@@ -41,14 +42,15 @@ static bool is_whole(struct worker_request *q)
     return true;
 }
 
-/* Space that cannot be recalled would leave writers without room. */
+/* Limits the space of such files. It cannot be recalled, so writers would otherwise run out of space. */
 static bool has_space(struct worker_request *q)
 {
     return worker_exports_count_whole(q->net->core->exports, q->session, q->export.file_id, q->block.file_bytes,
                                       block_export_whole_max(q->store));
 }
 
-/* The asker may not open the worker's files, and O_DIRECT on its first descriptor would also hold for the library's own reads. */
+/* Open a second descriptor with O_DIRECT. The client may not open the worker's files, and O_DIRECT on its first
+ * descriptor would also hold for the library's own reads. */
 static void open_direct(struct worker_request *q)
 {
     char path[48];
@@ -65,7 +67,7 @@ static void open_direct(struct worker_request *q)
 static int whole_work(struct worker_request *q)
 {
     int r = worker_open_export(q);
-    if (r == 0 && q->export.segment && (q->confined || q->direct)) /* it holds the data of others, too */
+    if (r == 0 && q->export.segment && (q->confined || q->direct)) /* a segment holds the data of others, too */
         r = -EOPNOTSUPP;
     if (r == 0 && q->direct)
         open_direct(q);
@@ -111,7 +113,8 @@ void worker_whole_begin(struct worker_request *q)
     }
     if (r == 0)
         r = worker_open_allowed(q);
-    /* An older worker would not know the mark, and punch the file. It comes with the same feature level as volumes. */
+    /* An older worker would not know that the export lasts until the boot, and would punch the file. That comes with
+     * the same feature level as volumes. */
     if (r == 0 && !worker_volumes_all_allowed(q->net->core->volumes))
         r = -CV_LEVEL_TOO_LOW;
     if (r < 0)

@@ -20,7 +20,7 @@
 #include "worker/fill/host_copies.h"
 #include "worker/request/worker_request.h"
 
-#define SPACE_MS 5000 /* a write waits so long for clean data to go */
+#define SPACE_MS 5000 /* a write waits so long for clean data to be evicted */
 
 static void end(struct worker_request *q, int r)
 {
@@ -31,14 +31,15 @@ static void end(struct worker_request *q, int r)
 
 static void change_again(struct worker_request *q, int r);
 
-/* Clean data makes room for written data, but not always at once: it is read, or clients on this host are closing it. */
+/* Clean data is evicted for written data, but not always at once: it may be being read, or local clients may still have
+ * it open. */
 static int space_soon(const struct worker_request *q, int r)
 {
     bool waited = clock_ns() >= q->started_ns + SPACE_MS * NS_PER_MS;
     return r == -CV_BUSY && waited && block_store_full(q->store) ? -CV_NO_SPACE : r;
 }
 
-/* Another volume may have room: then the request comes again. */
+/* After -CV_NO_SPACE, try another volume. If one has space, -CV_BUSY makes the request run again. */
 static int spill(struct worker_request *q, int r, uint32_t bytes)
 {
     if (r != -CV_NO_SPACE)
@@ -49,14 +50,15 @@ static int spill(struct worker_request *q, int r, uint32_t bytes)
     return r ?: -CV_BUSY;
 }
 
-/* For requests that name no boot. More may have been acknowledged since they set out. If a volume has lost that, it must be torn. */
+/* For requests that name no boot. More bytes may have been acknowledged since they were sent. If a failed volume has
+ * lost those, they must become torn. */
 static void learn_length(struct worker_request *q)
 {
     uint32_t length = worker_volumes_length_at_failure(q->net->core->volumes, &q->block);
     q->block.valid_length = max(q->block.valid_length, min(length, q->offset));
 }
 
-/* The writer's session has ended, and it has not heard. So have all sessions of an earlier incarnation. */
+/* Returns whether the writer's session has ended unnoticed, as all sessions of an earlier incarnation have. */
 static bool is_fenced(const struct worker_request *q)
 {
     const struct worker_core *c = q->net->core;
@@ -65,7 +67,8 @@ static bool is_fenced(const struct worker_request *q)
            worker_fences_has(c->fences, q->block.inode, q->block.epoch);
 }
 
-/* A volume has failed since the write set out. Only the writer knows whether the gap before it is a hole. */
+/* Returns whether a volume has failed since the write was sent. Only the writer knows whether the gap before the write
+ * is a hole. */
 static bool may_hide_loss(const struct worker_request *q)
 {
     return q->boot && q->offset > q->requested.valid_length &&
@@ -89,14 +92,15 @@ static int change_work(struct worker_request *q)
         return r;
     learn_length(q);
     r = q->change(q);
-    /* The file may have been uploaded to make room for this. Only an upload gives a base a version above 1. */
+    /* The file may have been uploaded to make space for this. Only an upload gives a base a version above 1. */
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
         worker_volumes_outdate(q->net->core->volumes, q->block.inode, q->block.base_version) == 0)
         r = q->change(q);
     return spill(q, space_soon(q, r), bytes);
 }
 
-/* This counts as no error. With -ETIME each writer learns our clock, and with -CV_BUSY that the old content is on its way. */
+/* This counts as no error in the metrics. With -ETIME the writer learns our clock, and with -CV_BUSY that the old
+ * content is being fetched. */
 static void refuse_for_now(struct worker_request *q, int r)
 {
     const struct msg_block_write_response a = {.clock = worker_fences_clock(q->net->core->fences)};
@@ -114,7 +118,7 @@ static void change_ended(struct worker_request *q, int r)
         q->changed(q, r == -ENODATA ? -CV_DATA_DAMAGED : r);
 }
 
-/* On a disk thread: what could not be fetched for want of room. */
+/* On a disk thread: make space for the chunks that could not be fetched for lack of it. */
 static int space_work(struct worker_request *q)
 {
     uint64_t bytes = (uint64_t)__builtin_popcountll(q->missing) * BLOCK_CHUNK_BYTES;
@@ -149,7 +153,8 @@ void worker_change(struct worker_request *q, int (*work)(struct worker_request *
 
 /* ---- writing ---------------------------------------------------------------------------------------------------- */
 
-/* Less than was acknowledged is here: a power cut took it. To be noted before bytes after it hide that. */
+/* Returns whether the block is shorter than was acknowledged, as after a power cut. That must be recorded before later
+ * bytes hide it. */
 static bool shorter_here(const struct worker_request *q)
 {
     struct block_presence p;
@@ -164,7 +169,7 @@ static int write_work(struct worker_request *q)
     if (q->tries == 0 && crc32c(0, p, q->length) != q->crc)
         return -CV_BAD_CHECKSUM;
     int r = shorter_here(q) ? -CV_STALE_EPOCH : block_write(q->store, &key, q->block.epoch, q->offset, p, q->length);
-    if (r == -CV_STALE_EPOCH) { /* over, or not begun */
+    if (r == -CV_STALE_EPOCH) { /* the epoch is over, or has not begun here */
         r = worker_block_contact_to_write(q->store, &q->block, q->offset ? 0 : q->length);
         if (r == 0)
             r = block_write(q->store, &key, q->block.epoch, q->offset, p, q->length);
@@ -190,7 +195,7 @@ static void bundle_work(struct worker_request *const *requests, unsigned count, 
     struct block_whole files[WORKER_BATCH_MAX];
     for (unsigned i = 0; i < count; i++)
         if (worker_route_admit_write(requests[i]->route, requests[i]->block.attachment, requests[i]->length) < 0)
-            return; /* all go the usual way, on which they can wait */
+            return; /* all run unbatched, where they can wait */
     for (unsigned i = 0; i < count; i++)
         files[i] =
             (struct block_whole){worker_block_grant(&requests[i]->block), requests[i]->data, requests[i]->length};
@@ -211,7 +216,7 @@ static void bundled(struct worker_request *q, int r)
         written(q, r);
 }
 
-/* Where the data is. */
+/* Set q->data and q->length, from the message or from shared memory. */
 static int find_data(struct worker_request *q, const struct msg_block_write *m)
 {
     const struct worker_peer *peer = rpc_peer_user(q->rpc->peer);
@@ -324,7 +329,7 @@ static uint64_t fill_chunks(const struct worker_request *q)
     return wanted & worker_chunks(0, q->content);
 }
 
-/* Verify what is here; what is missing then is to be fetched. */
+/* Verify the present chunks, and set q->missing to those that must be fetched. */
 static int fill_work(struct worker_request *q)
 {
     int r = worker_block_resolve(q, 0);
@@ -334,7 +339,7 @@ static int fill_work(struct worker_request *q)
     if (r < 0 || !chunks)
         return r;
     uint32_t first = (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES;
-    uint32_t last = 64 - (uint32_t)__builtin_clzll(chunks); /* chunks of a request are neighbours */
+    uint32_t last = 64 - (uint32_t)__builtin_clzll(chunks); /* the chunks of a request are consecutive */
     r = block_read_prepare(q->store, &key, first, last * BLOCK_CHUNK_BYTES - first, 0);
     if (r < 0 && r != -ENODATA)
         return r;

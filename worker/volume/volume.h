@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside worker_volumes.h. The files from the top down: each calls only those below it.
+ * The internals of worker_volumes.h. The files from the top down: each calls only those below it.
  *
- *   worker_volumes.c       open, start, stop; the thread that does the rest each second
+ *   worker_volumes.c       open, start, stop; the service thread, which runs each second
  *   volume_members.c       volumes join, fail, return and leave
  *   volume_probe.c         finds disks that are gone or hang
  *   volume_balance.c       which blocks move up, down and out
@@ -46,11 +46,11 @@
 #define VOLUME_FILL_LEVEL 80 /* fetched data goes to a slower tier from here */
 #define VOLUME_LOW_LEVEL  85 /* cold data moves down until here... */
 #define VOLUME_HIGH_LEVEL                                                                                              \
-    90 /* ...when it is above this. No promotion passes it, and no new written block begins above it */
+    90 /* ...once it is above this. No promotion passes it, and no new written block begins above it */
 
 enum volume_state { VOLUME_UNUSED, VOLUME_SERVING, VOLUME_LEAVING, VOLUME_FAILED };
 
-/* A walk over the blocks of a volume that goes on from second to second. */
+/* A walk over the blocks of a volume, which continues from second to second. */
 struct volume_walk {
     struct block_cursor cursor;
     uint64_t not_before_ns;
@@ -60,7 +60,7 @@ struct volume {
     struct worker_volumes *all;
     _Atomic enum volume_state state;
     _Atomic uint32_t users;    /* volume_hold(): the store stays open */
-    _Atomic uint32_t routes;   /* that are taken; each is a user */
+    _Atomic uint32_t routes;   /* routes that are taken; each is a user */
     struct block_store *store; /* NULL: closed */
 
     /* Set while it is closed, and under the lock. */
@@ -71,7 +71,7 @@ struct volume {
 
     _Atomic enum tier tier;
     _Atomic uint64_t size;          /* as worker.dirs says */
-    _Atomic uint64_t full_until_ns; /* a write has found no room */
+    _Atomic uint64_t full_until_ns; /* a write has found no space */
     _Atomic bool abandoned;         /* leaving, and its clean data no longer counts */
     _Atomic bool closing;           /* leaving and empty: it takes no written data, whatever the others are */
     _Atomic bool erasing;           /* unused, but a disk thread still closes and erases it */
@@ -79,20 +79,20 @@ struct volume {
     /* volume_maintenance.c */
     struct volume_maintenance *maintenance;
     _Atomic uint64_t dirty_bytes;
-    _Atomic uint64_t unsaved_bytes; /* those of them that no scratch space evicts */
-    _Atomic uint64_t fullest_bytes; /* of these, one attachment has so many: */
+    _Atomic uint64_t unsaved_bytes; /* the dirty bytes that no scratch attachment evicts */
+    _Atomic uint64_t fullest_bytes; /* the most unsaved bytes that one attachment has */
     _Atomic uint32_t fullest;
     _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
     _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted */
-    _Atomic bool counted;                /* those are known */
+    _Atomic bool counted;                /* the figures above are known */
 
     /* volume_balance.c */
     _Atomic uint64_t misplaced_bytes; /* written data in memory that belongs on a disk, by the last walk */
-    pthread_mutex_t down_lock;        /* guards the walk down: slower volumes make room here, too */
+    pthread_mutex_t down_lock;        /* guards the walk `down`, which promotions from slower volumes run too */
 
     /* volume_probe.c */
     struct volume_probe *probe;
-    _Atomic uint64_t probe_began_ns, probe_took_ns; /* of the one that waits, or 0; of the last */
+    _Atomic uint64_t probe_began_ns, probe_took_ns; /* when the running probe began, or 0; how long the last one took */
     _Atomic uint64_t probe_steps;                   /* odd while a probe waits for the disk */
 
     /* volume_queue.c, volume_work.c */
@@ -107,8 +107,8 @@ struct volume {
     struct volume_walk trim;
     uint32_t trim_in_vain; /* attachment for which not_before_ns holds */
 
-    /* The service thread's. */
-    struct worker_dir dir;     /* as it was last named */
+    /* Owned by the service thread. */
+    struct worker_dir dir;     /* as worker.dirs last named it */
     bool named;                /* in worker.dirs */
     uint64_t boot;             /* of its store, as the inventory has it; 0: it is known to be away */
     _Atomic uint64_t retry_ns; /* tests clear it */
@@ -119,8 +119,8 @@ struct volume {
     bool demoted;       /* this walk down has found something */
     bool unused;        /* no route led here when this walk out began */
     bool cools;         /* this walk down cools what is warm */
-    uint64_t left_over; /* blocks that this walk out had to move */
-    int leave_error;    /* why one of them could not */
+    uint64_t left_over; /* blocks that this walk out has found and must move */
+    int leave_error;    /* why one of them could not move */
 };
 
 /* A written block that was in the memory of a volume when it failed. */
@@ -142,19 +142,19 @@ struct worker_volumes {
     struct block_identity_options identity; /* cluster and worker */
     struct block_generations *generations;
     struct block_curve *curve;
-    uint64_t boot; /* what writers hear, but of inodes with losses */
+    uint64_t boot; /* the boot that writers get, except for inodes with losses */
 
     struct volume volumes[WORKER_VOLUMES_MAX];
-    _Atomic uint32_t count;        /* of them have ever been used */
+    _Atomic uint32_t count;        /* slots that have ever been used */
     _Atomic(struct volume *) lone; /* the only one in service; NULL: there are more */
-    _Atomic bool plain;            /* and there is no other, and no block in it has a role */
+    _Atomic bool plain;            /* `lone` is the only volume of all, and no block in it has a role */
     _Atomic uint32_t missing;      /* failed volumes that may have written data */
     _Atomic uint32_t tiers;        /* in service */
     _Atomic uint32_t generation;   /* rises when the set changes: remembered routes are void */
     _Atomic uint32_t failures;     /* since the start */
     _Atomic bool all_allowed;      /* worker_volumes_allow_all() */
-    _Atomic bool had_disk;         /* some volume is or was one */
-    _Atomic bool has_shares;       /* some policy has one */
+    _Atomic bool had_disk;         /* some volume is or was a disk */
+    _Atomic bool has_shares;       /* some policy has a cache share */
     _Atomic uint32_t probe_ms;     /* between two probes of a volume */
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
@@ -182,7 +182,7 @@ struct worker_volumes {
     bool woken;
     _Atomic bool running;
 
-    /* The service thread's. */
+    /* Owned by the service thread. */
     pthread_t thread;
     uint32_t next_id, saved_failures, seen_generation;
     uint64_t sequence, next_boot; /* of the inventory */
@@ -198,13 +198,13 @@ static inline bool volume_in_service(const struct volume *vol)
     return state == VOLUME_SERVING || state == VOLUME_LEAVING;
 }
 
-/* Its last disk was taken out of worker.dirs. */
+/* Returns whether the worker's last disk was taken out of worker.dirs. */
 static inline bool volume_set_lacks_disk(const struct worker_volumes *v)
 {
     return v->had_disk && !(v->tiers & TIER_SET_DISKS) && !v->missing;
 }
 
-/* Rises when a move has copied a block of the inode, before it looks at the source again. Inodes share these counts. */
+/* Rises when a move has copied a block of the inode, before it checks the source again. Inodes share these counts. */
 static inline _Atomic uint32_t *volume_copies_of(struct worker_volumes *v, uint64_t inode)
 {
     return &v->copies[inode % VOLUME_COPY_COUNTS];
@@ -212,21 +212,21 @@ static inline _Atomic uint32_t *volume_copies_of(struct worker_volumes *v, uint6
 
 /* ---- volume_members.c; the opener or the service thread, BLOCKING ---- */
 
-/* Can these be directories of this worker? Any thread. Logs. */
+/* Check that these can be directories of this worker. Any thread. Logs. */
 int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, const char *origin);
 
-/* At start: find out whose the directories are, and open them. Logs. */
+/* At start: find out which worker the directories belong to, and open them. Logs. */
 int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count);
 void volume_members_apply(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count);
 
-/* Close what has failed, and open again what has waited long enough. */
+/* Close failed volumes, and reopen those whose pause is over. */
 void volume_members_tend(struct worker_volumes *v);
 
-/* A leaving volume is empty. */
+/* Remove and erase a leaving volume that is empty. */
 void volume_members_retire(struct volume *vol);
 void volume_members_close_all(struct worker_volumes *v);
 
-/* Bring the live options into effect. Any thread. */
+/* Apply the dynamic options. Any thread. */
 void volume_members_tune(struct worker_volumes *v);
 
 /* ---- volume_probe.c; the opener or the service thread ---- */
@@ -236,10 +236,10 @@ void volume_members_tune(struct worker_volumes *v);
 int volume_probe_start(struct volume *vol);
 void volume_probe_stop(struct volume *vol); /* fine if it does not run */
 
-/* It is out of service, and a call on its disk has not returned. Any thread. */
+/* Returns whether the volume has failed, and a call on its disk has not returned. Any thread. */
 bool volume_hangs(const struct volume *vol);
 
-/* Does the disk of a failed volume answer within two seconds, be it with an error? BLOCKING. */
+/* Returns whether the disk of a failed volume responds within two seconds, even with an error. BLOCKING. */
 bool volume_is_responsive(struct volume *vol);
 
 /* ---- volume_balance.c; the service thread or one of its helpers, vol held, BLOCKING ---- */
@@ -270,7 +270,7 @@ struct volume_move {
 /* Move blocks out of a held volume; they share their syncs. */
 void volume_move(struct volume *from, struct volume_move *moves, unsigned count);
 
-/* The volume that has the block now, held, and what it has. */
+/* Get the volume that has the block now, held, and what it has of the block. */
 int volume_lookup(struct worker_volumes *v, const struct rec_block *b, struct volume **ret,
                   struct block_found *ret_found);
 
@@ -297,7 +297,7 @@ enum route_access {
     ROUTE_ACCESS_OPEN,
     ROUTE_ACCESS_NO_WRITERS, /* a written block is being copied */
     ROUTE_ACCESS_CLOSED,     /* it is changing its volume */
-    ROUTE_ACCESS_DRAINING,   /* it needs another volume: closed until its last user has gone */
+    ROUTE_ACCESS_DRAINING,   /* the block needs another volume: closed until the last user has gone */
 };
 
 struct route {
@@ -317,13 +317,14 @@ struct route {
 int volume_routes_init(struct worker_volumes *v); /* Errors: -ENOMEM */
 void volume_routes_fini(struct worker_volumes *v);
 
-/* Become the one who moves the block. Errors: -CV_BUSY another one is. */
+/* Take the exclusive right to move the block. Errors: -CV_BUSY another thread has it. */
 int route_begin_move(struct route *r);
 
-/* Narrow the gate, and wait until the users that it shuts out have gone. BLOCKING. Errors: -CV_BUSY they have not. */
+/* Restrict access, and wait until the users that this shuts out have gone. BLOCKING. Errors: -CV_BUSY they stay. */
 int route_shut(struct route *r, enum route_access access_mode, uint32_t wait_ms);
 
-/* Open the gate again. to: NULL, or the held volume that has the block from now on; then the gate is closed. */
+/* End the move, and open the route again. to: NULL, or the held volume that has the block from now on; the route must
+ * then be closed. */
 void route_end_move(struct route *r, struct volume *to);
 
 /* ---- volume_place.c ---- */
@@ -334,31 +335,32 @@ struct volume_wish {
     struct volume_policy policy;
     uint8_t tiers; /* of a load */
     bool written;
-    uint64_t bytes;              /* it needs at least */
-    const struct volume *except; /* NULL, or one that does not count */
+    uint64_t bytes;              /* the space that the block needs at least */
+    const struct volume *except; /* NULL, or a volume that must not be chosen */
 };
 
-/* Bytes that can be written there, or pinned, if clean data makes room. Held. */
+/* Bytes that can be written there, or pinned, if clean data is evicted. Held. */
 uint64_t volume_free_space(struct volume *vol);
 
 uint64_t volume_capacity(struct volume *vol); /* held */
 
-/* Bytes until its level reaches so many per cent; below 0 it is above that. Held. */
+/* Returns the bytes until the volume is `percent` full; negative if it is fuller. Held. */
 int64_t volume_below(struct volume *vol, unsigned percent);
 
 bool volume_takes_written(const struct volume *vol, const struct volume_policy *p);
 
-/* Is this memory, while written data of the attachment belongs on a disk? false while the attachment is not known. */
+/* Returns whether vol is memory, while the attachment's written data belongs on a disk. false while the attachment is
+ * not known. */
 bool volume_misplaces(const struct volume *vol, uint32_t attachment);
 
-/* The fastest volume of these tiers that has room for the wish when it evicts. Held; NULL: none. */
+/* The fastest volume of these tiers that has space for the wish when it evicts. Held; NULL: none. */
 struct volume *volume_choose(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers);
 
 /* The volume for a new block, held. NULL: none may take it. */
 struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *w);
 
-/* The volume whose copy of the block counts, held; NULL: none has one. tidy: nobody uses the block, so copies that lost are dropped.
- * BLOCKING. */
+/* The volume whose copy of the block counts, held; NULL: none has one. tidy: nobody uses the block, so interrupted
+ * moves are settled. BLOCKING. */
 int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool tidy, struct volume **ret,
                 struct block_found *ret_found);
 
@@ -369,10 +371,11 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
 /* Enter the volumes of the newest inventory in these directories as failed ones. *ret_home: the id of the home volume, or 0. */
 int volume_inventory_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home);
 
-/* Write it to every open volume. Returns the error of `probe`, which may be NULL; others that fail leave service. */
+/* Write the inventory to every open volume. Returns the error of `probe`, which may be NULL. Other volumes that fail
+ * leave service. */
 int volume_inventory_save(struct worker_volumes *v, const struct volume *probe);
 
-/* Replace a small file in its directory, by volume_work(). name is a literal. */
+/* Replace a small file in the volume's directory, by volume_work(). name is a literal. */
 int volume_write_file(struct volume *vol, const char *name, const void *p, size_t n);
 
 /* ---- volume_work.c ---- */
@@ -389,11 +392,11 @@ bool volume_work_is_given_up(void);
 void volume_queues_start(struct worker_volumes *v);
 void volume_queues_stop(struct worker_volumes *v); /* waits for tasks that are stuck; fine if they were not started */
 void volume_queue_push(struct disk_task *t, struct worker_volumes *v, struct volume *vol);
-void volume_queues_review(struct worker_volumes *v); /* looks for tasks that are stuck; each probe calls it */
+void volume_queues_review(struct worker_volumes *v); /* finds stuck tasks; each probe calls it */
 
 /* ---- volume_set.c ---- */
 
-/* Keep its store open. false: it is not in service; one whose store has failed is taken out here. */
+/* Keep the volume's store open. false: it is not in service. A volume whose store has failed is taken out here. */
 bool volume_hold(struct volume *vol);
 void volume_unhold(struct volume *vol);
 static inline void volume_unholdp(struct volume **vol)
@@ -402,14 +405,14 @@ static inline void volume_unholdp(struct volume **vol)
         volume_unhold(*vol);
 }
 
-/* Of a held volume. If its store has failed, this takes it out of service. */
+/* Returns whether a held volume is out of service. If its store has failed, this takes it out. */
 bool volume_is_out(struct volume *vol);
 
 /* reason may be NULL. */
 void volume_set_state(struct volume *vol, enum volume_state state, const char *reason);
 void volume_set_reason(struct volume *vol, const char *reason);
 
-/* A slot for a new volume, failed so far. NULL: there is none. */
+/* Add a new volume, in state FAILED at first. NULL: no slot is free. */
 struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t id, enum tier tier, bool has_served);
 
 /* The last failure that may have taken written blocks of the inode; 0: none. */
@@ -421,11 +424,11 @@ bool volume_may_have_lost(struct worker_volumes *v, const struct rec_block *b);
 /* Returns false if the attachment is not known; *ret is the default then. */
 bool volume_policy_of(struct worker_volumes *v, uint32_t attachment, struct volume_policy *ret);
 
-/* Ask for the policy of an unknown attachment. Returns true for a second, while the response may still come. */
+/* Request the policy of an unknown attachment. Returns true for a second, while the response may still come. */
 bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment);
 
 /* ---- volume_maintenance.c ---- */
 
 int volume_maintenance_start(struct volume *vol);
 void volume_maintenance_stop(struct volume *vol);         /* fine if it does not run */
-void volume_maintenance_warn_unsaved(struct volume *vol); /* when it has stopped */
+void volume_maintenance_warn_unsaved(struct volume *vol); /* after the maintenance has stopped */

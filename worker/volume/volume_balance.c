@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the blocks that move. Hot ones go up while the faster tier has room. Cold ones go down to make that room, and when a volume is
- * above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it can.
- * Written data leaves memory, unless its scratch space names that tier.
- * Only list_blocks() and flush() wait for disks, and neither stays with one that hangs.
+ * Chooses the blocks that move. Hot ones go up while the faster tier has space. Cold ones go down to make that space,
+ * and when a volume is above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it
+ * can. Written data leaves memory, unless its scratch space names that tier. Only list_blocks() and flush() wait for
+ * disks, and both give up on one that hangs.
  */
 #include <errno.h>
 #include <stddef.h>
@@ -14,9 +14,9 @@
 #include "worker/volume/volume.h"
 
 #define PAGE        64
-#define STEP_PAGES  64              /* looked at in one step */
+#define STEP_PAGES  64              /* pages that one step checks */
 #define STEP_BYTES  (256ull << 20)  /* moved in one step */
-#define BATCH_BYTES (32ull << 20)   /* share their syncs, and their writers wait together */
+#define BATCH_BYTES (32ull << 20)   /* these moves share their syncs, and their writers wait together */
 #define COOL_NS     (60 * NS_PER_S) /* a warm block that was not read for about twice this gives way to a hot one */
 
 struct batch {
@@ -25,26 +25,26 @@ struct batch {
     unsigned count;
     uint64_t bytes;
     uint64_t planned; /* bytes of all batches so far */
-    bool moved;       /* some block has */
-    int error;        /* the last one that will not pass by itself */
+    bool moved;       /* some block has moved */
+    int error;        /* the last error that will not go away by itself */
 };
 
 struct seen {
     struct block_info info;
     struct block_usage use;
-    bool has_use; /* it was looked up, and found */
+    bool has_use; /* `use` was looked up, and found */
     bool left;    /* it has moved away */
 };
 
 struct page {
     struct block_cursor after;
     int max;
-    bool written_too; /* the use of written blocks is wanted */
-    bool leaving;     /* that of all blocks, and whether they have left */
+    bool written_too; /* look up the use of written blocks too */
+    bool leaving;     /* look up the use of all blocks, and whether they have left */
     struct seen blocks[PAGE];
 };
 
-static int check_work(struct volume *vol, void *arg)
+static int list_work(struct volume *vol, void *arg)
 {
     struct page *p = arg;
     struct block_info list[PAGE];
@@ -68,10 +68,10 @@ static int list_blocks(struct volume *vol, struct block_cursor after, int max, s
 {
     p->after = after;
     p->max = max;
-    return volume_work(vol, check_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
+    return volume_work(vol, list_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
 }
 
-/* It may outlive the caller's holds. */
+/* Takes its own holds, since it may outlive the caller's. */
 static int move_work(struct worker_volumes *v, void *arg)
 {
     struct batch *b = arg;
@@ -126,7 +126,7 @@ static unsigned slower_tiers(const struct volume *vol)
     return vol->all->tiers & TIER_SET_ALL << (vol->tier + 1);
 }
 
-/* Written data moves only when clean data cannot make the room. */
+/* Written data moves only when clean data cannot make the space. */
 static bool is_full_of_written(struct volume *vol)
 {
     return volume_free_space(vol) < volume_capacity(vol) / 100 * (100 - VOLUME_FILL_LEVEL);
@@ -150,7 +150,8 @@ static void consider_down(struct batch *batch, const struct seen *seen)
         add(batch, b->inode, b->index, use.bytes, to, false);
 }
 
-/* Make so much room below the low level. pressed: the volume is too full, so it cools without delay. Returns whether anything has moved. */
+/* Move cold blocks down until `space` is free below the low level. pressed: the volume is too full, so it cools without
+ * delay. Returns whether anything has moved. */
 static bool demote(struct volume *vol, uint64_t space, bool pressed)
 {
     struct batch batch = {.from = vol};
@@ -272,7 +273,7 @@ bool volume_balance(struct volume *vol)
 
 /* ---- out ---- */
 
-/* Clean data goes along if there is free room for it. */
+/* Clean data moves too, if another volume has free space for it. */
 static void consider_out(struct batch *batch, const struct seen *seen)
 {
     struct volume *vol = batch->from;
@@ -295,7 +296,7 @@ static void consider_out(struct batch *batch, const struct seen *seen)
         batch->error = b->dirty && !vol->all->all_allowed ? -CV_LEVEL_TOO_LOW : -CV_NO_SPACE;
 }
 
-/* One that has failed meanwhile keeps that reason. */
+/* A volume that has failed meanwhile keeps the reason of its failure. */
 static void say_why_it_stays(struct volume *vol)
 {
     const char *why = vol->leave_error == -CV_NO_SPACE ? "the others have no room for its written or pinned data"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * DIR/volumes, the *roster*: a head, then an entry and its path for each volume, then the CRC32C of all that. Little-endian.
- * A worker that has had more than one directory writes it to each; the highest sequence counts. So it knows at start which volumes are
- * missing, and does not take an empty mount point for a new disk.
+ * The format of DIR/volumes, the *inventory*: a head, then an entry and its path for each volume, then the CRC32C of
+ * all that. Little-endian. A worker that has had more than one directory writes it to each; the highest sequence
+ * counts. So it knows at start which volumes are missing, and does not take an empty mount point for a new disk.
  */
 #pragma once
 
@@ -17,9 +17,9 @@ struct volume_inventory_head {
     uint32_t version;
     uint32_t count;
     uint64_t sequence;
-    uint64_t boot;       /* what the next start tells writers, if each volume still has its boot */
+    uint64_t boot;       /* the boot that writers get after the next start, if no volume's boot has changed */
     uint32_t next_id;    /* of a directory */
-    uint32_t home;       /* id of the one with the worker's own files */
+    uint32_t home;       /* id of the volume with the worker's own files */
     uint8_t all_allowed; /* written data may lie in any of them */
     uint8_t had_disk;    /* so memory takes no written data, even when it is all that is left */
     uint8_t zero[6];

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The blocks of a file lie on all disks of their tier, but passthrough needs them in one backing file. So a file that was opened that
- * way moves to the volume of its first block, if all of it is cached in that tier.
+ * Gathers a file in one volume. Its blocks lie on all disks of their tier, but passthrough needs them in one backing
+ * file. So a file that was opened that way moves to the volume of its first block, if all of it is cached in that tier.
  */
 #include <errno.h>
 
 #include "worker/volume/volume.h"
 
-#define FILES_MAX 1024 /* that wait; another one is gathered after a later open */
+#define FILES_MAX 1024 /* files that wait; others are gathered after a later open */
 
 void worker_volumes_gather(struct worker_volumes *v, const struct rec_block *first)
 {

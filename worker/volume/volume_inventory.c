@@ -64,7 +64,7 @@ static int enter_volumes(struct worker_volumes *v, const struct buf *inventory, 
     return 0;
 }
 
-/* Without any roster, an empty directory may be the mount point of a disk with written data. */
+/* Without any inventory, an empty directory may be the mount point of a disk with written data. */
 static int refuse_empty_disks(const struct worker_dir *dirs, uint32_t count)
 {
     struct block_identity_options id;
@@ -151,7 +151,7 @@ struct small_file {
     char bytes[];
 };
 
-/* Not into an empty mount point. */
+/* Checks for the file `identity`, so that nothing is written into an empty mount point. */
 static int replace(const struct volume *vol, const char *name, const void *p, size_t n)
 {
     int fd cleanup(closep) = -1;
@@ -177,7 +177,7 @@ int volume_write_file(struct volume *vol, const char *name, const void *p, size_
     return volume_work(vol, replace_work, f, sizeof(*f) + n);
 }
 
-/* NULL: it has left service. */
+/* NULL: the home has left service. */
 static struct volume *hold_home(struct worker_volumes *v)
 {
     pthread_mutex_lock(&v->lock);

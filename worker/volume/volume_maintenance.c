@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The thread that keeps house in a store once a second, since that may take long. It also sums up how much data is nowhere else,
- * COUNT_PAGES of the index a second, so the sum of a large store is some minutes old.
+ * Each volume has a thread that maintains its store once a second, since that may take long. The thread also sums up
+ * the data that exists nowhere else. It reads COUNT_PAGES of the index a second, so the sum of a large store is some
+ * minutes old.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -67,7 +68,7 @@ static void publish_shares(struct volume_maintenance *k)
     k->volume->fullest_bytes = fullest.dirty_bytes;
 }
 
-/* A part of a pass; at its end the sums are published. */
+/* Run a part of a pass. At the end of the pass, publish the sums. */
 static int count_unevictable(struct volume_maintenance *k)
 {
     k->unevictable.each_dirty = add_to_share;
@@ -113,7 +114,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Large files on their way to the disk. */
+/* The flow thread writes streams back to the disk (block_flow.c). */
 static void *flow(void *arg)
 {
     struct volume_maintenance *k = arg;
@@ -122,7 +123,7 @@ static void *flow(void *arg)
     return NULL;
 }
 
-/* Both threads, or none. */
+/* Starts both threads, or none. */
 static int start(struct volume_maintenance *k)
 {
     int r = thread_start(&k->flow, "flow", flow, k);

@@ -18,14 +18,14 @@
 
 #define PAUSE_MIN_MS  5000ull /* before a failed volume is tried again; it doubles */
 #define PAUSE_MAX_MS  600000ull
-#define STABLE_NS     (3600 * NS_PER_S) /* in service for so long: the pause begins anew */
+#define STABLE_NS     (3600 * NS_PER_S) /* after so long in service, the pause starts at its minimum again */
 #define USERS_WAIT_MS 1000              /* for the last users of an empty volume */
 #define OWN_FILE_MAX  (1u << 20)
 #define REPLACE_HINT  "to replace it, take it out of worker.dirs, reload, and put it back"
 #define DAMAGED_HINT                                                                                                   \
     " is damaged. Restore that file, or give the worker up: cv node remove HOST, then format a new directory"
 
-/* What the worker keeps in its home besides the list of exports. */
+/* The files that the worker keeps in its home, besides the list of exports. */
 static const char *const own_files[] = {"incarnation", "settings", "access", "scrub", "host", "clone"};
 
 /* ---- checking ---- */
@@ -51,7 +51,7 @@ static bool is_known_path(struct worker_volumes *v, const char *path)
     return known;
 }
 
-/* Then nobody may look into it. */
+/* Returns whether the path is that of a volume that hangs or is being erased. Nobody may access such a path. */
 static bool is_hanging_path(struct worker_volumes *v, const char *path)
 {
     bool hangs = false;
@@ -78,7 +78,7 @@ static int check_new(const char *path, const char *origin)
     return access(dirname(parent), W_OK) < 0 ? refuse(-errno, origin, path, "cannot be made") : 0;
 }
 
-/* The volume of this id is open at a path that is another directory. */
+/* Returns whether the volume with this id is open in another directory than `path`. */
 static bool is_open_elsewhere(struct worker_volumes *v, uint32_t id, const char *path, char other[WORKER_PATH_MAX])
 {
     other[0] = '\0';
@@ -101,7 +101,7 @@ int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs
         if (is_hanging_path(v, path))
             continue;
         int r = block_store_identity(path, &id);
-        if (r < 0) { /* one that was ours may be away */
+        if (r < 0) { /* a known volume may be unmounted */
             r = is_known_path(v, path)   ? 0
                 : r == -CV_NOT_FORMATTED ? check_new(path, origin)
                                          : refuse(r, origin, path, "cannot be read");
@@ -163,8 +163,8 @@ static int format(struct volume *vol, uint32_t *ret_id)
     return block_store_format(vol->path, &id);
 }
 
-/* Is the directory this volume? Memory is empty after a reboot, and is formatted again; so is a temporary disk. Another empty
- * disk is more likely not mounted. */
+/* Check that the directory is this volume. Memory is empty after a reboot, and is formatted again; so is a temporary
+ * disk. Another empty disk is more likely not mounted. */
 static int identify(struct volume *vol, const char **ret_why)
 {
     struct worker_volumes *v = vol->all;
@@ -273,7 +273,7 @@ static void pause_before_retry(struct volume *vol)
     vol->retry_ns = clock_ns() + vol->pause_ms * NS_PER_MS;
 }
 
-/* It is in the inventory, on its own disk too, before it takes data. */
+/* The volume is in the inventory, also on its own disk, before it takes data. */
 static int try_open(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
@@ -294,7 +294,7 @@ static int try_open(struct volume *vol)
         return 0;
     }
     close_store(vol);
-    if (vol->boot) /* what it had not synced is gone, as far as anybody can tell */
+    if (vol->boot) /* its unsynced writes must count as lost */
         v->next_boot = random_u64() | 1;
     vol->boot = 0;
     why = why ?: cv_error_text(r);
@@ -338,7 +338,7 @@ static unsigned rank_as_home(const struct volume *vol)
     return vol->state == VOLUME_SERVING ? 2u + (vol->tier != TIER_MEM) : volume_in_service(vol);
 }
 
-/* It stays where it is while no other place is better. */
+/* The home stays where it is, unless another volume is better. */
 static void choose_home(struct worker_volumes *v)
 {
     struct volume *old = v->home, *best = old;
@@ -385,7 +385,7 @@ void volume_members_tune(struct worker_volumes *v)
     pthread_mutex_unlock(&v->lock);
 }
 
-/* After every change of the set. */
+/* Call it after every change of the set. */
 static void settle(struct worker_volumes *v)
 {
     v->seen_generation = v->generation;
@@ -420,7 +420,7 @@ static struct volume *find_path(struct worker_volumes *v, const char *path)
     return NULL;
 }
 
-/* A volume is known by its id, so its directory may have moved. Only one that cannot say its id is known by its path. */
+/* A volume is known by its id, so its directory may have moved. Its path counts only if the id is unreadable. */
 static void name_all(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
 {
     bool done[WORKER_VOLUMES_MAX] = {0};
@@ -443,7 +443,7 @@ static void name_all(struct worker_volumes *v, const struct worker_dir *dirs, ui
         }
 }
 
-/* Nobody names it and it does not open. */
+/* Give up a volume that worker.dirs does not name, and that does not open. */
 static void give_up(struct volume *vol)
 {
     if (vol->has_served && vol->tier != TIER_MEM)
@@ -462,7 +462,7 @@ static uint32_t count_volumes(const struct worker_volumes *v)
     return count;
 }
 
-/* Its directory has left, and was named again before it was empty. */
+/* Returns whether the volume's directory has left, and was named again before it was erased. */
 static bool waits_for_erasing(struct volume *vol)
 {
     volume_for_each (old, vol->all)
@@ -473,7 +473,7 @@ static bool waits_for_erasing(struct volume *vol)
     return false;
 }
 
-/* Those with data come first. Returns the first error; -CV_LOCKED at once. */
+/* Open the volumes that are due, those with data first. Returns the first error; -CV_LOCKED at once. */
 static int open_due(struct worker_volumes *v)
 {
     int first = 0;
@@ -508,7 +508,7 @@ void volume_members_apply(struct worker_volumes *v, const struct worker_dir *dir
     }
 }
 
-/* The first disk that has an identity says whose the others have to be. */
+/* The first disk that has an identity decides which worker the others must belong to. */
 static int learn_identity(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
 {
     int first = 0;
@@ -563,9 +563,9 @@ static int close_work(struct volume *vol, void *arg)
 void volume_members_tend(struct worker_volumes *v)
 {
     volume_for_each (vol, v) {
-        if (volume_hold(vol)) /* that notices a failure */
+        if (volume_hold(vol)) /* holding notices a failure */
             volume_unhold(vol);
-        if (vol->state != VOLUME_FAILED || vol->users || !vol->store) /* users first: one may be closing it */
+        if (vol->state != VOLUME_FAILED || vol->users || !vol->store) /* check users first: a user may be closing it */
             continue;
         (void)volume_work(vol, close_work, NULL, 0);
         vol->boot = 0;
@@ -593,13 +593,13 @@ static int find_written(struct volume *vol, void *arg)
     return n;
 }
 
-/* Also if that is not known. */
+/* Also true if that is not known. */
 static bool has_written(struct volume *vol)
 {
     return volume_work(vol, find_written, NULL, 0) != 0;
 }
 
-/* false: one stays; it may be stuck on another disk. */
+/* Returns false if a user stays; it may be stuck on another disk. */
 static bool await_users(const struct volume *vol)
 {
     int ms = 0;
@@ -608,8 +608,8 @@ static bool await_users(const struct volume *vol)
     return ms < USERS_WAIT_MS;
 }
 
-/* A writer that had chosen it may be slower than two walks. Reads, writes and fsyncs pass an unused volume by, so it stays in service
- * until it is empty and no writer can come. Returns whether it is unused, and nobody holds it. */
+/* A writer that had chosen the volume may be slower than two walks. Reads, writes and fsyncs skip an unused volume, so
+ * it stays in service until it is empty and no writer can come. Returns whether it is unused, and nobody holds it. */
 static bool leave_service(struct volume *vol)
 {
     vol->closing = true;
@@ -637,7 +637,7 @@ static int erase_work(struct volume *vol, void *arg)
     return 0;
 }
 
-/* The inventory forgets it before it is erased. */
+/* The inventory forgets the volume before it is erased. */
 void volume_members_retire(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
@@ -650,7 +650,7 @@ void volume_members_retire(struct volume *vol)
     vol->erasing = true;
     settle(v);
     int r = volume_work(vol, erase_work, NULL, 0);
-    if (r == -ENOMEM) /* it has not begun */
+    if (r == -ENOMEM) /* the work has not begun */
         (void)erase_work(vol, NULL);
     else if (r < 0)
         log_info("volume '%s' has left, and is still being erased", vol->path);

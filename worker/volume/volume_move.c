@@ -4,9 +4,9 @@
  *
  *      step                          source        target       after a crash
  *      1. copy, sync the target      HOME          ARRIVING     the source counts, the copy is dropped
- *      2. close the gate; is the source as it was?
+ *      2. close the route; is the source as it was?
  *      3. sync the source            LEFT          ARRIVING     the copy counts
- *      4. open the gate              LEFT          HOME
+ *      4. open the route             LEFT          HOME
  *      5. drop the source            -             HOME
  *
  * So at no time can two copies count, and the one that counts is whole. A client of this host may be reading the source by descriptor
@@ -73,7 +73,7 @@ static int check_not_exported(struct volume *from, const struct step *s)
     return r == 0 && use.exported && !must_move ? -CV_BUSY : r;
 }
 
-/* What the target has from an earlier move. */
+/* Drop what the target has from an earlier move. */
 static int clear_target(const struct step *s)
 {
     const struct volume_move *m = s->move;
@@ -120,7 +120,7 @@ static int check_same(struct volume *vol, const struct step *s)
     return r == 0 && !block_copy_plans_equal(&now, &s->plan) ? -CV_BUSY : r;
 }
 
-static int let_source_go(struct volume *from, const struct step *s)
+static int release_source(struct volume *from, const struct step *s)
 {
     const struct volume_move *m = s->move;
     int r = route_shut(s->route->route, ROUTE_ACCESS_CLOSED, wait_ms(s));
@@ -147,7 +147,7 @@ static void finish(struct volume *from, struct step *s)
 
 static void drop_source(struct volume *from, struct step *s)
 {
-    if (route_begin_move(s->route->route) == 0) { /* so it does not come back meanwhile */
+    if (route_begin_move(s->route->route) == 0) { /* so that the block does not move back meanwhile */
         if (s->route->route->volume != from)
             (void)block_move_drop(from->store, s->move->inode, s->move->index, false);
         route_end_move(s->route->route, NULL);
@@ -173,8 +173,8 @@ void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
     volume_for_each (to, from->all)
         r = r ?: sync_target(steps, count, to);
     for (struct step *s = steps; s < end; s++) {
-        int e = s->route ? r ?: let_source_go(from, s) : 0;
-        s->touched &= !s->written || !block_store_failed(from->store); /* then nobody knows whether it has left */
+        int e = s->route ? r ?: release_source(from, s) : 0;
+        s->touched &= !s->written || !block_store_failed(from->store); /* else nobody knows whether it has left */
         if (e < 0)
             abandon(s, e);
         written |= s->route && s->written;

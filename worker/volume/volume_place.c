@@ -12,7 +12,7 @@
 #include "worker/block/disk/block_io.h"
 #include "worker/volume/volume.h"
 
-/* ---- room ---- */
+/* ---- space ---- */
 
 uint64_t volume_free_space(struct volume *vol)
 {
@@ -71,7 +71,7 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
     const struct worker_volumes *v = vol->all;
     if (vol->closing)
         return false;
-    if (!v->all_allowed && has_first(v)) /* a worker of an earlier release would look only there */
+    if (!v->all_allowed && has_first(v)) /* a worker of an earlier release would search only there */
         return vol->id == VOLUME_FIRST_ID;
     if (vol->state != VOLUME_SERVING && has_serving(v))
         return false;
@@ -79,13 +79,13 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
 }
 
 enum need {
-    NEED_FREE,  /* it has room without evicting */
+    NEED_FREE,  /* it has space without evicting */
     NEED_AMPLE, /* what it cannot evict is below the high level */
     NEED_SOME,  /* the wish fits if it evicts */
     NEED_NOTHING,
 };
 
-/* An attachment that has used its share of a fast tier goes on in a slower one. BLOCKING. */
+/* An attachment that has used its share of a fast tier continues in a slower one. BLOCKING. */
 static bool is_within_share(struct volume *vol, const struct volume_wish *w)
 {
     uint64_t has, share = volume_capacity(vol) / 100 * w->policy.cache.share_percent;
@@ -184,11 +184,11 @@ static bool is_better(const struct copy *a, const struct copy *b)
 {
     const struct block_found *x = &a->found, *y = &b->found;
     if (x->written != y->written &&
-        !(x->written ? x : y)->version) /* its rows are lost: a cached version must not stand for it */
+        !(x->written ? x : y)->version) /* its rows are lost: a cached version must not stand in */
         return x->written;
     if (x->version != y->version && (x->written || y->written || (x->chunks && y->chunks)))
         return x->version > y->version;
-    if (x->written && y->written && x->epoch != y->epoch) /* an arriving copy has no higher one than its source */
+    if (x->written && y->written && x->epoch != y->epoch) /* an arriving copy has no higher epoch than its source */
         return x->epoch > y->epoch;
     if (x->role != y->role)
         return x->role == BLOCK_HOME;
@@ -197,7 +197,7 @@ static bool is_better(const struct copy *a, const struct copy *b)
     /* Nobody waits for memory that has failed: the copy that was arriving on a disk has been written to since. */
     if (x->written && (a->volume->tier == TIER_MEM) != (b->volume->tier == TIER_MEM))
         return b->volume->tier == TIER_MEM;
-    /* A write without a response was made again while the first volume was away, and the writer went on there. */
+    /* A write without a response was repeated elsewhere while the first volume was away. The writer stayed there. */
     if (x->written && x->length != y->length)
         return x->length > y->length;
     if (x->written && x->bundled != y->bundled)
@@ -210,7 +210,7 @@ static bool counts(const struct copy *c)
     return c->found.known && c->found.role != BLOCK_LEFT && (c->found.written || !c->volume->abandoned);
 }
 
-/* A move was interrupted. Other copies that lost are left to eviction and to the sweep. */
+/* Finish or undo an interrupted move. Other copies that lost are left to eviction and to the sweep. */
 static int settle(const struct copy *copies, unsigned count, const struct copy *winner, uint64_t inode, uint32_t index)
 {
     for (const struct copy *c = copies; c < copies + count; c++) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A disk that was unplugged or unmounted says nothing while its files are open and nobody writes. One that hangs says nothing at all.
- * So a thread of each volume reads its file 'identity' from the disk once a second, writes a page, and
- * watches the probes of the others.
+ * Finds failed disks. An unplugged or unmounted disk gives no error while its files are open and nobody writes. A disk
+ * that hangs gives none at all. So a thread of each volume reads its file 'identity' from the disk once a second,
+ * writes a page, and watches the probes of the others.
  *
- * A volume hangs if another one answers, during a single probe of its own, as often as worker.disk_timeout_ms has seconds. No clock is
- * involved, so a host that was suspended, or a controller that stalls all disks, fails none.
+ * A volume hangs if another one responds, during a single probe of its own, as often as worker.disk_timeout_ms has
+ * seconds. No clock is involved, so a host that was suspended, or a controller that stalls all disks, fails none.
  *
  * Fetched data that was being written to a hung disk stays in memory, up to 3 MiB for each range. It is fetched again for
  * another volume.
@@ -31,7 +31,7 @@ struct volume_probe {
     int fd; /* of write_page() */
     struct {
         uint64_t steps;
-        uint32_t probes; /* of ours since then */
+        uint32_t probes; /* our probes since `steps` last changed */
     } seen[WORKER_VOLUMES_MAX];
     struct thread thread;
 };
@@ -68,7 +68,7 @@ static int write_page(struct volume *vol, int *fd)
     return disk_error_condemns(r) ? r : 0;
 }
 
-/* Returns whether the disk has answered, and well. */
+/* Returns whether the disk has responded without an error. */
 static bool probe(struct volume_probe *p)
 {
     struct volume *vol = p->volume;
@@ -95,7 +95,7 @@ static void watch(struct volume_probe *p, struct volume *other)
     if ((uint64_t)seen->probes * VOLUME_PROBE_MS < other->all->o.options->disk_timeout_ms || !volume_hold(other))
         return;
     block_store_fail(other->store, -ETIMEDOUT, "its disk has not answered within worker.disk_timeout_ms");
-    (void)volume_is_out(other); /* that takes it out */
+    (void)volume_is_out(other); /* that takes it out of service */
     volume_unhold(other);
 }
 

@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "worker/volume/volume.h"
 
-#define LEAVE_PROBES 3 /* after the timeout, a disk that has a neighbour leaves service within so many */
+#define LEAVE_PROBES 3 /* after the timeout, a disk that has a neighbour leaves service within so many probes */
 
 static void run(struct io_task *queued)
 {
@@ -92,7 +92,7 @@ static bool is_away(const struct volume *vol)
 }
 
 /* After a failure a task still has the time between two probes. Returns whether its thread is to be replaced. */
-static bool judge(struct io_task *queued, void *arg)
+static bool review_task(struct io_task *queued, void *arg)
 {
     struct disk_task *t = container_of(queued, struct disk_task, queued);
     struct review *r = arg;
@@ -112,9 +112,9 @@ void volume_queues_review(struct worker_volumes *v)
     r.timeout_ns = v->o.options->disk_timeout_ms * NS_PER_MS + LEAVE_PROBES * r.patience_ns;
     volume_for_each (vol, v)
         r.is_troubled |= is_away(vol) && vol->users;
-    io_queue_review(&v->shared_queue, judge, &r);
+    io_queue_review(&v->shared_queue, review_task, &r);
     volume_for_each (vol, v)
-        io_queue_review(&vol->queue, judge, &r);
+        io_queue_review(&vol->queue, review_task, &r);
     if (atomic_exchange(&v->is_stalled, r.is_stalled) != r.is_stalled && r.is_stalled)
         log_error(-ETIMEDOUT, "a write has not ended within worker.disk_timeout_ms, and no other disk takes over; "
                               "no heartbeats are sent until it ends");
@@ -125,7 +125,7 @@ bool worker_volumes_stalled(const struct worker_volumes *v)
     return v->is_stalled;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 void volume_queues_start(struct worker_volumes *v)
 {

@@ -1,30 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Each volume has one queue for the calls that wait for its disk, with worker.disk_threads threads. So a slow disk delays only its own
- * work. One more queue is shared: it has the work that looks for a block's volume, or reaches all volumes.
+ * work. One more queue is shared: it has the work that finds a block's volume, or reaches all volumes.
  *
  * A call on a disk that hangs cannot be ended. When that volume has left service, the queues replace the threads that are stuck, and
- * tell the owners of their tasks.
+ * notify the owners of their tasks.
  */
 #pragma once
 
 #include "io/loop.h"
 #include "worker/volume/worker_volumes.h"
 
-/* Embedded in what it serves. */
+/* One task for a disk queue. The caller embeds it in its own state. */
 struct disk_task {
     int (*work)(struct disk_task *t);              /* on a thread of the queue */
     void (*done)(struct disk_task *t, int result); /* once, later */
-    /* May be NULL. Before done: a volume that the work may use has left service, and the work has not ended. It may do so at any time. */
+    /* May be NULL. Runs before done() if a volume that the work may use has left service, and the work has not ended.
+     * The work may still end at any time. */
     void (*stuck)(struct disk_task *t);
-    struct loop *home; /* where both run. NULL: on any thread, for a caller that waits; then they must not block */
+    struct loop *home; /* where both callbacks run. NULL: on any thread, and then they must not block */
     bool is_brief;     /* if it takes longer than worker.disk_timeout_ms, its disk hangs */
 
     /* Private. */
     struct io_task queued;
     struct loop_job done_job, stuck_job;
     struct worker_volumes *all;
-    struct volume *volume, *next; /* NULL: the shared queue; it stays in its queue */
+    struct volume *volume, *next; /* volume NULL: the shared queue. next NULL: the task stays in its queue */
     uint64_t began_ns, doubted_ns;
     uint32_t failures;
     _Atomic bool is_stuck;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of routes. All who work on a block at one time share its route, so they agree on its volume, also before the block exists.
- * A route that nobody uses is remembered, and counts as long as its store still has the block in memory.
+ * The table of routes. A route leads from a block to its volume. All threads that work on a block share its route, so
+ * they agree on the volume, also before the block exists. A route that nobody uses is remembered, and counts as long as
+ * its store still has the block in memory.
  */
 #include <errno.h>
 #include <unistd.h>
@@ -50,7 +51,7 @@ static struct route *route_find(const struct route_shard *s, uint64_t inode, uin
     return NULL;
 }
 
-/* Nobody finds it any more; it is freed with its last user. */
+/* Remove r from the table. It is freed with its last user. */
 static void unlist(struct route_shard *s, struct route *r)
 {
     if (r->listed)
@@ -77,7 +78,7 @@ static struct route *route_new(struct route_shard *s, const struct requester *a)
     return r;
 }
 
-/* The first user brings a hold of the volume. */
+/* For the route's first user, the caller must have a hold of the volume, which the route takes over. */
 static struct worker_route *join(struct route_shard *s, struct route *r, const struct requester *a)
 {
     bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
@@ -128,7 +129,8 @@ static const struct volume_wish *wish_of(struct requester *a)
     return &a->wish;
 }
 
-/* Written data stays where it is; clean data may lie where nothing is to be written. */
+/* Returns whether the route's volume suits the request. Written data stays where it is. Clean data may lie in a volume
+ * that takes no writes. */
 static bool suits(struct requester *a, struct route *r)
 {
     struct block_presence p;
@@ -138,7 +140,7 @@ static bool suits(struct requester *a, struct route *r)
     return r->written || volume_takes_written(r->volume, &wish_of(a)->policy);
 }
 
-/* Does an idle route still lead to the block? Then its volume is held. */
+/* Returns whether an idle route still leads to the block. If so, its volume is held. */
 static bool revive(const struct requester *a, struct route *r)
 {
     struct block_presence p;
@@ -163,7 +165,7 @@ static int clear_leftover(struct volume *vol, const struct requester *a)
     return r < 0 && volume_is_out(vol) ? -CV_BUSY : r;
 }
 
-/* The volume that has the block, if it will do, or else a new one; held. BLOCKING. */
+/* Get the volume that has the block, if it is suitable, or else a new one; held. BLOCKING. */
 static int find_or_place(struct requester *a, struct volume **ret, bool *ret_written)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
@@ -236,7 +238,7 @@ static int review(struct route_shard *s, struct route *r, const struct requester
     return e;
 }
 
-/* With one volume and no unfinished move there is nothing to look for. */
+/* With one volume and no unfinished move there is nothing to search for. */
 static bool take_lone(struct route_shard *s, const struct requester *a, struct worker_route **ret)
 {
     uint32_t generation = a->v->generation; /* first: a route to the lone volume is reviewed when another has joined */
@@ -254,7 +256,7 @@ static bool take_lone(struct route_shard *s, const struct requester *a, struct w
     return true;
 }
 
-/* Returns 0; -EAGAIN look again; -EINPROGRESS wait for a change; or an error. */
+/* Returns 0; -EAGAIN retry; -EINPROGRESS wait for a change; or an error. */
 static int try_take(struct route_shard *s, struct requester *a, bool may_block, struct worker_route **ret)
 {
     struct route *r = route_find(s, a->block->inode, a->block->index);
@@ -263,7 +265,7 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
     if (r->finding)
         return -EINPROGRESS;
     if (r->users ? volume_is_out(r->volume) : !revive(a, r)) {
-        if (r->moving) /* the move may be stuck, and whoever joins it would be, too */
+        if (r->moving) /* the move may be stuck, and a request that joins it would be too */
             return may_block ? -CV_BUSY : -CV_NOT_PREPARED;
         unlist(s, r);
         return -EAGAIN;
@@ -283,7 +285,7 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
     return 0;
 }
 
-/* Rather an error than the bucket's older bytes, or zeros. */
+/* If a failed volume may have had the block, an error is better than the bucket's older bytes, or zeros. */
 static int check_not_lost(const struct requester *a, const struct worker_route *route, bool may_block)
 {
     const struct rec_block *b = a->block;
@@ -362,7 +364,7 @@ struct worker_route *worker_route_release(struct worker_route *route)
     return NULL;
 }
 
-/* ---- what a user asks ---- */
+/* ---- getters for users of a route ---- */
 
 struct block_store *worker_route_store(const struct worker_route *r)
 {
@@ -442,9 +444,9 @@ void route_end_move(struct route *r, struct volume *to)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
-/* A route is of use while its block is in memory, and takes about a quarter as much. */
+/* A route is useful while its block is in memory. The routes get about a quarter as much memory as the blocks. */
 int volume_routes_init(struct worker_volumes *v)
 {
     const uint64_t state_bytes = max(v->o.options->state_bytes, host_defaults()->worker_state_bytes);

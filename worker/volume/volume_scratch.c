@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Keeps scratch space that evicts within a volume's part of its limit. The leader counts only what files with names
- * have committed. A volume also holds what is being written, and deleted files until a heartbeat tells of them. Both
- * grow with the rate of writing. So beyond its part, the scratch space may take only free room, and then writes wait.
+ * have committed. A volume also holds what is being written, and deleted files until a heartbeat reports them. Both
+ * grow with the rate of writing. So beyond its part, the scratch space may take only free space, and then writes wait.
  *
- * Nothing may be about to go: the files are open, or the other workers hold less than their parts. Writers must not
- * fail for that. So the part grows by a quarter each time that they have waited in vain, and shrinks with the data.
+ * It can happen that nothing is about to be deleted: the files are open, or the other workers hold less than their
+ * parts. Writers must not fail for that. So the part grows by a quarter each time that they have waited in vain, and
+ * shrinks with the data.
  */
 #include "base/clock.h"
 #include "base/error.h"
@@ -14,11 +15,11 @@
 #define PATIENCE_NS  (5 * NS_PER_S)
 #define GROWTH_PARTS 4
 
-/* An attachment that has written here while little room was free. */
+/* An attachment that has written here while little space was free. */
 struct excess {
     uint32_t attachment;
     uint64_t allowed;               /* bytes, after a wait in vain */
-    uint64_t had;                   /* at the last look */
+    uint64_t had;                   /* bytes at the last check */
     uint64_t refused_ns, waited_ns; /* the last refusal; the first since something was deleted */
 };
 
@@ -80,7 +81,7 @@ int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64
     if (!attachment || !bytes)
         return 0;
     if (!volume_policy_of(vol->all, attachment, &p))
-        (void)volume_policy_awaited(vol->all, attachment); /* asks for it now, and not after the next heartbeat */
+        (void)volume_policy_awaited(vol->all, attachment); /* requests it now, not after the next heartbeat */
     if (!p.cache.evict_bytes || volume_below(vol, VOLUME_FILL_LEVEL) > (int64_t)bytes)
         return 0;
     const int error = block_store_attachment_bytes(vol->store, attachment, &has);

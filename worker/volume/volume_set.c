@@ -21,7 +21,7 @@
 
 /* ---- states; lock held ---- */
 
-/* The figures come first: who finds a volume failed must find it missing, too. */
+/* The order matters: a thread that finds a volume failed must also find it counted in `missing`. */
 static void set_state(struct volume *vol, enum volume_state state)
 {
     struct worker_volumes *v = vol->all;
@@ -39,7 +39,7 @@ static void set_state(struct volume *vol, enum volume_state state)
     vol->has_served |= joins;
     if (missing || tiers & TIER_SET_DISKS)
         v->had_disk = true;
-    v->plain = false; /* the service thread looks again */
+    v->plain = false; /* the service thread checks again */
     if (joins)
         v->lone = lone;
     else
@@ -168,7 +168,7 @@ bool volume_is_out(struct volume *vol)
 
 bool volume_hold(struct volume *vol)
 {
-    vol->users++; /* first: who closes it changes the state, and then waits for users */
+    vol->users++; /* first: the closing thread changes the state, and then waits for users */
     if (volume_in_service(vol) && !volume_is_out(vol))
         return true;
     vol->users--;
@@ -183,7 +183,7 @@ void volume_unhold(struct volume *vol)
 
 /* ---- losses ---- */
 
-/* Those of an inode. Lock held. */
+/* Returns the losses of an inode. Lock held. */
 static const struct volume_loss *losses_of(const struct worker_volumes *v, uint64_t inode, size_t *ret_count)
 {
     const struct volume_loss *all = (const void *)v->losses.p;
@@ -288,7 +288,7 @@ bool volume_policy_of(struct worker_volumes *v, uint32_t attachment, struct volu
     return found;
 }
 
-/* Ids of attachments only rise, so an unknown one below the last that was asked for is detached. */
+/* Ids of attachments only rise, so an unknown one below the last that was requested is detached. */
 bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment)
 {
     if (!v->running || !v->o.unknown)

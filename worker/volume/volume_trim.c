@@ -8,8 +8,8 @@
 
 #define PAGE         256
 #define EXPIRY_PAGES 16 /* a second */
-#define SLACK_PARTS  16 /* so much of a share is freed beyond what is needed: not every fetch has to come here */
-#define REST_PARTS   10 /* of the shortest TTL between two walks */
+#define SLACK_PARTS  16 /* this part of a share is freed in addition, so that not every fetch has to trim */
+#define REST_PARTS   10 /* the rest between two walks is this part of the shortest TTL */
 #define REST_MAX_MS  3600000ull
 
 /* ---- shares ---- */
@@ -26,7 +26,8 @@ static uint64_t trim_one(struct volume *vol, const struct block_info *b, enum ro
     return block_store_drop_clean(vol->store, b->inode, b->index) == 0 ? use.bytes : 0;
 }
 
-/* Until the attachment has at most `most` bytes. An exported file goes as a whole, so the store's own sum decides. trim_lock held. */
+/* Drop clean blocks until the attachment has at most `most` bytes. An exported file goes as a whole, so the store's own
+ * sum decides. trim_lock held. */
 static int trim_to(struct volume *vol, uint32_t attachment, uint64_t most)
 {
     struct block_info page[PAGE];
@@ -68,7 +69,7 @@ static int keep_share(struct volume *vol, const struct volume_policy *p, uint64_
     if (r == 0 && has + more > share && (vol->trim_in_vain != p->attachment || began_ns >= vol->trim.not_before_ns)) {
         r = trim_to(vol, p->attachment, share - min(share, more + share / SLACK_PARTS));
         r = r ?: block_store_attachment_bytes(vol->store, p->attachment, &has);
-        if (has + more > share) { /* written or pinned data is in the way: most of the time is for others */
+        if (has + more > share) { /* written or pinned data is in the way, so limit the time spent in vain */
             vol->trim_in_vain = p->attachment;
             vol->trim.not_before_ns = clock_ns() + 10 * (clock_ns() - began_ns);
         }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A thread that serves all volumes gives its disk calls to their queues, and waits. If a task is stuck, the thread goes on without it.
- * The task has a copy of its argument, so it may end at any later time.
+ * A thread that serves all volumes gives its disk calls to their queues, and waits. If a task is stuck, the thread
+ * continues without it. The task has a copy of its argument, so it may end at any later time.
  */
 #include <errno.h>
 #include <stddef.h>

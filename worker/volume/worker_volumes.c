@@ -39,7 +39,7 @@ static uint32_t count_of(const struct buf *dirs)
 
 /* ---- the service thread ---- */
 
-/* Only then may a route lead to the one volume without a look. */
+/* Only in a plain set may a route lead to the one volume without a lookup. */
 static void note_plain(struct worker_volumes *v, uint32_t generation)
 {
     uint32_t count = 0;
@@ -115,7 +115,7 @@ static void tick_curve(struct worker_volumes *v)
     block_curve_tick(v->curve, status.capacity_bytes, dirty_bytes, clock_ns());
 }
 
-/* One turn. Returns the pause before the next one. */
+/* One iteration of the service thread. Returns the pause before the next one. */
 static uint64_t serve(struct worker_volumes *v)
 {
     uint64_t pause_ns = NS_PER_S;
@@ -159,7 +159,7 @@ static void wake(struct worker_volumes *v)
     pthread_cond_signal(&v->wake);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 static struct worker_volumes *make(const struct worker_volumes_options *o)
 {
