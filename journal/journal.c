@@ -21,7 +21,7 @@
 #include "journal/snapshot/journal_snapshot.h"
 #include "rpc/rpc_incarnation.h"
 
-enum { SILENT_MS = 1000, CREDIT_PART = 8 /* of the cache */ };
+enum { SILENT_MS = 1000, CREDIT_PART = 8 /* the master's credit is at most this part of the cache */ };
 
 struct journal {
     struct journal_config config;
@@ -33,16 +33,16 @@ struct journal {
     struct journal_snapshots *snapshots; /* NULL in quarantine */
     struct journal_link *link;
     bool started, running;
-    sem_t done; /* a part has stopped */
+    sem_t done; /* posted when a part has stopped */
     char socket[128];
     struct buf reason; /* of quarantine, with a final zero */
-    uint32_t later;    /* the incarnation the cluster continues as, without this node; 0: as ours */
+    uint32_t later;    /* the incarnation in which the cluster continues without this node; 0: none */
     struct buf *status;
 };
 
 /* ---- left behind ---- */
 
-/* What a person has to know and to do; ends with a zero. */
+/* Put into j->reason what the operator has to know and to do. It ends with a zero. */
 static int explain_later(struct journal *j, uint32_t later)
 {
     j->reason.n = 0;
@@ -55,8 +55,9 @@ static int explain_later(struct journal *j, uint32_t later)
     return r < 0 ? r : buf_append(&j->reason, "", 1);
 }
 
-/* Once, on the loop. On disk first: the next start must not vote either. */
-static void leave(void *arg, uint32_t later, const char *who)
+/* The cluster continues as a later incarnation, so stop voting and serving. On the loop. This is recorded on disk
+ * first, since the next start must not vote either. */
+static void leave_cluster(void *arg, uint32_t later, const char *who)
 {
     struct journal *j = arg;
     if (later <= j->later)
@@ -74,14 +75,14 @@ static void leave(void *arg, uint32_t later, const char *who)
     journal_link_refuse(j->link, -CV_WRONG_INCARNATION, reason);
 }
 
-/* Quarantine: a process of this directory still, seen, stopped, and alone. */
+/* A quarantined process still locks the directory, so it can be found and stopped, and no second one starts. */
 static int keep_lock(struct journal *j)
 {
     int r = dir_lock(j->config.options->dir, &j->lock_fd, NULL);
     return r < 0 ? log_error(r, "lock the log in %s", j->config.options->dir) : 0;
 }
 
-/* Was this log left behind in an earlier life of the process? Then nothing is done with it. */
+/* If an earlier process has recorded that this log was left behind, close the log and stay in quarantine. */
 static int check_left(struct journal *j)
 {
     const struct journal_state *t = journal_store_state(j->store);
@@ -133,7 +134,7 @@ static int new_link(struct journal *j)
         .socket = j->socket,
         .credit_bytes = min(o->uncommitted_bytes, o->cache_bytes / CREDIT_PART),
         .silent_ms = SILENT_MS,
-        .later = leave,
+        .later = leave_cluster,
         .later_arg = j,
     };
     if (j->store) {
@@ -175,7 +176,7 @@ static int new_peers(struct journal *j)
         .election_ms = (uint32_t)o->election_ms,
         .snapshot = journal_snapshots_accept,
         .snapshot_arg = j->snapshots,
-        .later = leave,
+        .later = leave_cluster,
         .later_arg = j,
         .founded_again = t->forced_incarnation != 0,
     };
@@ -319,7 +320,7 @@ static int leads(void *arg)
     return journal_driver_view(j->driver)->role == RAFT_LEADER;
 }
 
-/* A leader that stops names its successor, so that nobody has to find out by waiting (3.10). */
+/* A leader that stops names its successor, so that nobody waits for an election timeout (Ongaro 3.10). */
 static void hand_over(struct journal *j)
 {
     uint64_t leased = clock_ms() + j->config.options->election_ms;
@@ -328,7 +329,7 @@ static void hand_over(struct journal *j)
         usleep(2000);
     if (r < 0)
         return;
-    uint64_t until = clock_ms() + j->config.options->election_ms; /* then the core has given it up */
+    uint64_t until = clock_ms() + j->config.options->election_ms; /* by then the core has given up the transfer */
     while (loop_call(j->loop, leads, j) && clock_ms() < until)
         usleep(2000);
 }
@@ -338,7 +339,7 @@ struct journal *journal_stop(struct journal *j)
     if (!j)
         return NULL;
     if (j->started && !j->running)
-        j->running = loop_start(j->loop) == 0; /* what was begun ends on the loop */
+        j->running = loop_start(j->loop) == 0; /* the parts that were started must stop on the loop */
     if (j->running) {
         if (j->driver)
             hand_over(j);
@@ -395,7 +396,7 @@ void journal_reload(struct journal *j, const struct journal_options *options)
         (void)loop_call(j->loop, take_options, &r);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 const char *journal_socket(const struct journal *j)
 {

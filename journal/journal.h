@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A whole journal daemon: joins store, driver, link, peers and their loop. bin/cv_journal.c starts one; tests run
- * several in one process.
+ * The whole journal daemon: it connects the store, the driver, the link to the master, the peers and their loop.
+ * bin/cv_journal.c starts one; tests run several in one process.
  */
 #pragma once
 
@@ -16,7 +16,7 @@ struct journal;
 
 struct journal_config {
     const struct journal_options *options; /* borrowed until journal_stop() */
-    const char *run_dir;                   /* where the socket is when options do not say */
+    const char *run_dir;                   /* the socket's directory, unless the options name a socket */
     enum loop_backend io;
     struct metrics *metrics; /* may be NULL */
 };
@@ -30,16 +30,16 @@ int journal_start(const struct journal_config *config, struct journal **ret);
 struct journal *journal_stop(struct journal *j);
 DEFINE_CLEANUP(struct journal *, journal_stop)
 
-/* Any thread but the loop's: options were read again; those that are live take effect. */
+/* Apply the dynamic options after a reload. Any thread but the loop's. */
 void journal_reload(struct journal *j, const struct journal_options *options);
 
-/* Whose log it has. Sets nothing when the log cannot be opened. */
+/* Get the cluster and the node that the log belongs to. Sets nothing when the log cannot be opened. */
 void journal_identity(const struct journal *j, struct uuid *ret_cluster, uint64_t *ret_node);
 
 /* The path of the master's socket. */
 const char *journal_socket(const struct journal *j);
 
-/* Any thread but the loop's. 0: knows a leader; otherwise a negative code and the reason. */
+/* Any thread but the loop's. Returns 0 if the journal knows a leader; otherwise a negative code and the reason. */
 int journal_ready(struct journal *j, char *why, size_t why_size);
 
 /* Any thread but the loop's: append the status as JSON. */

@@ -95,7 +95,7 @@ static void on_connected(struct io_op *op, int result)
     next_address(d);
 }
 
-/* Ends with the last one's error. */
+/* Try the remaining addresses. If all fail, the dial ends with the last one's error. */
 static void next_address(struct journal_dial *d)
 {
     while (d->at < d->count && !d->stopping) {
@@ -136,7 +136,7 @@ static void on_resolved(struct io_op *op, int result)
     next_address(d);
 }
 
-/* By a file thread even for numbers: done() must not run inside the start. */
+/* A file thread resolves even numeric addresses, because done() must not run inside this call. */
 void journal_dial_start(struct journal_dial *d)
 {
     assert_on_loop(d->loop);

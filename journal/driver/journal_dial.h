@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One attempt to reach another journal: look up its name, connect, say hello, read the response. The result is a
+ * One attempt to reach another journal: look up its name, connect, send the hello, read the response. The result is a
  * connection on the wanted channel that both ends have agreed on, or the reason in words.
  *
  *      IDLE --start--> RESOLVE --> CONNECT (each address in turn) --> HELLO --> IDLE + done(0)
@@ -30,18 +30,18 @@ struct journal_dial {
     uint32_t step_ms;                /* for a connect, and for the response */
     uint32_t silent_ms;              /* later: the connection ends when what was sent is not acknowledged for so long */
     struct rpc_conn_limits limits;
-    uint64_t from_index, to_index; /* PEER_IDENTIFY: what do these entries come to? 0: not asked */
-    /* 0: conn is the owner's, who must rpc_conn_set_ops() and rpc_conn_set_max() before returning. Otherwise an error
-     * and reason; refused: the other journal said so. */
+    uint64_t from_index, to_index; /* PEER_IDENTIFY: request the digest of these entries; 0: none */
+    /* With result 0 the owner takes conn, and must call rpc_conn_set_ops() and rpc_conn_set_max() before it returns.
+     * Otherwise `reason` explains the error, and `refused` says whether it came from the other journal. */
     void (*done)(struct journal_dial *d, int result);
 
     /* Results. */
     struct rpc_conn *conn;
     uint64_t node, features;
     bool refused;
-    uint32_t later; /* the incarnation of who answered, when ours was given up for it; 0: it was not */
+    uint32_t later; /* the other end's incarnation, if that has replaced ours; else 0 */
     char reason[DIAL_REASON_SIZE];
-    char digest[DIAL_DIGEST_SIZE]; /* what they come to, JSON; "" not asked, or the other end is too old to say */
+    char digest[DIAL_DIGEST_SIZE]; /* JSON; "": not requested, or the other end is too old */
 
     /* Private. */
     enum dial_state state;
@@ -55,7 +55,7 @@ struct journal_dial {
 
 void journal_dial_start(struct journal_dial *d);
 
-/* End early: done(-CV_STOPPING) follows. A name being looked up is waited for. Nothing when idle. */
+/* End the dial early: done(-CV_STOPPING) follows, after a running name lookup has ended. Does nothing when idle. */
 void journal_dial_stop(struct journal_dial *d);
 
 static inline bool journal_dial_busy(const struct journal_dial *d)

@@ -10,7 +10,7 @@
 
 enum { READ_BYTES = 1 << 20 };
 
-/* What is no damage, but a question that cannot be answered. */
+/* Returns whether r means that the request cannot be served, as opposed to damage. */
 static bool is_error(int r)
 {
     return r == -ENOENT || r == -ENOMEM;

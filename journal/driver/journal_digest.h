@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One number for a range of this log, so that running journals can compare their logs over the network (cv raft
- * compare). The number is the hash chain of journal_format.h, begun anew at the first entry of the range and computed
+ * Computes a digest of a range of this log, so that running journals can compare their logs over the network (cv raft
+ * compare). The digest is the hash chain of journal_format.h, begun anew at the first entry of the range and computed
  * from what is read back from the disk. So two logs that differ before the range, or were compacted differently, still
  * agree on it. The first entry where logs differ is found by halving.
  *
@@ -16,23 +16,24 @@
 enum { DIGEST_ENTRIES_MAX = 1024 };
 
 struct journal_digest {
-    /* Asked for; of it at most DIGEST_ENTRIES_MAX entries, and what is committed here. from 0: only where the log stands. */
+    /* The requested range. At most DIGEST_ENTRIES_MAX entries are covered, and only those committed here. from 0:
+     * report only the log's indexes. */
     uint64_t from, to;
-    uint64_t first, last, commit; /* of this log: there, on disk, known to be committed */
-    uint64_t covered;             /* from..covered is what digest is of; from - 1: nothing */
+    uint64_t first, last, commit; /* of this log: its first entry, the last on disk, the last known as committed */
+    uint64_t covered;             /* digest covers from..covered; from - 1: nothing */
     uint64_t digest;
     uint64_t before;  /* the stored chain of entry from - 1 */
-    uint64_t damaged; /* the first entry that is not what was once written; 0: none up to covered */
+    uint64_t damaged; /* the first entry that differs from what was written; 0: none up to covered */
 };
 
 /* Read the range. first, last and commit must be set. May block; any thread. Errors: -ENOENT from is not in this log (any
  * more); -ENOMEM. */
 int journal_digest_read(const struct journal_store *s, struct journal_digest *d);
 
-/* As JSON, with the node it is of. */
+/* Append the digest as JSON, with its node. */
 int journal_digest_write(const struct journal_digest *d, uint64_t node, struct buf *out);
 
-/* The same by a file thread of a loop. from..to set; done() on the loop, never inside the call, with *job all filled. */
+/* Computes a digest on a file thread. Set digest.from and digest.to. done() runs on the loop, never inside the call. */
 struct journal_digest_job {
     struct journal_digest digest;
     void (*done)(struct journal_digest_job *job, int result);

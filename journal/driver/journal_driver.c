@@ -15,7 +15,7 @@
 enum {
     COMPACT_ENTRIES = 1 << 16, /* delete in steps of at least so many entries */
     COMPACT_EVERY_NS = NS_PER_S,
-    PINNED_PART = 4, /* so much of log_bytes_max above it may be held for who fetches a snapshot */
+    PINNED_PART = 4, /* a node that fetches a snapshot may hold the log up to this part above log_bytes_max */
     HELD_MAX = 4096, /* messages waiting for their write; more are dropped, as any message may be */
     SLAB_BYTES = 64 << 10,
 };
@@ -29,7 +29,7 @@ const struct raft_conf *journal_driver_conf(const struct journal_driver *d)
     return raft_conf_newest(d->raft, &index);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 /* The newest one or two configurations of the log. */
 static int load_confs(struct journal_driver *d, struct raft_conf confs[2], struct raft_restart *restart)
@@ -198,7 +198,8 @@ static void on_written(void *arg, struct list *group)
     finish_stop(d);
 }
 
-/* A peer's fetch holds the log from its snapshot on, but not for ever: it would be offered another. */
+/* A peer's fetch holds the log from its snapshot on. End that hold, since the log is too large. The peer is then
+ * offered another snapshot. */
 static void unpin_snapshots(struct journal_driver *d)
 {
     struct raft_status s;
@@ -214,7 +215,7 @@ static void unpin_snapshots(struct journal_driver *d)
     }
 }
 
-/* The application's watermarks. */
+/* Pass the application's watermarks to the core. */
 static int step_app(struct journal_driver *d)
 {
     struct raft_input in = {
@@ -352,7 +353,7 @@ int journal_driver_snapshot_failed(struct journal_driver *d, uint64_t peer)
     return driver_step(d, &in, NULL);
 }
 
-/* One piece of memory with all it points to. */
+/* Copies the install, and all that it points to, into one allocation. */
 static struct journal_install *copy_install(const struct journal_install *from)
 {
     size_t name = strlen(from->directory) + 1;
@@ -379,7 +380,7 @@ int journal_driver_install(struct journal_driver *d, const struct journal_instal
         .snapshot_install = {
             .index = install->index, .term = install->term, .conf_index = install->conf_index, .conf = conf}};
     int r = driver_step(d, &in, NULL);
-    free(d->installing); /* refused */
+    free(d->installing); /* still set only if the core has refused */
     d->installing = NULL;
     return r;
 }
@@ -390,7 +391,7 @@ uint64_t journal_driver_installed(const struct journal_driver *d, const char **r
     return d->installed;
 }
 
-/* ---- the transport's ---- */
+/* ---- for the transport ---- */
 
 int journal_driver_message(struct journal_driver *d, const struct raft_message *message)
 {
@@ -438,7 +439,7 @@ int journal_driver_attach(struct journal_driver *d, struct raft_message *message
     return (int)count;
 }
 
-/* ---- questions ---- */
+/* ---- getters ---- */
 
 const struct journal_view *journal_driver_view(const struct journal_driver *d)
 {

@@ -21,7 +21,7 @@
 
 struct journal_driver;
 
-/* What the core knows, as of the last step. */
+/* The Raft core's state, as of the last step. */
 struct journal_view {
     enum raft_role role;
     uint64_t term, leader;
@@ -33,7 +33,7 @@ struct journal_view {
     bool disk_full; /* proposals should wait */
 };
 
-/* Who is told; on the loop. None of these may call into the driver, but for questions. May be NULL. */
+/* The driver's callbacks to the application, on the loop. They may call only the driver's getters. May be NULL. */
 struct journal_app {
     void (*role)(void *arg);                                               /* role, term or leader changed */
     void (*truncated)(void *arg, uint64_t from);                           /* entries from here on are gone */
@@ -41,10 +41,10 @@ struct journal_app {
     void (*read)(void *arg, uint64_t context, uint64_t index, int result); /* see struct raft_read */
 };
 
-/* Who moves snapshots; on the loop, within a step: none of these may call into the driver. */
+/* Callbacks to the snapshot transfer. They run on the loop within a step, so they must not call the driver. */
 struct journal_snapshot_ops {
-    void (*want)(void *arg, const struct raft_snapshot_want *want);    /* leader: answer by ready or failed */
-    void (*offer)(void *arg, const struct raft_snapshot_offer *offer); /* receiver: by install or failed */
+    void (*want)(void *arg, const struct raft_snapshot_want *want);    /* leader: respond by ready or failed */
+    void (*offer)(void *arg, const struct raft_snapshot_offer *offer); /* receiver: respond by install or failed */
     void (*installed)(void *arg);                                      /* journal_driver_install() is durable */
     int (*status)(void *arg, struct buf *out);                         /* append ,"snapshots":{...} */
 };
@@ -63,12 +63,12 @@ struct journal_driver_options {
     void *snapshots_arg;
 
     uint64_t seed;        /* of the core's jitter */
-    uint64_t cache_bytes; /* of the ring with several voters; with one a quarter of it */
+    uint64_t cache_bytes; /* of the ring with several voters; a single voter uses a quarter */
     uint64_t tick_ms, heartbeat_ms, election_ms;
     uint64_t compact_entries;    /* delete in steps of at least so many; 0: 65536 */
     uint64_t keep_entries;       /* kept though nobody needs them any more */
-    uint64_t disk_reserve_bytes; /* with less than this free below dir it is low */
-    uint64_t log_bytes_max;      /* then entries go although a silent member will need a snapshot */
+    uint64_t disk_reserve_bytes; /* the disk is low if dir has less free space */
+    uint64_t log_bytes_max;      /* above this, entries are deleted even if a silent member then needs a snapshot */
 };
 
 /* Read the state of the store into a core. Errors: -CV_LOG_DAMAGED a configuration cannot be read, or the state
@@ -79,7 +79,7 @@ struct journal_driver *journal_driver_free(struct journal_driver *d);
 /* Start the log writer and the clock. */
 int journal_driver_start(struct journal_driver *d);
 
-/* No further input is taken; stopped() when everything queued is durable. Then journal_driver_free(). */
+/* Stop taking input. stopped() runs when everything queued is durable. Then call journal_driver_free(). */
 void journal_driver_stop(struct journal_driver *d, void (*stopped)(void *arg), void *arg);
 
 const struct journal_view *journal_driver_view(const struct journal_driver *d);
@@ -87,12 +87,12 @@ struct journal_ring *journal_driver_ring(struct journal_driver *d);
 struct journal_store *journal_driver_store(struct journal_driver *d);
 struct journal_metrics *journal_driver_metrics(struct journal_driver *d); /* of the loop's thread */
 
-const struct raft *journal_driver_raft(const struct journal_driver *d); /* for questions only */
+const struct raft *journal_driver_raft(const struct journal_driver *d); /* only for reading */
 
 /* The newest configuration, committed or not, or NULL; valid until the next input. */
 const struct raft_conf *journal_driver_conf(const struct journal_driver *d);
 
-/* The status as JSON, the transport's with it. Errors: -ENOMEM. */
+/* Append the status as JSON, with the transport's. Errors: -ENOMEM. */
 int journal_driver_status(struct journal_driver *d, struct buf *out);
 
 /* Term of an entry. Errors: -ENOENT. */
@@ -100,18 +100,18 @@ int journal_driver_term(const struct journal_driver *d, uint64_t index, uint64_t
 
 /* ---- inputs: all may be refused with the errors of struct raft_input, and with -CV_STOPPING ---- */
 
-/* Append records (count up to RAFT_APPEND_ENTRIES_MAX, each pinned once by the caller), executed under term. Their pins
- * are the driver's when this succeeds. */
+/* Append records (count up to RAFT_APPEND_ENTRIES_MAX, each pinned once by the caller), executed under term. On success
+ * the driver takes over their pins. */
 int journal_driver_propose(struct journal_driver *d, uint64_t term, struct journal_record *const *records,
                            uint32_t count, uint64_t *ret_first);
 
-/* It can lead, and should only if nobody is fitter (RAFT_IN_APP), or no longer so: the core is told with the next watermarks. */
+/* Set whether this node should lead only if no other is fitter (RAFT_IN_APP). The next watermarks pass it on. */
 void journal_driver_reluctant(struct journal_driver *d, bool reluctant, bool slow);
 
-/* The application's watermarks. Errors: -CV_LOG_DAMAGED applied is not in our log, or flushed above it. */
+/* Pass the application's watermarks. Errors: -CV_LOG_DAMAGED applied is not in our log, or flushed above it. */
 int journal_driver_applied(struct journal_driver *d, uint64_t applied, uint64_t flushed, bool can_lead);
 
-/* A master is there, or no longer: then this node cannot lead. */
+/* Note whether a master is attached. Without one, this node cannot lead. */
 void journal_driver_attached(struct journal_driver *d, bool attached);
 
 int journal_driver_read(struct journal_driver *d, uint64_t context);
@@ -119,22 +119,23 @@ int journal_driver_transfer(struct journal_driver *d, uint64_t to);
 int journal_driver_change(struct journal_driver *d, enum raft_conf_op op, const struct raft_member *member,
                           uint64_t *ret_index);
 
-/* ---- for who moves snapshots: errors of struct raft_input ---- */
+/* ---- for the snapshot transfer: errors of struct raft_input ---- */
 
 int journal_driver_snapshot_ready(struct journal_driver *d, uint64_t peer, uint64_t source, uint64_t index);
 int journal_driver_snapshot_failed(struct journal_driver *d, uint64_t peer);
 
-/* Switch to the state of a snapshot, whose files are where they stay, synced; install is copied. conf: what install->conf
- * decodes to. Errors: -EALREADY the log needs no such snapshot any more. */
+/* Switch to the state of a snapshot, whose files are synced and in their final place; install is copied. conf: what
+ * install->conf decodes to. Errors: -EALREADY the log needs no such snapshot any more. */
 int journal_driver_install(struct journal_driver *d, const struct journal_install *install,
                            const struct raft_conf *conf);
 
-/* The state after which the log continues, durably: 0 and "" until one was installed. */
+/* Returns the index of the durably installed state after which the log continues, and its directory. 0 and "" until one
+ * was installed. */
 uint64_t journal_driver_installed(const struct journal_driver *d, const char **ret_directory);
 
 /* ---- for the transport ---- */
 
-/* A message from a peer, entries included, which are copied. Errors: -CV_BAD_MESSAGE; -CV_BUSY: dropped. */
+/* Pass a message from a peer. Its entries are copied. Errors: -CV_BAD_MESSAGE; -CV_BUSY: dropped. */
 int journal_driver_message(struct journal_driver *d, const struct raft_message *message);
 
 /* Attach entries to an APPEND: pinned records of a prefix of the range it names, of up to bytes_max payload (one at

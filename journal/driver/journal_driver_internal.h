@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of the driver: journal_driver.c (life, inputs, the clock, what the log keeps, questions) calls journal_driver_step.c
- * (one input to the core, and all that follows from it). All of it belongs to the loop but for what is marked.
+ * The driver's internals. journal_driver.c has the lifetime, the inputs, the clock, compaction and the getters. It
+ * calls journal_driver_step.c, which gives one input to the core and carries out the output. The loop owns all of this,
+ * unless a comment says otherwise.
  */
 #pragma once
 
@@ -11,7 +12,7 @@
 #include "base/pool.h"
 #include "journal/driver/journal_driver.h"
 
-/* A message whose promise is not durable yet. */
+/* A message that waits until the write which it promises is durable. */
 struct held_send {
     struct list link;
     struct raft_send send;
@@ -43,7 +44,7 @@ struct journal_driver {
     uint32_t warned; /* warnings that were logged */
 
     struct pool writes;    /* struct journal_write */
-    uint32_t writes_out;   /* pushed and not back */
+    uint32_t writes_out;   /* writes that the log writer has not returned yet */
     struct pool held_pool; /* struct held_send */
     struct list held;      /* in order of sending */
     struct figures figures;
@@ -55,17 +56,18 @@ struct journal_driver {
 
 /* --- journal_driver_step.c */
 
-/* One input, and all that follows from it. records: of a proposal, else NULL. Errors: of struct raft_input; -CV_STOPPING. */
+/* Give one input to the core, and carry out its output. records: of a proposal, else NULL. Errors: of struct
+ * raft_input; -CV_STOPPING. */
 int driver_step(struct journal_driver *d, struct raft_input *in, struct journal_record *const *records);
 
-/* A unit for the log writer, zeroed; always there. */
+/* Returns a zeroed write for the log writer. It never returns NULL. */
 struct journal_write *driver_new_write(struct journal_driver *d);
 void driver_push(struct journal_driver *d, struct journal_write *w);
 
-/* The write of this number is durable, and those before it: messages that waited for them leave. */
+/* Send the messages that waited for the writes up to seq, which are durable now. */
 void driver_release_held(struct journal_driver *d, uint64_t seq);
 
-/* What of the view does not come from a step: configuration, disk. */
+/* Update the parts of the view that do not come from a step: configuration and disk. */
 void driver_refresh_view(struct journal_driver *d);
-/* The figures, for other threads. */
+/* Publish the figures for other threads. */
 void driver_publish(struct journal_driver *d);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One input to the core, and all that follows from it: the unit to the log writer, messages out or held until their write is
- * durable, the rest to the application.
+ * Gives one input to the Raft core, and carries out its output. The write goes to the log writer. Messages are sent, or
+ * held until their write is durable. The rest goes to the application.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "journal/driver/journal_driver_internal.h"
 
-enum { DISK_FULL = 64 << 20 }; /* with less, or a quarter of the reserve, nothing is taken at all */
+enum { DISK_FULL = 64 << 20 }; /* no proposal is taken below this free space, or a quarter of the reserve if less */
 
 void driver_refresh_view(struct journal_driver *d)
 {
@@ -23,10 +23,10 @@ void driver_refresh_view(struct journal_driver *d)
     if (voters != d->view.voters) {
         d->view.voters = voters;
         uint64_t all = d->options.cache_bytes;
-        journal_ring_resize(d->ring, voters > 1 ? all : all / 4); /* with one only its own master reads */
+        journal_ring_resize(d->ring, voters > 1 ? all : all / 4); /* a single voter has only its master as a reader */
     }
     uint64_t disk_free = d->writer ? journal_writer_disk_free(d->writer) : UINT64_MAX;
-    /* An eighth more ends it: what is deleted now and then must not make leadership go to and fro. */
+    /* The low state ends only an eighth above the reserve, so that occasional deletions do not make leadership flap. */
     uint64_t reserve = d->options.disk_reserve_bytes;
     bool low = disk_free < reserve + (d->view.disk_low ? reserve / 8 : 0);
     if (low != d->view.disk_low)
@@ -53,7 +53,7 @@ void driver_push(struct journal_driver *d, struct journal_write *w)
     journal_writer_push(d->writer, w);
 }
 
-/* The core's own entries, and those of a message, into the ring. */
+/* Copy an entry of the core, or of a message, into the ring. */
 static struct journal_record *copy_entry(struct journal_driver *d, const struct raft_entry *e)
 {
     struct journal_record *record;
@@ -67,7 +67,7 @@ static struct journal_record *copy_entry(struct journal_driver *d, const struct 
     return record;
 }
 
-/* The unit of raft.h's point 2 to the log writer. records: of a proposal; NULL: the entries are copied. */
+/* Queue the write (point 2 of raft.h) for the log writer. records: of a proposal; NULL: the entries are copied. */
 static void queue_write(struct journal_driver *d, const struct raft_write *in, struct journal_record *const *records)
 {
     struct journal_write *w = driver_new_write(d);
@@ -85,7 +85,7 @@ static void queue_write(struct journal_driver *d, const struct raft_write *in, s
         w->unit.install = w->install = take(d->installing);
         d->view.first = in->install.index + 1;
         if (in->truncate_from)
-            journal_ring_truncate(d->ring, 0); /* also what is below: it was never committed */
+            journal_ring_truncate(d->ring, 0); /* also the entries below: they were never committed */
     }
     if (in->truncate_from) {
         journal_ring_truncate(d->ring, in->truncate_from);
@@ -119,7 +119,7 @@ static void send_or_hold(struct journal_driver *d, const struct raft_send *send)
     }
     struct held_send *h = pool_alloc(&d->held_pool);
     if (!h)
-        return; /* a lost message */
+        return; /* the message is lost, which Raft tolerates */
     h->send = *send;
     list_push_back(&d->held, &h->link);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Hello: what two journals say to each other before anything else on a connection, and who is refused.
+ * The hello, which two journals exchange first on each connection, and the rules for refusing one.
  *
  *      dialer                                   acceptor
  *        peer_hello(channel, who, to whom) ------> journal_hello_check()
@@ -9,7 +9,7 @@
  * Between the two lies the handshake of all connections (rpc/rpc_handshake.h), in which both prove the cluster key.
  *
  * Refused: another cluster; another incarnation (one of the two is of an earlier incarnation); a
- * node that is not the one looked for; an unknown version. Membership is checked where it is known
+ * node that is not the expected one; an unknown version. Membership is checked where it is known
  * (journal_peer.c). Pure functions; messages: wire/messages_peer.def.
  */
 #pragma once
@@ -20,26 +20,27 @@
 #define PEER_VERSION_MIN 1
 #define PEER_VERSION_MAX 1
 
-/* What a connection is for; bulk never stands before what must be quick. Numbers are on the wire. */
+/* The purpose of a connection. Channels keep bulk data from delaying urgent messages. Numbers are on the wire. */
 enum peer_channel {
-    PEER_CONTROL = 1,  /* every message of the core but APPEND: heartbeats, votes, answers */
+    PEER_CONTROL = 1,  /* every message of the core but APPEND: heartbeats, votes, responses */
     PEER_ENTRIES = 2,  /* APPEND */
     PEER_SNAPSHOT = 3, /* the files of a state */
-    PEER_IDENTIFY = 4, /* only to ask for its id, or for the digest of a range of its log: answered, then closed */
+    PEER_IDENTIFY = 4, /* requests only the node's id, or a digest of its log; closed after the response */
 };
 #define PEER_CHANNELS 5
 
 /* Bits of `features`, which older journals leave 0. */
 enum peer_feature {
-    /* The sender is in the configuration of its log. So its incarnation was founded, and is no number that somebody gave to an
-     * empty log (cv-journal join --incarnation): only then does a node of an earlier incarnation give way. */
+    /* The sender is in the configuration of its log. So its incarnation was founded, and is not just a number that was
+     * given to an empty log (cv-journal join --incarnation). Only then does a node of an earlier incarnation give
+     * way. */
     PEER_IS_MEMBER = 1,
 };
 
 /* "control"; "unknown". Static storage. */
 const char *peer_channel_name(uint8_t channel);
 
-/* What one journal says of itself. */
+/* The identity that a journal sends in hellos. */
 struct journal_self {
     struct uuid cluster;
     uint64_t node;
@@ -48,24 +49,24 @@ struct journal_self {
     uint64_t features;   /* enum peer_feature */
 };
 
-/* Borrows from self. to: the node looked for, 0 any. */
+/* Fill in a hello, which borrows from self. to: the expected node; 0: any. */
 void journal_hello_fill(const struct journal_self *self, enum peer_channel channel, uint64_t to,
                         struct msg_peer_hello *ret);
 
-/* May the sender of this hello stay? Fills answer in any case (borrows from self; reason is static text). Errors, also
- * in answer->error: -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -ENXIO, -EPROTONOSUPPORT, -CV_BAD_MESSAGE. */
+/* Check a hello, and fill in the response in any case. It borrows from self, and its reason is static text. Errors,
+ * also in response->error: -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -ENXIO, -EPROTONOSUPPORT, -CV_BAD_MESSAGE. */
 int journal_hello_check(const struct journal_self *self, const struct msg_peer_hello *hello,
                         struct msg_peer_hello_response *response);
 
-/* What the other end said of itself, in its hello or its response: is it of a later incarnation of our cluster, which continues
- * without us? Returns its number; 0: no. */
+/* Takes the fields of the other end's hello or response. Returns its incarnation if that is a later one of our cluster,
+ * which continues without us; else 0. */
 uint32_t journal_hello_later(const struct journal_self *self, struct text cluster, uint32_t incarnation,
                              uint64_t features);
 
-/* Refuse with other words: membership, bounds. error: negative. */
+/* Put a refusal into the response, for other reasons such as membership or bounds. error is negative. */
 void journal_hello_refuse(struct msg_peer_hello_response *response, int error, const char *reason);
 
-/* The dialer's view of a response; *ret_reason is text for people on errors and borrows from answer or is static. Errors:
- * the acceptor's (-EPERM removed, ...), and those of journal_hello_check() as seen from here. */
+/* The dialer's check of a response. After an error, *ret_reason explains it; it borrows from the response or is static.
+ * Errors: the acceptor's (-EPERM removed, ...), and those of journal_hello_check() as seen from here. */
 int journal_hello_accept(const struct journal_self *self, uint64_t to, const struct msg_peer_hello_response *response,
                          struct text *ret_reason);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Metrics of cv-journal: rows in journal/driver/journal_metrics.def. Blocks: one for the loop, one for the log writer. */
+/*
+ * The metrics of cv-journal. Their rows are in journal/driver/journal_metrics.def. The loop and the log writer each
+ * have a block of counters.
+ */
 #pragma once
 
 #include "conf/metrics.h"

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Section "journal" of curvine.yaml: cv-journal: one Raft voter. Rows: journal/driver/journal_options.def. */
+/*
+ * The options of cv-journal: section "journal" of curvine.yaml. Their rows are in journal/driver/journal_options.def.
+ */
 #pragma once
 
 #include "conf/options.h"

@@ -95,7 +95,7 @@ void journal_ring_rewind(struct journal_ring *r)
         evict(r);
 }
 
-/* Make room for n contiguous bytes at head. Returns false when pinned records are in the way. */
+/* Make space for n contiguous bytes at head. Returns false when pinned records are in the way. */
 static bool make_space(struct journal_ring *r, uint64_t n)
 {
     for (;;) {
@@ -103,7 +103,7 @@ static bool make_space(struct journal_ring *r, uint64_t n)
             r->head = r->tail = 0;
             return n <= r->bytes;
         }
-        if (r->head > r->tail) { /* one piece: after it, or at 0 before it */
+        if (r->head > r->tail) { /* one used range: append after it, or wrap to 0 */
             if (r->head + n <= r->bytes)
                 return true;
             if (n < r->tail) {
@@ -158,7 +158,7 @@ int journal_ring_alloc_always(struct journal_ring *r, uint32_t size, struct jour
 void journal_ring_add(struct journal_ring *r, struct journal_record *record, uint64_t index, uint64_t term)
 {
     assert(record->pins && record->entry.index == 0);
-    if (r->first > r->last || index != r->last + 1) { /* the first one, or behind an installed snapshot */
+    if (r->first > r->last || index != r->last + 1) { /* the first entry, or after an installed snapshot */
         forget_up_to(r, r->last);
         r->first = index;
         r->last = index - 1;

@@ -7,7 +7,7 @@
  *                                                unless that is pinned (being written or sent)
  *      index    a table of the indexes that are in it, always one contiguous range up to the newest entry
  *
- * Memory: the bytes asked for, touched as they are used, and 1 MiB of table. Owner: one loop, except for the payload
+ * Memory: the configured bytes, touched as they are used, and 1 MiB of table. Owner: one loop, except for the payload
  * and the entry of a pinned record, which the log writer reads and whose chain it sets.
  */
 #pragma once
@@ -21,33 +21,34 @@ struct journal_ring;
 struct journal_record {
     struct journal_entry entry; /* data follows this struct; index 0: none given yet */
     uint32_t pins;
-    uint32_t allocated; /* bytes of the region it takes; 0: memory of its own */
-    uint64_t tag;       /* the user's */
+    uint32_t allocated; /* bytes that it takes of the region; 0: allocated separately */
+    uint64_t tag;       /* free for the caller's use */
     uint8_t data[];
 };
 
-/* bytes: of the region; at most bytes_max later. Errors: -ENOMEM. */
+/* bytes: the region's size, which may later grow to bytes_max. Errors: -ENOMEM. */
 int journal_ring_new(uint64_t bytes, uint64_t bytes_max, struct journal_ring **ret);
 struct journal_ring *journal_ring_free(struct journal_ring *r);
 
-/* Another size, at most bytes_max; takes effect as the ring turns. */
+/* Change the size, up to bytes_max. That takes effect as the ring wraps around. */
 void journal_ring_resize(struct journal_ring *r, uint64_t bytes);
 
-/* Nobody is likely to read the entries. Unless they are few or one is pinned, forget them, so that the next ones reuse their memory. */
+/* Call it when nobody is likely to read the entries. Unless they are few or one is pinned, it forgets them, so that the
+ * next ones reuse their memory. */
 void journal_ring_rewind(struct journal_ring *r);
 
-/* A record for a payload of size bytes, pinned once, without an index: data, op_count, data_crc and type are the
- * caller's to fill in. Errors: -CV_BUSY everything is pinned: push back. */
+/* Allocate a record for a payload of `size` bytes, pinned once and without an index. The caller fills in data,
+ * op_count, data_crc and type. Errors: -CV_BUSY everything is pinned: apply backpressure. */
 int journal_ring_alloc(struct journal_ring *r, uint32_t size, struct journal_record **ret);
 
-/* The same for what must not be refused (the core's own entries, few and small): memory of its own if need be.
- * Errors: -ENOMEM. */
+/* The same for the core's own entries, which are few and small and must not be refused. If need be, it allocates
+ * outside the ring. Errors: -ENOMEM. */
 int journal_ring_alloc_always(struct journal_ring *r, uint32_t size, struct journal_record **ret);
 
 /* Give a record its place in the log: the next index. */
 void journal_ring_add(struct journal_ring *r, struct journal_record *record, uint64_t index, uint64_t term);
 
-/* Entries from here on are gone. Records that are pinned stay readable for who pinned them. */
+/* Drop the entries from this index on. A pinned record stays readable until it is unpinned. */
 void journal_ring_truncate(struct journal_ring *r, uint64_t from);
 
 /* The record of an index, or NULL: not (any more) in memory. Pin it to keep it beyond this call. */
@@ -56,6 +57,6 @@ struct journal_record *journal_ring_find(const struct journal_ring *r, uint64_t 
 void journal_ring_pin(struct journal_ring *r, struct journal_record *record);
 void journal_ring_unpin(struct journal_ring *r, struct journal_record *record);
 
-/* Bytes that records take; that pinned ones take. */
+/* Return the bytes that all records take, and that the pinned ones take. */
 uint64_t journal_ring_used(const struct journal_ring *r);
 uint64_t journal_ring_pinned(const struct journal_ring *r);

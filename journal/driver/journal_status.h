@@ -5,13 +5,13 @@
 #include "base/text.h"
 #include "raft/raft.h"
 
-/* "leader"; "unknown". Static storage. */
+/* Returns "leader" and so on, or "unknown". Static storage. */
 const char *journal_role_name(uint8_t role);
 
-/* "batch"; "unknown". Static storage. */
+/* Returns "batch" and so on, or "unknown". Static storage. */
 const char *journal_entry_type_name(uint8_t type);
 
-/* "0123456789abcdef" into out; returns out. Nodes are shown like this everywhere. */
+/* Write the node's id as 16 hex digits, the form in which nodes are shown everywhere. Returns out. */
 char *journal_node_text(uint64_t node, char out[17]);
 
 /* Append one JSON object without its final brace: others add to it. Errors: -ENOMEM. */

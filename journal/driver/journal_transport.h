@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The interface between the driver and the network to the other voters. The driver hands out messages whose promises
- * are durable. The transport attaches entries when the wire can take them, and returns what it receives. With one
+ * are durable. The transport attaches entries when the wire can take them, and passes on what it receives. With one
  * voter the driver's transport is NULL and nothing is sent.
  *
  *      driver                            transport
@@ -18,9 +18,9 @@
 #include "raft/raft.h"
 
 struct journal_transport_ops {
-    /* A message that may leave now; borrowed for the call. Losing it is fine. */
+    /* Send a message now; it is borrowed for the call. The transport may lose it. */
     void (*send)(void *arg, const struct raft_message *message);
-    /* Who belongs to the cluster from now on, committed or not; borrowed for the call. */
+    /* Set the cluster's members, committed or not; conf is borrowed for the call. */
     void (*members)(void *arg, const struct raft_conf *conf);
     /* Append ,"transport":{...} to the status. May be NULL. Errors: -ENOMEM. */
     int (*status)(void *arg, struct buf *out);

@@ -32,11 +32,11 @@ static void run_written(struct loop_job *job)
     struct journal_write *first = container_of(job, struct journal_write, done);
     struct journal_writer *w = first->writer;
     struct list group = LIST_INIT(group);
-    list_append_all(&group, &first->group); /* the writes may be freed by who is told */
+    list_append_all(&group, &first->group); /* written() may free the writes */
     w->options.written(w->options.arg, &group);
 }
 
-/* Sync what was added, count, and tell the loop. */
+/* Sync the added writes, count them, and notify the loop. */
 static void finish_group(struct journal_writer *w, struct list *group)
 {
     if (list_empty(group))
@@ -100,7 +100,8 @@ static void write_all(struct journal_writer *w, struct list *taken)
     finish_group(w, &group);
 }
 
-/* Once a second: durable.mark when nothing is written, and how large the log and how full the disk is. */
+/* Write durable.mark when the log is idle, and once a second measure the log's size and the free space. Returns the
+ * time until the next call. */
 static uint64_t housekeeping(struct journal_writer *w)
 {
     uint64_t now = clock_ns(), due;

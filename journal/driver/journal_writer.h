@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The log writer: the one thread that writes the log. It makes one batch of all queued writes, syncs it once, and tells
- * the loop. The next group collects while that sync runs. So a lone write waits for nothing, many writes share a sync,
- * and the size of groups follows the speed of the disk.
+ * The log writer: the one thread that writes the log. It makes one batch of all queued writes, syncs it once, and
+ * notifies the loop. The next group collects while that sync runs. So a lone write waits for nothing, many writes share
+ * a sync, and the size of groups follows the speed of the disk.
  *
  *      loop:    journal_writer_push() ... push() ... push()             written(group)
  *                        |                                                 ^
@@ -18,7 +18,7 @@
 #include "journal/driver/journal_metrics.h"
 #include "journal/driver/journal_ring.h"
 
-/* One unit on its way. The pusher's until pushed, and again when it comes back in written(). */
+/* One write for the log writer. The loop owns it until the push, and again when it comes back in written(). */
 struct journal_write {
     struct list link;
     uint64_t seq;           /* of the core; 0 for compaction */
@@ -27,7 +27,7 @@ struct journal_write {
     struct journal_install *install;                        /* malloc'ed with all it points to, or NULL */
     struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX]; /* of records that the pusher pinned */
 
-    /* The writer's. */
+    /* Owned by the writer. */
     struct journal_writer *writer;
     uint64_t queued_ns;
     struct loop_job done; /* of the first of a group */
@@ -49,12 +49,12 @@ struct journal_writer_options {
 /* Errors: -ENOMEM, -EAGAIN. */
 int journal_writer_start(const struct journal_writer_options *options, struct journal_writer **ret);
 
-/* When everything pushed has come back. The log is closed by its owner. */
+/* Call it when all pushed writes have come back. The store's owner closes the log. */
 struct journal_writer *journal_writer_stop(struct journal_writer *w);
 
-/* Loop: give a write away. */
+/* On the loop: hand a write to the writer. */
 void journal_writer_push(struct journal_writer *w, struct journal_write *write);
 
-/* Any thread: as of a second ago, about. */
+/* Any thread. The values are about a second old. */
 uint64_t journal_writer_log_bytes(const struct journal_writer *w);
 uint64_t journal_writer_disk_free(const struct journal_writer *w);

@@ -22,9 +22,9 @@ static_assert((int)LINK_LEADER == (int)RAFT_LEADER && (int)LINK_FOLLOWER == (int
               "the link speaks the core's numbers");
 
 enum {
-    NEW_PEER_NS = 5 * NS_PER_S, /* to say what it is */
+    NEW_PEER_NS = 5 * NS_PER_S, /* a new connection must send its first message within this time */
     POLL_NS = 50 * NS_PER_MS,
-    POLL_GAP_MAX_NS = 2 * POLL_NS, /* what lies between two looks at most while our loop turns */
+    POLL_GAP_MAX_NS = 2 * POLL_NS, /* the longest time between two polls while our loop runs normally */
     VISIT_NS = 5 * NS_PER_S,
 };
 
@@ -32,7 +32,7 @@ static void start_accept(struct journal_link *l);
 
 /* ---- ending ---- */
 
-/* The master is gone. What it proposed and the core has not seen is void; the rest stays in the log. */
+/* Forget the master. Its proposals that the core has not seen are dropped; the others stay in the log. */
 static void detach(struct journal_link *l, bool dead)
 {
     loop_hook_cancel(l->options.loop, &l->propose);
@@ -49,7 +49,7 @@ static void conn_closed(struct rpc_conn *c, int reason, void *user)
     struct journal_link *l = p->l;
     if (p == l->master) {
         if (p->again && loop_now(l->options.loop) - l->visit.at_ns < VISIT_NS)
-            ; /* said before */
+            ; /* already logged */
         else if (reason == -CV_CLOSED || reason == -CV_STOPPING)
             log_info("the master (%s) is gone", rpc_conn_peer(c));
         else
@@ -64,7 +64,7 @@ static void conn_closed(struct rpc_conn *c, int reason, void *user)
 
 /* ---- attach ---- */
 
-/* A state after which the log continues lies beside the one the master has. */
+/* Returns whether the master's directory has an installed state after which the log continues. */
 static bool installed_is_there(struct journal_link *l, const struct msg_link_attach *m)
 {
     const char *name;
@@ -75,7 +75,7 @@ static bool installed_is_there(struct journal_link *l, const struct msg_link_att
     return asprintf(&path, TEXT_FMT "/%s", TEXT_ARG(m->directory), name) > 0 && access(path, F_OK) == 0;
 }
 
-/* Why this master cannot be attached: a code, and text for it. 0: it can. */
+/* Returns 0 if this master can be attached. Otherwise it returns an error, and explains it in *why. */
 static int check_attach(struct journal_link *l, const struct msg_link_attach *m, struct buf *why)
 {
     if (l->options.refuse) {
@@ -97,7 +97,7 @@ static int check_attach(struct journal_link *l, const struct msg_link_attach *m,
                          m->applied, v->first);
         return -CV_LOG_DAMAGED;
     }
-    journal_driver_reluctant(l->driver, false, false); /* it will say so */
+    journal_driver_reluctant(l->driver, false, false); /* the master will report that again */
     int r = journal_driver_applied(l->driver, m->applied, min(m->flushed, m->applied), m->can_lead);
     if (r == -CV_LOG_DAMAGED)
         (void)buf_printf(why,
@@ -139,7 +139,7 @@ static void remember_directory(struct journal_link *l, const struct msg_link_att
     l->state = state;
 }
 
-/* The same master with the same result a moment ago: it comes again and again, and was told of. */
+/* Returns whether the same master came with the same result a moment ago. Such retries are logged only once. */
 static bool visits_again(struct journal_link *l, uint64_t master, int result)
 {
     uint64_t now = loop_now(l->options.loop);
@@ -256,7 +256,7 @@ static int handle_masters(struct journal_link *l, const struct rpc_frame *f)
         ON(snapshot_ready, on_ready(l, &m))
         ON(install_done, on_install_done(l, &m))
     case MSG_link_attach: return -CV_BAD_MESSAGE;
-    default: return 0; /* of a newer master: nothing we rely on */
+    default: return 0; /* a message of a newer master, which we do not need */
     }
 }
 
@@ -342,9 +342,9 @@ static void start_accept(struct journal_link *l)
 
 /* ---- the clock ---- */
 
-/* Silence is counted in the time in which our own loop turned. A host with too much to do lets both stand still together, and
- * the beats that came meanwhile are read after this look: so a look adds no more than what it finds when all is well, and
- * whoever is judged silent was so in many turns of ours, each of which read what there was. */
+/* Silence counts only while our own loop runs. An overloaded host stalls both processes together, and the beats that
+ * came meanwhile are read only after this check. So one check adds at most POLL_GAP_MAX_NS. A master then counts as
+ * silent only after many iterations of our loop, each of which has read all that had arrived. */
 static void check_health(struct journal_link *l, uint64_t passed_ns)
 {
     struct link_session *s = &l->session;
@@ -379,7 +379,7 @@ static void on_poll_timer(struct loop_timer *timer)
     }
 }
 
-/* ---- what the driver tells ---- */
+/* ---- callbacks of the driver ---- */
 
 static void app_role(void *arg)
 {
@@ -419,7 +419,7 @@ const struct journal_app journal_link_app = {
     .read = app_read,
 };
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 DEFINE_CLEANUP(struct journal_link *, journal_link_free)
 

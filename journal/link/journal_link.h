@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Link: the journal's end of the connection to its master (wire/messages_link.def draws its course; the master's end is
- * master/core/master_link.h). A unix socket, mode 0660; who connects must be root, our user or our group. One master at a
- * time; one more connection carries its health.
+ * The link is the journal's end of the connection to its master (wire/messages_link.def draws its course; the master's
+ * end is master/core/master_link.h). A unix socket, mode 0660; the connecting process must be root, our user or our
+ * group. One master at a time; one more connection carries its health.
  *
- *      propose  ->  checked, into the ring  ->  at the end of the turn one step of the core for all that came
- *      core     ->  told in order of index: own entries as watermarks, all others with their payload, from the ring or,
+ *      propose  ->  checked, into the ring  ->  at the end of the iteration one step of the core for all that came
+ *      core     ->  sent in order of index: own entries as watermarks, all others with their payload, from the ring or,
  *                   far behind, from disk by a file thread
  *
- * Committed is told only as far as our own disk has it too, so what a master makes of it may become persistent at
- * once, and "committed" implies "durable".
+ * An entry is reported as committed only when our own disk has it too. So "committed" implies "durable", and the master
+ * may persist the entry's effects at once.
  *
  * Owner: the loop.
  */
@@ -21,31 +21,31 @@
 
 struct journal_link;
 
-/* Who moves snapshots; on the loop. */
+/* The link's callbacks to the snapshot transfer; on the loop. */
 struct journal_link_snapshots {
-    void (*attached)(void *arg); /* a master, maybe with another directory */
+    void (*attached)(void *arg); /* a master has attached, maybe with another directory */
     void (*ready)(void *arg, const struct msg_link_snapshot_ready *response);
 };
 
 struct journal_link_options {
     struct loop *loop;
-    const char *socket;    /* path of the unix socket; the file goes with the link */
-    uint64_t credit_bytes; /* proposed and not told committed at most */
+    const char *socket;    /* path of the unix socket; the link deletes it when it stops */
+    uint64_t credit_bytes; /* most bytes that are proposed and not yet reported as committed */
     uint64_t
-        silent_ms; /* a master without a sign of health while our loop turned for this long: leadership is given away */
+        silent_ms; /* hand over leadership if the master shows no health for this much of our loop's running time */
     struct uuid cluster;
     uint64_t node;
     uint32_t incarnation;
     const struct journal_link_snapshots *snapshots; /* NULL: none */
     void *snapshots_arg;
-    /* The master has heard that the cluster continues as a later incarnation. */
+    /* Runs when the master has learned that the cluster continues as a later incarnation. */
     void (*later)(void *arg, uint32_t incarnation, const char *who);
     void *later_arg;
     int refuse;         /* quarantine: every master is refused with this error; no driver */
     const char *reason; /* and this text; copied */
 };
 
-/* What the driver tells: journal_driver_options.app, with the link as its argument. */
+/* The callbacks for journal_driver_options.app, with the link as their argument. */
 extern const struct journal_app journal_link_app;
 
 /* Errors: -ENOMEM. */
@@ -56,23 +56,23 @@ struct journal_link *journal_link_free(struct journal_link *l);
 /* Listen. driver: NULL in quarantine. Errors: -EADDRINUSE another process listens there; errno. */
 int journal_link_start(struct journal_link *l, struct journal_driver *driver);
 
-/* The data directory of the master that attached last and what it uses in it (borrowed until the next attach), and whether
- * it still is there. Errors: -ENOENT none was. */
+/* Get the data directory of the master that attached last, and the name of its state in there. Both are borrowed until
+ * the next attach. Errors: -ENOENT no master has attached. */
 int journal_link_directory(const struct journal_link *l, const char **ret_directory, const char **ret_state);
 
-/* Ask the master for a checkpoint at or above index: ready() follows, unless the master goes away before.
- * Errors: -CV_CLOSED none is attached. */
+/* Request a checkpoint at or above index from the master. ready() follows, unless the master goes away before. Errors:
+ * -CV_CLOSED none is attached. */
 int journal_link_checkpoint(struct journal_link *l, uint64_t context, uint64_t index);
 
-/* Leadership is about to be given away: may the core hear of it? Not while a lease the master was told may be in use (T_min
- * at most): ask again. No lease is told in this term any more. */
+/* Call it before handing over leadership. Returns false while the master may still use its lease (T_min at most): then
+ * call it again. The master gets no further lease in this term. */
 bool journal_link_let_go(struct journal_link *l);
 
-/* The log continues after a state that was installed: the master is told to use it. */
+/* Notify the master that a state was installed, after which the log continues. */
 void journal_link_installed(struct journal_link *l);
 
-/* From now on every master is refused, the one that is attached too: error, reason (copied) as in the options. */
+/* Refuse every master from now on, also the attached one. error and reason (copied) are as in the options. */
 void journal_link_refuse(struct journal_link *l, int error, const char *reason);
 
-/* Refuse, disconnect; stopped() when nothing is in flight. */
+/* Stop accepting, and disconnect. stopped() runs when nothing is in flight. */
 void journal_link_stop(struct journal_link *l, void (*stopped)(void *arg), void *arg);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Linearizable reads and administration over the link. */
+/* Serves the master's linearizable reads and administrative commands. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,7 +14,7 @@ void link_read_respond(struct journal_link *l, uint64_t number, uint64_t index, 
 {
     uint64_t at = number % LINK_READS_MAX;
     if (l->reads[at].generation != l->generation || !link_has_master(l))
-        return; /* asked by a master that is gone */
+        return; /* the master that sent it is gone */
     struct msg_link_read_index m = {.context = l->reads[at].context, .index = index, .error = (uint32_t)-result};
     link_send(l, MSG_link_read_index, &m);
 }
@@ -41,7 +41,8 @@ static uint32_t full_voters(const struct raft_conf *conf, uint64_t without)
     return n;
 }
 
-/* With one full voter its loss is the loss of the namespace: only on purpose. */
+/* Losing the only full voter loses the namespace. So a change that leaves one needs --force, and one that leaves none
+ * is refused. */
 static int guard(const struct journal_link *l, const struct msg_link_admin *m, enum raft_conf_op op, struct buf *out)
 {
     const struct raft_conf *conf = journal_driver_conf(l->driver);
@@ -61,7 +62,7 @@ static int guard(const struct journal_link *l, const struct msg_link_admin *m, e
     return -EPERM;
 }
 
-/* Why the core refuses, in words; what to type is the command's to say. */
+/* Explain why the core has refused. The cv command adds what to type. */
 static void explain(int r, enum raft_conf_op op, struct buf *out)
 {
     switch (-r) {
@@ -139,7 +140,7 @@ static int admin_status(struct journal_link *l, const struct msg_link_admin *m, 
     return journal_driver_status(l->driver, out);
 }
 
-/* Answered when it is known. */
+/* The response is sent later, unless the address is our own. */
 static int admin_identify(struct journal_link *l, const struct msg_link_admin *m, struct buf *out)
 {
     if (m->address.n == 0 || m->address.n >= RAFT_ADDRESS_SIZE)
@@ -154,7 +155,7 @@ static int admin_identify(struct journal_link *l, const struct msg_link_admin *m
     return r < 0 ? r : -EINPROGRESS;
 }
 
-/* What entries from..to come to in the log of the member node. Answered when it is known. */
+/* Get the digest of the entries from..to in the log of the member `node`. The response is sent later. */
 static int admin_digest(struct journal_link *l, const struct msg_link_admin *m, struct buf *out)
 {
     const struct raft_conf *conf = journal_driver_conf(l->driver);
@@ -171,7 +172,7 @@ static int admin_digest(struct journal_link *l, const struct msg_link_admin *m, 
     return r < 0 ? r : -EINPROGRESS;
 }
 
-/* The grammar: one word; node and address as the command needs them. */
+/* A command is one word. The message has its node and address, where it needs them. */
 static const struct {
     const char *command;
     int (*run)(struct journal_link *l, const struct msg_link_admin *m, struct buf *out);

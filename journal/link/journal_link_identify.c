@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Questions that this journal asks another one for its master: who is at an address (identify), and what is the digest
- * of your entries (digest)? The leader's journal asks itself, because it must be able to reach a new member, and
- * because it knows members without a master. Each question has a connection of its own, which is closed after the
- * answer.
+ * Requests that this journal sends to another one for its master: which node is at an address (identify), and the
+ * digest of its entries (digest). The leader's journal sends them itself, because it must be able to reach a new
+ * member, and because it knows members without a master. Each request has its own connection, which is closed after the
+ * response.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Link: what its sources share. Each line calls those below it:
+ * The internals that the link's files share. Each line calls those below it:
  *
  *      journal_link.c           connections, attaching
  *      journal_link_notify.c      entries and watermarks to the master
  *      journal_link_lease.c     the role and its lease, and how leases end
  *      journal_link_propose.c   proposals into the log     journal_link_admin.c     administration, reads
- *                                                          journal_link_identify.c  questions to other journals
+ *                                                          journal_link_identify.c  requests to other journals
  *      journal_link_master.c    messages to the master, the end of its connection and of the link
  */
 #pragma once
@@ -24,7 +24,7 @@ enum {
     LINK_RANGES_MAX = 64,
     LINK_READS_MAX = 1024,
     LINK_SEND_BYTES = 1 << 20,  /* of one entries message, about */
-    LINK_HAND_OVER_MS = 3000,   /* for another voter to take the lead before clients hear that the disk is full */
+    LINK_HAND_OVER_MS = 3000,   /* for another voter to take over, before clients learn that the disk is full */
     LINK_BEHIND_ENTRIES = 4096, /* seconds of work for a master, if the batches are full */
 };
 
@@ -44,27 +44,27 @@ struct link_range {
     uint64_t first, last;
 };
 
-/* One attached master: all zero between two. */
+/* The state of the attached master. All zero while there is none. */
 struct link_session {
     uint64_t master;    /* its number */
     uint64_t silent_ns; /* without a sign of health; see check_health() */
     bool silent;
 
-    /* What it was told of the role. */
+    /* The role as it was last sent to the master. */
     uint64_t role_term, role_leader, lease_until_ns, start_index;
     char leader_address[RAFT_ADDRESS_SIZE];
     uint8_t role;
     bool credited;          /* link_credit was sent */
-    uint8_t disk_reported;  /* and what it said of disks: enum link_disk_flag */
-    uint32_t roles_unacked; /* link_role sent and not answered */
+    uint8_t disk_reported;  /* and its disk flags: enum link_disk_flag */
+    uint32_t roles_unacked; /* link_role messages that are not acknowledged yet */
 
-    /* Proposals: taken, not yet in the log. */
+    /* Proposals that are accepted, but not in the log yet. */
     uint64_t next_sequence;
     bool refused; /* until link_role_seen */
     struct journal_record *pending[LINK_CREDIT_ENTRIES];
     uint32_t pending_head, pending_count;
 
-    /* In the log, not told committed. */
+    /* Proposals that are in the log, but not reported as committed yet. */
     struct link_range ranges[LINK_RANGES_MAX];
     uint32_t range_count;
     struct {
@@ -74,7 +74,7 @@ struct link_session {
     uint32_t inflight_entries;
     uint64_t inflight_bytes; /* pending ones too */
 
-    /* Told. */
+    /* What was sent to the master. */
     uint64_t sent; /* entries up to here */
     uint64_t sent_durable;
     uint64_t sent_committed;
@@ -85,13 +85,13 @@ struct link_session {
     uint32_t frame_head, frame_count;
     uint64_t window; /* bytes of them */
     uint64_t applied, flushed;
-    bool can_lead;         /* says the master */
+    bool can_lead;         /* as the master reports */
     uint8_t unfit;         /* and why it cannot: enum link_unfit */
-    bool core_can_lead;    /* and should, as the core was told: false only when no lease is left */
-    bool install_reported; /* that it has to use another state, see journal_link_installed() */
+    bool core_can_lead;    /* what the core knows: it can and should lead; false only when no lease is left */
+    bool install_reported; /* the master knows that it must use another state: journal_link_installed() */
 };
 
-/* Something a person asked for that would end our leadership: it waits until no lease is left. */
+/* An operator's command that would end our leadership. It waits until no lease is left. */
 struct link_wish {
     bool waits;
     uint64_t generation;
@@ -105,7 +105,7 @@ struct journal_link {
     struct journal_driver *driver;
     int fd;
     struct io_op accept;
-    struct loop_timer poll_timer; /* connections that say nothing, health, held proposals */
+    struct loop_timer poll_timer; /* for silent connections, health and held proposals */
     uint64_t checked_ns;
     struct list peers;
     uint32_t peer_count;
@@ -116,7 +116,7 @@ struct journal_link {
         uint64_t master, at_ns;
         int result;
     } visit;
-    uint64_t generation; /* counts attaches: answers of earlier ones are void */
+    uint64_t generation; /* counts attaches: responses for earlier masters are dropped */
     struct loop_hook propose;
     bool proposing;
 
@@ -129,13 +129,13 @@ struct journal_link {
     } disk;
     struct list identifies; /* struct link_identify: dials under way */
     uint32_t identify_count;
-    struct { /* linearizable reads the core knows by their place here */
+    struct { /* linearizable reads; the core knows each by its place here */
         uint64_t context, generation;
     } reads[LINK_READS_MAX];
     uint64_t read_next;
 
     /* journal_link_lease.c */
-    uint64_t lease_reported_ns; /* the latest that any master was told */
+    uint64_t lease_reported_ns; /* the latest lease end that any master got */
     uint64_t lease_over_term;   /* no leases any more in this term */
     struct link_wish wish;
     uint64_t low_since_ns; /* since when we lead with a disk that is nearly full; 0: we do not */
@@ -168,7 +168,7 @@ void link_drop_master(struct journal_link *l, int reason, const char *what);
 /* Something that was in flight has ended: if it was the last, the link has stopped. */
 void link_finish_stop(struct journal_link *l);
 
-/* Answer what was asked by link_admin. */
+/* Respond to a link_admin. */
 void link_admin_respond(struct journal_link *l, uint64_t context, int result, const struct buf *text);
 
 /* ---- journal_link_propose.c ---- */
@@ -176,7 +176,7 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
 void link_on_role_seen(struct journal_link *l);
 void link_propose_pending(struct journal_link *l);
 void link_drop_pending(struct journal_link *l);
-/* All that wait were executed under a role we no longer have. */
+/* Refuse all waiting proposals, since they were executed under a role that we no longer have. */
 void link_refuse_pending(struct journal_link *l);
 void link_propose_hook(struct loop_hook *hook);
 void link_send_credit(struct journal_link *l);
@@ -188,21 +188,21 @@ void link_on_applied(struct journal_link *l, const struct msg_link_applied *m);
 
 /* ---- journal_link_lease.c ---- */
 
-/* Role, leader and lease, if any of them is another than it was told last. */
+/* Send role, leader and lease to the master, if any of them has changed. */
 void link_send_role(struct journal_link *l);
 
-/* Leases are over in this term. Returns whether none is left that the master could use: only then may the core hear of
- * what ends this leadership; otherwise ask again (link_check_leases). */
+/* Grant no more leases in this term. Returns whether the master has none left. Only then may the core get an input that
+ * ends this leadership; otherwise call it again (link_check_leases). */
 bool link_lease_end(struct journal_link *l);
 
-/* Do it, or keep it until it may be done; then link_on_admin(). */
+/* Run the command by link_on_admin(): now, or when no lease is left if it ends our leadership. */
 void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m);
 
-/* The watermarks to the core, and that the master cannot lead if so and no lease is left. Errors: of
+/* Pass the watermarks to the core. That the master cannot lead is passed only when no lease is left. Errors: of
  * journal_driver_applied(). */
 int link_notify_app(struct journal_link *l);
 
-/* The master is gone. dead: by its own end. */
+/* The master is gone. dead: it has closed the connection itself. */
 void link_lease_gone(struct journal_link *l, bool dead);
 void link_lease_back(struct journal_link *l);
 void link_check_leases(struct journal_link *l);
@@ -213,7 +213,7 @@ void link_read_respond(struct journal_link *l, uint64_t context, uint64_t index,
 void link_on_admin(struct journal_link *l, const struct msg_link_admin *m);
 
 /* ---- journal_link_identify.c ---- */
-/* Who is at the message's address, node if that is not 0; with a range (to not 0): and what does it come to there (here, if
- * node is this one)? Answered later. Errors: -CV_BUSY. */
+/* Find out which node is at the message's address; it must be m->node unless that is 0. With a range (m->to not 0), get
+ * the digest of that range there, or here if m->node is this node. The response is sent later. Errors: -CV_BUSY. */
 int link_identify(struct journal_link *l, const struct msg_link_admin *m);
 void link_identify_stop(struct journal_link *l);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the master is told of its role and its lease, and how leases end. The master answers reads by itself until the
- * lease it was told runs out, and it learns of a shorter one only when it reads that message. So this leader may give
- * up its promise to be the only one no earlier than the last lease it has told runs out (6.4.1). That holds for a
- * transfer, its own demotion or removal, a stop, and for a hand-over because the master is silent or disconnected or a
- * disk is full or slow. From the first such wish on the master gets no new lease in this term, and the wish waits, T_min
- * at most. Meanwhile this node still leads, and asks a majority for each read.
+ * Sends the master its role and its lease, and ends leases. The master serves reads by itself until its lease runs out,
+ * and it learns of a shorter one only when it reads that message. So this node must remain the only leader until the
+ * last lease that it has sent runs out (Raft dissertation, 6.4.1). That holds for a transfer, its own demotion or
+ * removal, a stop, and for a hand-over because the master is silent or disconnected or a disk is full or slow. From the
+ * first such wish on the master gets no new lease in this term, and the wish waits, T_min at most. Meanwhile this node
+ * still leads, and confirms each read with a majority.
  *
- *      wish ---> link_role(lease 0) ... the lease told last runs out ---> core
+ *      wish ---> link_role(lease 0) ... the lease sent last runs out ---> core
  *
  * A master that ended its connection uses no lease: it is dead, or has stopped serving. Nor does one that stops and
  * says so (lease_back). With one member nobody can take over, so the lease has no end; it ends when a second member is
@@ -21,8 +21,8 @@
 #include "base/log.h"
 #include "journal/link/journal_link_internal.h"
 
-/* A master that gave no sign for half the time after which it is taken for silent gets no longer lease than it has: that is
- * over, then, when leadership shall go. */
+/* A master that has been silent for half of silent_ms gets no extension of its lease. So that lease is over when
+ * leadership has to move. */
 static uint64_t longest_lease(const struct journal_link *l)
 {
     const struct link_session *s = &l->session;
@@ -32,7 +32,7 @@ static uint64_t longest_lease(const struct journal_link *l)
     return min(v->lease_until_ns, s->role_term == v->term ? s->lease_until_ns : 0);
 }
 
-/* What the master may be told as lease_until_ns now; noted as told. */
+/* Returns the lease_until_ns that the master may get now, and records it as sent. */
 static uint64_t lease(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
@@ -82,7 +82,7 @@ bool link_lease_end(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
     if (v->role != RAFT_LEADER || v->members <= 1)
-        return true; /* (a learner may be a voter in a moment) */
+        return true; /* members, not voters: a learner may be a voter in a moment */
     if (l->lease_over_term != v->term) {
         l->lease_over_term = v->term;
         if (link_has_master(l))
@@ -103,10 +103,10 @@ bool journal_link_let_go(struct journal_link *l)
     return link_lease_end(l);
 }
 
-/* ---- wishes of people ---- */
+/* ---- commands of operators ---- */
 
-/* Does it end our promise? The core knows what 0 is in a transfer; of changes those of ourselves do. */
-static bool lets_go(const struct journal_link *l, const struct msg_link_admin *m)
+/* Returns whether the command ends our leadership: any transfer, and our own demotion or removal. */
+static bool ends_leadership(const struct journal_link *l, const struct msg_link_admin *m)
 {
     bool leaves = text_equal(m->command, TEXT("demote")) || text_equal(m->command, TEXT("remove"));
     return text_equal(m->command, TEXT("transfer")) || (leaves && m->node == l->options.node);
@@ -121,7 +121,7 @@ static void refuse(struct journal_link *l, const struct msg_link_admin *m, int e
 void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m)
 {
     struct link_wish *w = &l->wish;
-    if (!lets_go(l, m) || link_lease_end(l)) {
+    if (!ends_leadership(l, m) || link_lease_end(l)) {
         link_on_admin(l, m);
         return;
     }
@@ -172,8 +172,8 @@ static bool is_able(const struct journal_link *l)
     return can && !s->silent && !is_behind(l);
 }
 
-/* With one of its disks nearly full a node will soon have to refuse, or to stand, and one that cannot read all has errors to
- * give: then another should lead. */
+/* Returns whether another node should lead, because this one gives errors. With a nearly full disk it will soon refuse
+ * writes or stall, and with a damaged database some reads fail. */
 static bool gives_errors(const struct journal_link *l)
 {
     return link_disk_is_low(l) || l->session.unfit == LINK_UNFIT_DAMAGE;
@@ -191,7 +191,7 @@ int link_notify_app(struct journal_link *l)
     bool fit = should_lead(l);
     if (fit || link_lease_end(l))
         s->core_can_lead = fit;
-    /* Because of a disk it only should not. */
+    /* With a disk problem the node can still lead, but should not. */
     bool reluctant = !s->core_can_lead && is_able(l);
     journal_driver_reluctant(l->driver, reluctant && gives_errors(l), reluctant && !gives_errors(l));
     return journal_driver_applied(l->driver, s->applied, s->flushed, s->core_can_lead || reluctant);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tells the master what is committed, in order of index: a watermark for its own entries, the payload for all others.
- * Payloads come from the ring; a master that is far behind gets them from disk, a piece at a time, read by a file
- * thread. At most bound(journal_link_bytes) bytes are on their way, so a slow master fills no queue of ours.
+ * Reports committed entries to the master, in order of index: a watermark for the entries that it has proposed itself,
+ * the payload for all others. Payloads come from the ring; a master that is far behind gets them from disk, a piece at
+ * a time, read by a file thread. At most bound(journal_link_bytes) bytes are on their way, so a slow master fills no
+ * queue of ours.
  */
 #include <assert.h>
 #include <errno.h>
@@ -12,9 +13,9 @@
 #include "base/log.h"
 #include "journal/link/journal_link_internal.h"
 
-/* ---- own entries ---- */
+/* ---- entries that the master has proposed ---- */
 
-/* Own entries first..last are told, or gone. */
+/* Release the credit of the master's entries first..last, which were reported as committed, or truncated. */
 static void release_proposed(struct journal_link *l, uint64_t first, uint64_t last, bool committed)
 {
     struct link_session *s = &l->session;
@@ -48,7 +49,8 @@ void link_send_truncated(struct journal_link *l, uint64_t from)
         link_send(l, MSG_link_truncate, &m);
 }
 
-/* Committed own entries at the head of what is to be told. Returns whether there were any. */
+/* If the master has proposed the next entries itself, advance `sent` over them, up to limit. They need no payload.
+ * Returns whether there were any. */
 static bool send_proposed_entries(struct journal_link *l, uint64_t limit)
 {
     struct link_session *s = &l->session;
@@ -66,7 +68,7 @@ static bool send_proposed_entries(struct journal_link *l, uint64_t limit)
     return true;
 }
 
-/* ---- others' entries ---- */
+/* ---- other entries ---- */
 
 static void send_entries(struct journal_link *l, const struct journal_entry *const *entries, uint32_t count)
 {
@@ -122,7 +124,7 @@ static void disk_done(struct io_op *op, int result)
         if (l->stopping)
             link_finish_stop(l);
         else
-            link_notify(l); /* another master may wait for its own */
+            link_notify(l); /* a newer master may be waiting for its read */
         return;
     }
     if (r < 0) {
@@ -139,7 +141,7 @@ static void disk_done(struct io_op *op, int result)
     link_notify(l);
 }
 
-/* Entries from..to, as far as one message goes. Returns false when it must be continued later. */
+/* Send the entries from..to, as many as fit one message. Returns false when the sending must continue later. */
 static bool send_foreign_entries(struct journal_link *l, uint64_t from, uint64_t to)
 {
     struct link_session *s = &l->session;
@@ -182,7 +184,7 @@ static void send_committed(struct journal_link *l)
     link_send(l, MSG_link_committed, &m);
 }
 
-/* Own entries that are on our disk and not committed. */
+/* Report the master's entries that are on our disk, but not committed yet. */
 static void send_durable(struct journal_link *l)
 {
     struct link_session *s = &l->session;
@@ -195,8 +197,8 @@ static void send_durable(struct journal_link *l)
     link_send(l, MSG_link_durable, &m);
 }
 
-/* What the master has to be told first is not in the log any more: a state from another master is in its place, or soon
- * will be. */
+/* The next entry that the master needs is no longer in the log. Have it use the installed state instead, once there is
+ * one. */
 static void send_install(struct journal_link *l)
 {
     struct link_session *s = &l->session;

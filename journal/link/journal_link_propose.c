@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Proposals of the master: from its connection into the ring, and at the end of the loop's turn all together into the
- * core. A proposal waits here, bounded by the credit, while the core cannot take it: a transfer is under way, too much
- * is not yet durable, or the disk is nearly full. A proposal that was executed under another term is refused, and so
- * are all that follow, until the master has answered the change of role.
+ * Takes the master's proposals from its connection into the ring, and passes them to the core together at the end of
+ * the loop's iteration. A proposal waits here, bounded by the credit, while the core cannot take it: a transfer is
+ * under way, too much is not yet durable, or the disk is nearly full. A proposal that was executed under another term
+ * is refused, and so are all that follow, until the master has acknowledged the change of role.
  */
 #include <assert.h>
 
@@ -24,7 +24,7 @@ static struct journal_metrics *metrics(struct journal_link *l)
     return journal_driver_metrics(l->driver);
 }
 
-/* Executed under the role the master knows, and is that role still ours? */
+/* Returns whether the master has acknowledged its role, and this node still leads in that term. */
 static bool may_propose(const struct journal_link *l, uint64_t term)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
@@ -130,7 +130,7 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
     loop_at_iteration_end(l->options.loop, &l->propose);
 }
 
-/* Note entries as the master's own. Returns false when there are too many ranges (it then waits). */
+/* The master's entries are noted as ranges. While all ranges are in use, proposals wait. */
 static bool can_propose_more(const struct link_session *s)
 {
     return s->range_count < LINK_RANGES_MAX;
@@ -192,8 +192,9 @@ void link_propose_hook(struct loop_hook *hook)
     link_propose_pending(container_of(hook, struct journal_link, propose));
 }
 
-/* What full disks mean to the master. With other voters nothing is refused at once: one with room takes the lead meanwhile
- * (should_lead() in journal_link_lease.c), and no client hears of it. Whoever still leads after that is the only one who can. */
+/* Returns the disk flags for the master. With other voters nothing is refused at once: one with space takes over
+ * meanwhile (should_lead() in journal_link_lease.c), and no client notices. A node that still leads after that is the
+ * only one that can. */
 static uint8_t disk_flags(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
@@ -207,7 +208,7 @@ static uint8_t disk_flags(struct journal_link *l)
     return (low && only ? LINK_DISK_REFUSE : 0) | (v->disk_low ? LINK_DISK_JOURNAL : 0);
 }
 
-/* Once, and when disks get full or are so no longer. */
+/* Sends the credit once, and again whenever the disk flags change. */
 void link_send_credit(struct journal_link *l)
 {
     struct link_session *s = &l->session;

@@ -38,7 +38,7 @@ static int start_listening(struct journal_peers *p, bool at_start)
     return 0;
 }
 
-/* One configuration or none: the core decides alone, or waits to be added. */
+/* Connect to the members. A node listens only if it has fellow members, waits to be added, or was founded again. */
 static void set_members(struct journal_peers *p, const struct raft_conf *conf)
 {
     uint64_t self = p->options.self.node;
@@ -136,7 +136,7 @@ void journal_peers_gauges(const struct journal_peers *p, struct journal_gauges *
     ret->lag_entries = (int64_t)atomic_load_explicit(&p->lag_entries, memory_order_relaxed);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 DEFINE_CLEANUP(struct journal_peers *, journal_peers_free)
 
@@ -217,7 +217,7 @@ void journal_peers_leave(struct journal_peers *p, uint32_t later)
     }
 }
 
-/* ---- questions ---- */
+/* ---- getters ---- */
 
 uint16_t journal_peers_port(const struct journal_peers *p)
 {

@@ -3,15 +3,15 @@
  * The network between the voters, behind journal_transport.h: TCP, frames of wire/frame.h, hello first
  * (journal_hello.h).
  *
- *      core --send--> CONTROL connection: heartbeats, votes, answers          each node makes both connections to every
+ *      core --send--> CONTROL connection: heartbeats, votes, replies          each node makes both connections to every
  *                     ENTRIES connection: APPEND, entries attached when       other node, so a heartbeat never waits
  *                     the wire can take them, from memory or, for a           behind entries
  *                     peer that is far behind, from disk by a file thread
  *      wire --------> decoded, from the node that said hello, of our cluster and incarnation --> journal_driver_message
  *
  * Each node dials every other member of its newest configuration, with backoff. It sends on its own connections. While
- * those are missing (an address does not work, or this node does not know the configuration yet), it answers on the
- * ones the other node made. The core hears of messages only, never of connections: one that breaks costs the messages
+ * those are missing (an address does not work, or this node does not know the configuration yet), it responds on the
+ * ones the other node made. The core knows only messages, not connections. A connection that breaks costs the messages
  * on it and nothing else.
  *
  * Bounds per peer: CONTROL 64 KiB queued, then messages are dropped; ENTRIES 256 messages waiting (fixed size), 1 MiB
@@ -20,7 +20,7 @@
  * hello.
  *
  * A node listens once it has fellow members or waits to be added. A single voter opens no port, unless
- * force-new-cluster made it single: then the former members come back and must hear that the cluster continues without
+ * force-new-cluster made it single: then the former members come back and must learn that the cluster continues without
  * them.
  *
  * Owner: the loop.
@@ -47,16 +47,16 @@ struct journal_peers_options {
     struct journal_self self; /* address: not needed */
     const char *listen;       /* address without port */
     uint16_t port;            /* 0: any */
-    uint32_t election_ms;     /* connections whose peer acknowledges nothing for twice this, a second at least, end */
+    uint32_t election_ms;     /* a connection ends after twice this, at least 1 s, without an acknowledgement */
 
-    /* A connection of channel PEER_SNAPSHOT from a member: the callee's, which sets its ops. NULL: refused. */
+    /* Takes a member's PEER_SNAPSHOT connection, and must set its ops. NULL: such connections are refused. */
     void (*snapshot)(void *arg, struct rpc_conn *conn, uint64_t node);
     void *snapshot_arg;
 
-    /* A voter of a later incarnation of our cluster answered at this address, or came from it. May be told again. */
+    /* Runs when the node at this address is a voter of a later incarnation of our cluster. It may run repeatedly. */
     void (*later)(void *arg, uint32_t incarnation, const char *address);
     void *later_arg;
-    bool founded_again; /* former members may look for us: listen also as the only voter */
+    bool founded_again; /* former members may dial us, so listen even as the only voter */
 };
 
 /* journal_driver_options.transport, with the peers as its argument. */
@@ -71,13 +71,14 @@ struct journal_peers *journal_peers_free(struct journal_peers *p);
 /* After the driver's start. Errors: -EADDRINUSE and others of net_listen(). */
 int journal_peers_start(struct journal_peers *p, struct journal_driver *driver);
 
-/* The cluster continues without us, as that incarnation: no message of the core is sent or taken any more. Nodes that connect are told. */
+/* The cluster continues without us, as that incarnation: no message of the core is sent or taken any more. Nodes that
+ * connect are notified of that. */
 void journal_peers_leave(struct journal_peers *p, uint32_t later);
 
 /* Nothing is sent or received from now on; stopped() when nothing is in flight. Before the driver's stop. */
 void journal_peers_stop(struct journal_peers *p, void (*stopped)(void *arg), void *arg);
 
-/* Fill in a dial to a member for a channel of one's own: everything but done. Errors: -ENOENT not a member. */
+/* Fill in a dial to a member for the caller's own connection: every field but done. Errors: -ENOENT not a member. */
 int journal_peers_dial(struct journal_peers *p, uint64_t node, enum peer_channel channel, struct journal_dial *d);
 
 /* The port we listen on; 0: none. */

@@ -96,7 +96,7 @@ void peer_on_frame(struct peer *peer, enum peer_channel channel, struct rpc_conn
     counter_add(&metrics->peer_messages_in, 1);
     int r = peer_decode(&p->options.self, peer->id, f, entries, &m);
     if (r == -CV_UNKNOWN_MESSAGE)
-        return; /* of a newer version: any message may be lost */
+        return; /* a newer version's message; any message may be lost */
     if (r == 0)
         r = journal_driver_message(p->driver, &m);
     if (r == -CV_BAD_MESSAGE || r == -CV_BAD_CHECKSUM) {
@@ -109,7 +109,7 @@ void peer_on_frame(struct peer *peer, enum peer_channel channel, struct rpc_conn
     }
 }
 
-/* ---- the end ---- */
+/* ---- stopping ---- */
 
 uint32_t peers_silent_ms(const struct journal_peers *p)
 {

@@ -16,10 +16,10 @@
 
 enum { HELLO_NS = 3 * NS_PER_S, HELLO_BODY_MAX = 4096, REFUSED_LOG_NS = 60 * NS_PER_S, QUESTION_NS = 10 * NS_PER_S };
 
-/* What a range of our log comes to, asked for by hello; outlives the connection it came by. */
+/* A request, in a hello, for the digest of a range of our log. It may outlive its connection. */
 struct peer_question {
     struct journal_peers *p;
-    struct peer_in *in; /* NULL: it is gone */
+    struct peer_in *in; /* NULL: the connection is gone */
     struct journal_digest_job job;
 };
 
@@ -51,8 +51,9 @@ static void note_refused(struct journal_peers *p, uint64_t node, const char *fro
     counter_add(&journal_driver_metrics(p->driver)->peer_refused, 1);
 }
 
-/* Only a leader, or who saw it leave by a committed configuration, can tell that somebody is no member: a follower may
- * lack the very entries that made the caller one (4.1), and must take them from whoever leads. */
+/* Only a leader, or a node that saw the dialer removed by a committed configuration, knows that the dialer is no
+ * member. A follower may lack the very entries that added it (Raft dissertation, 4.1), and must take them from
+ * whichever node leads. */
 static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_response *response)
 {
     const struct raft_conf *conf = journal_driver_conf(p->driver);
@@ -80,7 +81,7 @@ static void send_response(struct peer_in *in, const struct msg_peer_hello_respon
         rpc_conn_close(in->conn, r);
 }
 
-/* The connection of this channel is this one from now on: the earlier one is dead, or the peer gave it up. */
+/* Make `in` the peer's incoming connection for this channel. An earlier one is dead, or the peer has given it up. */
 static void settle(struct peer_in *in, struct peer *peer, enum peer_channel channel)
 {
     if (peer->in[channel]) {
@@ -106,7 +107,7 @@ static void forget_in(struct peer_in *in)
     free(in);
 }
 
-/* ---- what do your entries come to? ---- */
+/* ---- requests for digests ---- */
 
 static void respond_to_digest_query(struct peer_in *in, const struct journal_digest *d, int result)
 {
@@ -151,7 +152,7 @@ static void start_question(struct peer_in *in, uint64_t from, uint64_t to)
     q->in = in;
     q->job = (struct journal_digest_job){.digest = {.from = from, .to = to}, .done = question_done};
     in->question = q;
-    in->since_ns = clock_ns() + QUESTION_NS; /* who asks gives up before */
+    in->since_ns = clock_ns() + QUESTION_NS; /* the dialer gives up earlier */
     p->question_count++;
     journal_digest_start(p->options.loop, p->driver, &q->job);
 }
@@ -173,7 +174,7 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
                                                 text_of(rpc_conn_peer(in->conn))});
     uint32_t later = journal_hello_later(&p->options.self, hello.cluster, hello.incarnation, hello.features);
     if (p->later && r != -CV_WRONG_CLUSTER) {
-        response.incarnation = p->later; /* what we were told they are told, too */
+        response.incarnation = p->later; /* pass on the incarnation that we learned */
         journal_hello_refuse(&response, r = -CV_WRONG_INCARNATION,
                              "the cluster was founded again without this journal: it must rejoin as a new member");
     }
@@ -243,7 +244,7 @@ static const struct rpc_conn_ops in_ops = {.frame = in_frame, .closed = in_close
 
 /* ---- accept ---- */
 
-/* Connections that say nothing must not keep a voter out: the oldest makes room. */
+/* Silent connections must not keep a voter out, so close the oldest. */
 static bool evict_stranger(struct journal_peers *p)
 {
     list_for_each (e, &p->in) {
@@ -294,7 +295,7 @@ static void accepted(struct io_op *op, int result)
     if (p->stopping)
         peers_finish_stop(p);
     else if (result >= 0 || result == -ECONNABORTED || result == -EINTR)
-        peers_start_accept(p); /* otherwise in a second */
+        peers_start_accept(p); /* otherwise the timer retries in a second */
 }
 
 void peers_start_accept(struct journal_peers *p)

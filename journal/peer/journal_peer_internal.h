@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Peers: what their sources share. Each line calls those below it:
+ * The internals that the files of journal_peer.h share. Each line calls those below it:
  *
- *      journal_peer.c        members, listening, life      journal_peer_status.c
+ *      journal_peer.c        members, listening, stop      journal_peer_status.c
  *      journal_peer_in.c     incoming connections: accept, hello
  *      journal_peer_list.c   the list of peers
  *      journal_peer_out.c    the connections we make
@@ -16,7 +16,7 @@
 #include "journal/peer/journal_peer.h"
 
 enum {
-    PEER_REFUSED_MAX = 8,  /* who was refused here, for the status */
+    PEER_REFUSED_MAX = 8,  /* refused nodes that the status lists */
     PEER_REMOVED_MAX = 64, /* ids that left the configuration while we ran */
     PEER_NEW_MAX = 16,     /* connections before their hello */
     PEER_QUESTIONS_MAX = 4,
@@ -32,11 +32,11 @@ struct peer_out {
     struct rpc_conn *conn; /* NULL: none */
     struct loop_timer retry;
     uint32_t failures;             /* since it last worked */
-    char reason[DIAL_REASON_SIZE]; /* why there is none */
+    char reason[DIAL_REASON_SIZE]; /* why there is no connection */
     int error;
 };
 
-/* A connection somebody made to us. */
+/* A connection that another journal has made to us. */
 struct peer_in {
     struct list link; /* p->in */
     struct journal_peers *p;
@@ -44,7 +44,7 @@ struct peer_in {
     enum peer_channel channel;
     struct rpc_conn *conn;
     uint64_t since_ns;
-    struct peer_question *question; /* it asked, and is not answered yet */
+    struct peer_question *question; /* its digest request that has no response yet */
 };
 
 struct peer_figures {
@@ -57,14 +57,14 @@ struct peer {
     uint64_t id;
     char address[RAFT_ADDRESS_SIZE]; /* empty: not known */
     bool member;
-    uint64_t leave_ns;                  /* no member: connections end then */
+    uint64_t leave_ns;                  /* if it is no member: when its connections end */
     struct peer_out out[PEER_SNAPSHOT]; /* by channel, 0 unused */
     struct peer_in *in[PEER_SNAPSHOT];
 
     /* APPENDs without their entries yet, in order. */
     struct raft_message waiting[PEER_WAITING_MAX];
     uint32_t head, count;
-    struct { /* old entries for the first of them */
+    struct { /* reads old entries for the first waiting message */
         struct io_op op;
         bool busy;
         uint64_t from, to;
@@ -74,7 +74,7 @@ struct peer {
     struct peer_figures figures;
 };
 
-/* Somebody who was refused here. */
+/* A node that this journal has refused. */
 struct peer_refused {
     uint64_t node, at_ns, count;
     int error;
@@ -90,8 +90,8 @@ struct journal_peers {
     int fd;
     struct io_op accept;
     bool started, want_listen;
-    uint32_t later;   /* the incarnation as which the cluster continues without us; 0: as ours */
-    int listen_error; /* logged */
+    uint32_t later;   /* the incarnation in which the cluster continues without us; 0: none */
+    int listen_error; /* the last one that was logged */
     struct loop_timer poll_timer;
 
     struct list peers, in;
@@ -107,7 +107,7 @@ struct journal_peers {
     void *stopped_arg;
 };
 
-/* What journal_hello_later() said of the node at address. */
+/* Pass on what journal_hello_later() has returned for the node at this address. */
 static inline void peers_note_incarnation(const struct journal_peers *p, uint32_t later, const char *address)
 {
     if (later && p->options.later)
@@ -122,11 +122,11 @@ void peers_close_late(struct journal_peers *p, uint64_t now);
 struct peer *peers_find(struct journal_peers *p, uint64_t id);
 /* Find or make. NULL: too many, or no memory. */
 struct peer *peers_get(struct journal_peers *p, uint64_t id);
-/* No member any more. What it does not know yet, its own removal, it may still learn. */
+/* The peer is no member any more. Its connections stay for a while, so that it may still learn of its removal. */
 void peers_leave(struct journal_peers *p, struct peer *peer);
 void peers_forget_removed(struct journal_peers *p, uint64_t id);
 bool peers_was_removed(const struct journal_peers *p, uint64_t id);
-void peers_drop(struct peer *peer); /* it is idle */
+void peers_drop(struct peer *peer); /* the peer must be idle */
 
 /* ---- journal_peer_out.c ---- */
 void peer_out_init(struct peer *peer);
@@ -137,23 +137,23 @@ int peer_fill_dial(struct peer *peer, enum peer_channel channel, struct journal_
 
 /* ---- journal_peer_send.c ---- */
 void peer_send(struct peer *peer, const struct raft_message *m);
-/* Entries that wait, as many as the wire can take. */
+/* Send waiting APPENDs, as many as the connection can take. */
 void peer_pump(struct peer *peer);
 
 /* ---- journal_peer_frame.c ---- */
-/* The open connection for what we say on this channel, or NULL. */
+/* Returns the open connection for sending on this channel, or NULL. */
 struct rpc_conn *peer_conn(const struct peer *peer, enum peer_channel channel);
 /* Send a message with its entries. */
 int peer_put(struct peer *peer, enum peer_channel channel, const struct raft_message *m,
              const struct journal_entry *const *entries);
 void peer_dropped(struct peer *peer, uint32_t messages); /* for the figures */
-/* A message of node from, as it came in a frame; entries (RAFT_APPEND_ENTRIES_MAX of them) borrow from the frame. Errors:
+/* Decode a frame from the node `from`. The entries (RAFT_APPEND_ENTRIES_MAX of them) borrow from the frame. Errors:
  * -CV_BAD_MESSAGE, -CV_BAD_CHECKSUM the connection cannot be trusted; -CV_UNKNOWN_MESSAGE of a newer version. */
 int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc_frame *f, struct raft_entry *entries,
                 struct raft_message *ret);
-/* A frame of a connection whose ends know each other. */
+/* Handle a frame of a connection that has passed its hello. */
 void peer_on_frame(struct peer *peer, enum peer_channel channel, struct rpc_conn *c, const struct rpc_frame *f);
-uint32_t peers_silent_ms(const struct journal_peers *p); /* without an acknowledgement connections end */
+uint32_t peers_silent_ms(const struct journal_peers *p); /* connections end after so long without an acknowledgement */
 bool peer_is_idle(const struct peer *peer);              /* nothing is open or in flight */
-/* Something that was in flight has ended. */
+/* Call it when something that was in flight has ended. After the last one, stopped() runs. */
 void peers_finish_stop(struct journal_peers *p);

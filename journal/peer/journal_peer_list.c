@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of peers: found, created, and removed when they left the cluster. */
+/* The list of peers. It finds and creates them, and removes those that have left the cluster. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "journal/driver/journal_status.h"
 #include "journal/peer/journal_peer_internal.h"
 
-enum { LEAVE_NS = 10 * NS_PER_S }; /* a former member hears how it left */
+enum { LEAVE_NS = 10 * NS_PER_S }; /* so that a former member can learn of its removal */
 
 struct peer *peers_find(struct journal_peers *p, uint64_t id)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The connections we make: dialing, with backoff. */
+/* Dials the outgoing connections to peers, with backoff. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -28,7 +28,7 @@ static void plan_dial(struct peer_out *o)
     uint64_t ms = min((uint64_t)RETRY_MIN_MS << min(o->failures, 10u), (uint64_t)RETRY_MAX_MS);
     if (o->dial.refused)
         ms = REFUSED_RETRY_MS;
-    ms = ms / 2 + random_u64() % (ms / 2 + 1); /* not all at once */
+    ms = ms / 2 + random_u64() % (ms / 2 + 1); /* jitter */
     loop_timer_start(p->options.loop, &o->retry, clock_ns() + ms * NS_PER_MS);
 }
 
@@ -132,7 +132,7 @@ static void dial(struct peer_out *o)
 {
     if (peer_fill_dial(o->peer, o->channel, &o->dial) < 0) {
         snprintf(o->reason, sizeof(o->reason), "the configuration has no address for it");
-        return; /* until it has */
+        return; /* until it has one */
     }
     o->dial.done = dial_done;
     o->dial.step_ms = DIAL_STEP_MS;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Sending to a peer. Nothing waits for a connection: without one a message is lost, as any message may be, and the core
- * repeats it. An APPEND waits until the wire can take it and gets its entries when it leaves: from memory, or from disk for a
- * peer that is far behind. A file thread makes one such read a peer at a time, and what waits for it keeps its order.
+ * repeats it. An APPEND waits until the wire can take it and gets its entries when it leaves: from memory, or from disk
+ * for a peer that is far behind. Each peer has one such read at a time, on a file thread, and the waiting messages keep
+ * their order.
  */
 #include "base/error.h"
 #include "base/log.h"
@@ -10,7 +11,7 @@
 
 /* ---- from disk ---- */
 
-/* The first waiting message was sent with count entries: the rest of its range stays. count 0: it is gone. */
+/* The first waiting message was sent with count entries: the rest of its range stays. count 0: drop the message. */
 static void shorten_first(struct peer *peer, uint32_t count, uint64_t last_term)
 {
     struct raft_message *m = &peer->waiting[peer->head % PEER_WAITING_MAX];
@@ -32,8 +33,8 @@ static int read_disk(void *arg)
     return 0;
 }
 
-/* Is what was read still what the message names? A leader's log only grows, but it may have been compacted, or this is
- * no leader any more; equal terms at the ends make all between equal. */
+/* Returns whether the entries from disk are still those that the message names. A leader's log only grows, but it may
+ * have been compacted, or this node may no longer lead. Equal terms at the ends imply equal entries between them. */
 static bool still_fits(struct peer *peer, const struct raft_message *m)
 {
     const struct journal_read *read = &peer->disk.read;
@@ -89,16 +90,16 @@ static void read_first(struct peer *peer)
     io_work(peer->p->options.loop, &peer->disk.op, read_disk, peer, disk_done);
 }
 
-/* ---- what waits ---- */
+/* ---- waiting messages ---- */
 
-/* Send the first that waits. Returns false when it has to wait on. */
+/* Send the first waiting message. Returns false when it has to keep waiting. */
 static bool send_first(struct peer *peer)
 {
     struct journal_driver *d = peer->p->driver;
     struct raft_message m = peer->waiting[peer->head % PEER_WAITING_MAX];
     struct journal_record *records[RAFT_APPEND_ENTRIES_MAX];
     const struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
-    if (m.term < journal_driver_view(d)->term) { /* void */
+    if (m.term < journal_driver_view(d)->term) { /* of an earlier term */
         shorten_first(peer, 0, 0);
         return true;
     }
@@ -131,7 +132,7 @@ void peer_pump(struct peer *peer)
             return;
         }
         if (rpc_conn_queued(c) >= PEER_ENTRIES_QUEUE || !send_first(peer))
-            return; /* continued when the connection has drained, or the disk has answered */
+            return; /* continued when the connection has drained, or the disk read has ended */
     }
 }
 

@@ -35,7 +35,7 @@ static int handle(struct bulk *b, const struct rpc_frame *f)
         ON(manifest, fetch_on_manifest(b, &m, f))
         ON(need, return source_on_need(b, &m))
         ON(data, return fetch_on_data(b, &m, f))
-    default: return 0; /* of a newer journal */
+    default: return 0; /* a message of a newer journal */
     }
 }
 
@@ -75,7 +75,7 @@ void journal_snapshots_accept(void *arg, struct rpc_conn *conn, uint64_t node)
     (void)bulk_add(arg, conn, node);
 }
 
-/* ---- what the driver and the link tell ---- */
+/* ---- callbacks of the driver and the link ---- */
 
 static void on_iteration_end(struct loop_hook *hook)
 {
@@ -147,7 +147,7 @@ static void on_ready(void *arg, const struct msg_link_snapshot_ready *response)
 
 const struct journal_link_snapshots journal_snapshots_link = {.attached = on_attached, .ready = on_ready};
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 static void on_poll_timer(struct loop_timer *timer)
 {
@@ -201,7 +201,7 @@ void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate)
     if (rate == s->options.rate)
         return;
     s->options.rate = rate;
-    s->rate = (struct rate){0}; /* what waits by the old one goes now */
+    s->rate = (struct rate){0}; /* pieces that wait under the old rate are sent now */
     list_for_each_safe (e, &s->bulks) {
         struct bulk *b = list_entry(e, struct bulk, link);
         if (loop_timer_running(&b->rate)) {

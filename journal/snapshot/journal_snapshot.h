@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots between journals: the state of a master goes to a node whose log ends before the others' logs begin
- * (docs/internals/journal.md; Ongaro (2014) 5.1-5.3). Files are shipped as they are, checked against a manifest (manifest/manifest.h).
+ * Transfers snapshots between journals. The state of a master goes to a node whose log ends before the others' logs
+ * begin (docs/internals/journal.md; Ongaro (2014) 5.1-5.3). Files are shipped as they are, checked against a manifest
+ * (manifest/manifest.h).
  *
  *   leader's journal                 source's journal, master                 receiver's journal, master
  *     core wants one for a peer
@@ -10,19 +11,19 @@
  *     core offers it ------------------------------------------------------>  core: offer
  *                                    <--------------------------- bulk_open   dials the source
  *                                    bulk_manifest ---------------------->    keeps what it has that is equal
- *                                    <--------------------------- bulk_need   up to 16 MiB asked for and not there
+ *                                    <--------------------------- bulk_need   up to 16 MiB requested and not received
  *                                    bulk_data --------------------------->   DIR/staging/, each file synced
  *                                                                             all verified: rename to DIR/meta-<index>-<id>
  *                                                                             log switches in one synced write
  *                                                                             master begins anew on it, attaches
  *
- * A connection that breaks, a receiver that restarts, another leader: what is in staging and equal by checksum is kept,
- * chunk by chunk (4 MiB), whoever sends the rest. A crash at any moment leaves the old or the new state, as the log's
- * `snap` row says; what is in use nowhere is removed when a master attaches.
+ * After a broken connection, a restart of the receiver or a change of leader, the staged chunks (4 MiB) with matching
+ * checksums are kept, whichever node sends the rest. A crash at any moment leaves the old or the new state, as the
+ * log's `snap` row says; unused states are removed when a master attaches.
  *
  * A checkpoint is shared by all receivers, also by later ones, as long as the log after it is there, and
- * removed when nobody asked for it for LEASE_S. Bounds: one checkpoint, one fetch, 8 connections, 16 MiB under way per
- * receiver. While a peer fetches, the core keeps the log after its snapshot, up to a cap (journal_driver.h).
+ * removed when nobody has requested it for LEASE_S. Bounds: one checkpoint, one fetch, 8 connections, 16 MiB under way
+ * per receiver. While a peer fetches, the core keeps the log after its snapshot, up to a cap (journal_driver.h).
  *
  * Journal-only members fetch the manifest alone: it tells where the log continues.
  *
@@ -59,8 +60,8 @@ struct journal_snapshots *journal_snapshots_free(struct journal_snapshots *s);
 void journal_snapshots_start(struct journal_snapshots *s, struct journal_driver *driver, struct journal_link *link,
                              struct journal_peers *peers);
 
-/* From now on, also for what is under way. */
+/* The new rate also applies to running transfers. */
 void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate);
 
-/* Nothing is moved any more; stopped() when nothing is in flight. Before the peers' and the driver's stop. */
+/* Stop all transfers. stopped() runs when nothing is in flight. Call it before stopping the peers and the driver. */
 void journal_snapshots_stop(struct journal_snapshots *s, void (*stopped)(void *arg), void *arg);

@@ -46,7 +46,7 @@ struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64
 {
     struct bulk *b = calloc(1, sizeof(*b));
     if (!b) {
-        rpc_conn_close(conn, -ENOMEM); /* its owner hears of it */
+        rpc_conn_close(conn, -ENOMEM); /* its present ops get the close */
         return NULL;
     }
     b->s = s;
@@ -105,7 +105,7 @@ void snapshots_sweep(struct journal_snapshots *s)
     const char *directory, *state, *installed;
     if (s->stopping || io_op_busy(&s->sweep) || journal_link_directory(s->link, &directory, &state) < 0)
         return;
-    /* Not while a state is put in its place, or the master has yet to take it. */
+    /* Do not sweep while a new state is moved into place. Keep an installed one that the master has yet to take. */
     (void)journal_driver_installed(s->driver, &installed);
     if (s->fetch.state == FETCH_VERIFY || s->fetch.state == FETCH_SWITCH)
         return;
@@ -122,7 +122,7 @@ void snapshots_sweep(struct journal_snapshots *s)
     io_work(s->options.loop, &s->sweep, sweep_work, s, sweep_done);
 }
 
-/* ---- the end ---- */
+/* ---- stopping ---- */
 
 static bool wants_busy(const struct journal_snapshots *s)
 {

@@ -25,8 +25,8 @@
 
 enum { DAMAGED_MAX = 3 };
 
-#define SPACE_NS (10 * NS_PER_S) /* looked for again after so long */
-#define NONE_NS  (5 * NS_PER_S)  /* a source without a state, or we without a place for it, is waited for */
+#define SPACE_NS (10 * NS_PER_S) /* after ENOSPC, the fetch retries after so long */
+#define NONE_NS  (5 * NS_PER_S)  /* so long we wait for a source to get a state, or for our master to attach */
 
 static void start(struct journal_snapshots *s);
 
@@ -53,7 +53,7 @@ static void free_files(struct fetch *f)
     f->directory = f->staging = f->target = NULL;
 }
 
-/* Not while a file thread works on them. */
+/* Must not run while a file thread works on the files. */
 static void reset(struct fetch *f)
 {
     assert(!f->working);
@@ -83,7 +83,7 @@ static void end(struct journal_snapshots *s)
         loop_at_iteration_end(s->options.loop, &s->iteration_hook);
 }
 
-/* This source, or this snapshot, will not do. What arrived stays for the next. */
+/* Give up this source or this snapshot. The received data stays for the next fetch. */
 static void give_up(struct journal_snapshots *s, int error)
 {
     struct fetch *f = &s->fetch;
@@ -145,7 +145,7 @@ static void connect_source(struct journal_snapshots *s)
     }
     f->dial.done = dialed;
     if (journal_dial_busy(&f->dial) || journal_peers_dial(s->peers, f->offer.source, PEER_SNAPSHOT, &f->dial) < 0) {
-        wait_and_retry(s); /* it connects to us, if we do not know where it is */
+        wait_and_retry(s); /* if we do not know its address, it connects to us */
         return;
     }
     f->state = FETCH_DIAL;
@@ -174,7 +174,7 @@ static void discard(struct journal_snapshots *s)
 {
     log_info("the log needs no snapshot any more");
     end(s);
-    snapshots_sweep(s); /* with what was put in its place */
+    snapshots_sweep(s); /* this also removes the fetched state */
 }
 
 static void switch_over(struct journal_snapshots *s)
@@ -239,7 +239,7 @@ static void verified(struct io_op *op, int result)
         give_up(s, result);
         return;
     }
-    switch_over(s); /* also when another was offered meanwhile: this one is whole */
+    switch_over(s); /* even if another was offered meanwhile: this one is complete */
 }
 
 static void run(struct journal_snapshots *s);
@@ -273,7 +273,7 @@ static void piece_written(struct io_op *op, int result)
         wait_and_retry(s);
 }
 
-/* The next bytes that are neither there nor asked for. Returns false when there are none. */
+/* Find the next bytes that are neither present nor requested. Returns false when there are none. */
 static bool next_need(struct fetch *f, struct msg_bulk_need *ret)
 {
     for (; f->next_file < f->manifest.file_count; f->next_file++, f->next_offset = 0) {
@@ -291,7 +291,7 @@ static bool next_need(struct fetch *f, struct msg_bulk_need *ret)
     return false;
 }
 
-/* Ask for more, write what came, or see that all is there. */
+/* Request more pieces, write those that have come, or verify the files when all are there. */
 static void run(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
@@ -311,7 +311,7 @@ static void run(struct journal_snapshots *s)
         io_work(s->options.loop, &f->op, write_piece, s, piece_written);
     } else if (f->requested == 0 && f->next_file == f->manifest.file_count) {
         if (io_op_busy(&s->sweep))
-            return; /* it must not see the new directory, which nothing refers to yet: fetch_swept() */
+            return; /* the sweep would delete the new directory; fetch_swept() continues */
         f->state = FETCH_VERIFY;
         f->working = true;
         io_work(s->options.loop, &f->op, verify, s, verified);
@@ -329,8 +329,8 @@ int fetch_on_data(struct bulk *b, const struct msg_bulk_data *m, const struct rp
     struct journal_snapshots *s = b->s;
     struct fetch *f = &s->fetch;
     if (f->bulk != b || f->state != FETCH_RUN || m->id != f->manifest.id)
-        return 0;   /* asked for before something changed */
-    if (m->error) { /* the source has another one now */
+        return 0;   /* requested before something changed */
+    if (m->error) { /* the source has another snapshot now */
         f->requested = 0;
         wait_and_retry(s);
         return 0;
@@ -393,7 +393,7 @@ static void resumed(struct io_op *op, int result)
     run(s);
 }
 
-/* Where the files go. Errors: -ENOENT no master was attached yet. */
+/* Build the paths for the files. Errors: -ENOENT no master has attached yet. */
 static int make_paths(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
@@ -450,7 +450,7 @@ void fetch_on_manifest(struct bulk *b, const struct msg_bulk_manifest *m, const 
     if (r == -ENOENT) {
         f->none_ns = f->none_ns ? f->none_ns : now;
         if (now < f->none_ns + NONE_NS) {
-            wait_and_retry(s); /* its master, or ours, comes back perhaps */
+            wait_and_retry(s); /* its master, or ours, may come back */
             return;
         }
     }
@@ -469,7 +469,7 @@ void fetch_on_manifest(struct bulk *b, const struct msg_bulk_manifest *m, const 
     io_work(s->options.loop, &f->op, resume, s, resumed);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 static void start(struct journal_snapshots *s)
 {
@@ -493,7 +493,7 @@ static void start(struct journal_snapshots *s)
         return;
     }
     if (!f->log_only && journal_link_directory(s->link, &directory, &state) < 0)
-        wait_and_retry(s); /* files go beside our master's, which did not attach yet */
+        wait_and_retry(s); /* the files go into our master's directory, which is not known yet */
     else
         connect_source(s);
 }
@@ -505,12 +505,12 @@ static void timer_fired(struct loop_timer *timer)
         start(s);
 }
 
-/* An offer came. */
+/* Start fetching a new offer, if there is one. */
 void fetch_offer(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
     if (!f->again || f->working)
-        return; /* what is under way sees it when it ends */
+        return; /* the running step notices the offer when it ends */
     if (f->state == FETCH_IDLE || f->state == FETCH_WAIT || f->state == FETCH_RUN || f->state == FETCH_OPEN)
         start(s);
 }

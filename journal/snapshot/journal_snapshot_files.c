@@ -102,7 +102,7 @@ int files_finish(const char *directory, const char *staging, const char *target,
     return manifest_sync_dir(directory);
 }
 
-/* ---- giving -------------------------------------------------------------------------------------------------------- */
+/* ---- sending ---- */
 
 int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32_t *ret_crc)
 {
@@ -125,7 +125,7 @@ static bool is_ours(const char *name, const struct stat *st, uint64_t lease_s)
 {
     bool old = st->st_mtime + (time_t)lease_s < time(NULL);
     if (strncmp(name, CHECKPOINT_PREFIX, strlen(CHECKPOINT_PREFIX)) == 0)
-        return old; /* somebody may come back for it */
+        return old; /* a receiver may still come back for a young one */
     if (strcmp(name, STAGING) == 0)
         return st->st_mtime + 24 * 3600 < time(NULL);
     return strncmp(name, "meta-", 5) == 0 || strcmp(name, "rows") == 0;

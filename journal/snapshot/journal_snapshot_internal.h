@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots: what their sources share. Each line calls those below it:
+ * The internals that the files of journal_snapshot.h share. Each line calls those below it:
  *
- *      journal_snapshot.c         what driver, link and peers tell; messages; life
+ *      journal_snapshot.c         callbacks of driver, link and peers; messages; lifetime
  *      journal_snapshot_want.c    the leader's part: who gives to whom     journal_snapshot_fetch.c  receiving
  *      journal_snapshot_source.c  giving
- *      journal_snapshot_bulk.c    connections, what is left over, the end
+ *      journal_snapshot_bulk.c    connections, removal of unused states, stopping
  *      journal_snapshot_files.c   what is done with files, on file threads
  */
 #pragma once
@@ -35,12 +35,12 @@ struct bulk {
     struct rpc_conn *conn; /* NULL: closed, waiting for its op */
     uint64_t node;
 
-    /* What the other end asked for. */
+    /* The other end's requests. */
     bool prepare, open; /* waits for our source */
     uint64_t prepare_index, open_index, open_term;
     struct msg_bulk_need needs[BULK_WINDOW]; /* a ring */
     uint32_t head, count;
-    struct io_op op; /* reads the first */
+    struct io_op op; /* reads the piece for the first need */
     struct loop_timer rate;
     char *path;
     uint8_t *piece;
@@ -51,25 +51,25 @@ enum source_state { SOURCE_NONE, SOURCE_REQUESTED, SOURCE_COMPLETE, SOURCE_READY
 
 struct journal_snapshots;
 
-/* The one checkpoint we can give. */
+/* The one checkpoint that this node can send. */
 struct source {
     enum source_state state;
-    uint64_t context; /* ASKED: of the request */
+    uint64_t context; /* SOURCE_REQUESTED: of the request */
     uint64_t requested_ns;
-    uint64_t adopt_index; /* COMPLETE: one that an earlier life left; 0: a new one */
+    uint64_t adopt_index; /* SOURCE_COMPLETE: one that an earlier process left; 0: a new one */
     struct io_op op;
     char *path; /* of its directory */
     struct manifest manifest;
     struct buf encoded;
     uint64_t used_ns;
-    void (*wanted)(struct journal_snapshots *s, int result, uint64_t index); /* by our own leader part; NULL: no */
+    void (*wanted)(struct journal_snapshots *s, int result, uint64_t index); /* of our leader part; NULL: none */
     uint64_t wanted_index;
 };
 
 /* A peer the core wants a snapshot for. */
 struct want {
     uint64_t peer, min_index;
-    bool self; /* followers were tried */
+    bool self; /* followers were tried, so the leader is the source */
 };
 
 enum want_state { WANT_IDLE, WANT_SELF, WANT_DIAL, WANT_REQUESTED, WANT_REACH };
@@ -81,7 +81,7 @@ struct wants {
     uint64_t source, index; /* of the first of the queue */
     struct journal_dial dial;
     struct loop_timer late;
-    uint64_t warned_ns; /* when it was last said that there is none */
+    uint64_t warned_ns; /* when it was last logged that there is no source */
 };
 
 enum fetch_state {
@@ -112,20 +112,20 @@ struct fetch {
     struct loop_timer timer;
     struct io_op op;
     bool working;                       /* op: pieces are written, or files checked */
-    char *directory, *staging, *target; /* the master's, where files gather, where they end */
+    char *directory, *staging, *target; /* the master's directory; where files gather; their final place */
     char name[64];                      /* of target in directory */
     bool log_only;
     struct manifest manifest;
     struct raft_conf conf;
     uint64_t *have;     /* of each file: bytes that are there */
-    uint32_t next_file; /* next to ask for */
+    uint32_t next_file; /* the next file to request */
     uint64_t next_offset;
     uint32_t requested; /* pieces under way */
     uint32_t synced;    /* files below are complete and synced */
     struct list pieces; /* to be written */
     struct piece *writing;
     uint64_t progress_ns; /* something arrived */
-    uint64_t none_ns;     /* the source is there and says that it has nothing, since; 0: it does not */
+    uint64_t none_ns;     /* since when the source says that it has no snapshot; 0: it does not */
     uint64_t began_ns;
     uint32_t damaged;                 /* times the files turned out wrong */
     uint64_t total, reused, received; /* bytes: of all files; that were there; that came over the wire */
@@ -142,7 +142,7 @@ struct journal_snapshots {
     struct source source;
     struct wants wants;
     struct fetch fetch;
-    struct loop_hook iteration_hook; /* what the driver told, outside of its step */
+    struct loop_hook iteration_hook; /* handles the driver's callbacks outside of its step */
     struct loop_timer poll_timer;
     struct rate rate;   /* of all receivers together */
     struct io_op sweep; /* removes what is not in use */
@@ -154,7 +154,7 @@ struct journal_snapshots {
     void *stopped_arg;
 };
 
-/* The error another process names, as a negative code whatever it sent; 0: none. */
+/* Converts an error that another process has sent to a negative code, whatever its value. 0 stays 0. */
 static inline int bulk_error(uint32_t sent)
 {
     return sent <= INT32_MAX ? -(int)sent : -CV_BAD_MESSAGE;
@@ -166,14 +166,14 @@ void bulk_send(struct bulk *b, uint16_t type, const void *message);
 struct bulk *bulk_find(struct journal_snapshots *s, uint64_t node);
 /* Take over a connection that said hello. NULL: too many (it is closed). */
 struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64_t node);
-/* The same with what a dial came to. NULL: it came to nothing, or we stop. */
+/* The same for the result of a dial. NULL: the dial has failed, or we are stopping. */
 struct bulk *bulk_dialed(struct journal_snapshots *s, const struct journal_dial *d, int result);
-/* Free it, once it is closed and nothing is read for it. */
+/* Free b if it is closed and no read runs for it. */
 void bulk_release(struct bulk *b);
 bool snapshots_busy(const struct journal_snapshots *s); /* something is open or in flight */
-/* Something that was in flight has ended. */
+/* Call it when something that was in flight has ended. After the last one, stopped() runs. */
 void snapshots_finish_stop(struct journal_snapshots *s);
-/* Remove from the master's directory what nobody uses. */
+/* Remove unused states from the master's directory. */
 void snapshots_sweep(struct journal_snapshots *s);
 
 /* ---- journal_snapshot_source.c ---- */
@@ -181,7 +181,7 @@ void source_on_prepare(struct bulk *b, const struct msg_bulk_prepare *m);
 void source_on_open(struct bulk *b, const struct msg_bulk_open *m);
 int source_on_need(struct bulk *b, const struct msg_bulk_need *m);
 void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot_ready *m);
-/* For our own leader part: wanted() follows, once. */
+/* Get a checkpoint for our own leader part. wanted() runs once, with the result. */
 void source_want(struct journal_snapshots *s, uint64_t min_index,
                  void (*wanted)(struct journal_snapshots *s, int result, uint64_t index));
 void source_drained(struct bulk *b);
@@ -208,13 +208,14 @@ void fetch_stop(struct journal_snapshots *s);
 void fetch_fini(struct fetch *f);
 
 /* ---- journal_snapshot_files.c: file threads ---- */
-/* Make staging ready: files that are not in the manifest go, of the others what is not equal; have: bytes left of each. */
+/* Prepare staging: delete the files that are not in the manifest, and truncate the others to their matching prefix.
+ * have: the bytes kept of each. */
 int files_resume(const char *staging, const struct manifest *m, uint64_t *have);
 /* Write a piece; the last one of a file syncs it. */
 int files_write(const char *staging, const struct manifest_file *f, uint64_t offset, const uint8_t *p, uint32_t n);
-/* All is there: verify, sync, put in its place. Errors: -CV_BAD_CHECKSUM what was wrong is removed. */
+/* Verify and sync the complete files, and move them into place. Errors: -CV_BAD_CHECKSUM the wrong file was removed. */
 int files_finish(const char *directory, const char *staging, const char *target, const struct manifest *m);
-/* Read a piece. Errors: -ENOENT, -EIO shorter than that. */
+/* Read a piece. Errors: -ENOENT, -EIO the file is too short. */
 int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32_t *ret_crc);
 /* Remove what a receiver or source left in a master's directory, except the names in keep (NULLs are skipped). */
 void files_sweep(const char *directory, char *const *keep, uint32_t count, uint64_t lease_s);

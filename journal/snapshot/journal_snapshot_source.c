@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Giving a snapshot: one checkpoint, whose bytes go to all who ask.
+ * The sending side of a snapshot. It keeps one checkpoint, and sends its bytes to every node that requests them.
  *
- *      NONE --prepare--> ASKED (the master) --ready--> COMPLETE (file thread: term, chain, configuration) --> READY
+ *      NONE --prepare--> REQUESTED (master) --ready--> COMPLETE (file thread: term, chain, configuration) --> READY
  *        ^--open one that an earlier process left ------^                                  READY --lease over--> NONE
  */
 #include <assert.h>
@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "journal/snapshot/journal_snapshot_internal.h"
 
-#define REQUEST_AGAIN_NS (60 * NS_PER_S) /* a master that does not answer for so long is asked again */
+#define REQUEST_AGAIN_NS (60 * NS_PER_S) /* the request is repeated if the master does not respond for so long */
 
 void source_fini(struct source *source)
 {
@@ -25,7 +25,7 @@ void source_fini(struct source *source)
     source->path = NULL;
 }
 
-/* ---- who waits ---- */
+/* ---- waiting nodes ---- */
 
 static void send_manifest(struct bulk *b)
 {
@@ -41,7 +41,7 @@ static void send_manifest(struct bulk *b)
         rpc_conn_close(b->conn, r);
 }
 
-/* The source is ready, or result says why not: answer all who wait, each by what it asked for. */
+/* Respond to all waiting requests. result is 0 if the checkpoint is ready. */
 static void respond_to_all(struct journal_snapshots *s, int result)
 {
     struct source *source = &s->source;
@@ -69,9 +69,9 @@ static void respond_to_all(struct journal_snapshots *s, int result)
         wanted(s, result == 0 && m->index < source->wanted_index ? -EAGAIN : result, m->index);
 }
 
-/* ---- making it ---- */
+/* ---- making the checkpoint ---- */
 
-/* On a file thread: the manifest gets what only the log knows. */
+/* On a file thread: add the fields that only the log knows to the manifest. */
 static int complete(void *arg)
 {
     struct journal_snapshots *s = arg;
@@ -141,7 +141,7 @@ static void failed(struct journal_snapshots *s, int error)
     respond_to_all(s, error);
 }
 
-/* The master made one. */
+/* The master has made the checkpoint. */
 void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot_ready *m)
 {
     struct source *source = &s->source;
@@ -181,7 +181,7 @@ static uint64_t committed_conf_index(const struct journal_snapshots *s)
     return raft_conf_at(raft, status.commit, &index) ? index : 0;
 }
 
-/* Ask for one at or above min_index, or answer with what there is. Everybody who waits has been noted. */
+/* Request a checkpoint at or above min_index, or respond with the present one. The waiters are recorded already. */
 static void provide(struct journal_snapshots *s, uint64_t min_index)
 {
     struct source *source = &s->source;
@@ -218,7 +218,7 @@ void source_on_prepare(struct bulk *b, const struct msg_bulk_prepare *m)
     provide(b->s, m->min_index);
 }
 
-/* ---- giving it ---- */
+/* ---- sending it ---- */
 
 void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
 {
@@ -229,7 +229,7 @@ void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
     b->open = true;
     b->open_index = m->index;
     b->open_term = m->term;
-    b->count = 0; /* what was asked before is of no use */
+    b->count = 0; /* earlier requests for pieces are obsolete */
     if (source->state == SOURCE_COMPLETE || source->state == SOURCE_REQUESTED)
         return;
     if (source->state == SOURCE_READY && source->manifest.index == m->index) {
@@ -239,7 +239,7 @@ void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
     char *path;
     if (journal_link_directory(s->link, &directory, &state) < 0 ||
         asprintf(&path, "%s/" CHECKPOINT_PREFIX "%016" PRIx64, directory, m->index) < 0) {
-        /* Our master may be on its way back: the asker tries again. */
+        /* Our master may be coming back, so the receiver retries. */
         respond_to_all(s, -ENOENT);
         return;
     }
@@ -312,7 +312,7 @@ static void next_piece(struct bulk *b)
     const struct msg_bulk_need *n = &b->needs[b->head % BULK_WINDOW];
     if (source->state != SOURCE_READY || n->id != source->manifest.id) {
         struct msg_bulk_data gone = {.id = n->id, .file = n->file, .offset = n->offset, .error = ENOENT};
-        b->count = 0; /* the asker begins again from the manifest */
+        b->count = 0; /* the receiver begins again from the manifest */
         bulk_send(b, MSG_bulk_data, &gone);
         return;
     }
@@ -347,7 +347,7 @@ int source_on_need(struct bulk *b, const struct msg_bulk_need *m)
     return 0;
 }
 
-/* ---- its end ---- */
+/* ---- timeouts ---- */
 
 void source_poll(struct journal_snapshots *s)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's part of a snapshot: finds a node that gives it to a peer, for one peer after the other.
+ * The leader's part of a snapshot: finds a node that sends it to a peer, for one peer after the other.
  *
- *      IDLE --a follower is caught up--> DIAL -> ASKED --bulk_prepared--> offered
+ *      IDLE --a follower is caught up--> DIAL -> REQUESTED --bulk_prepared--> offered
  *        |                                 '--------'--- an error, too late: ourselves
  *        '--no, or that failed---------> SELF --our master's checkpoint--> REACH (connect to it) --> offered
  *
- * REACH: a peer without a configuration does not know our address, so we make the connection on which it asks.
+ * REACH: a peer without a configuration does not know our address, so we make the connection on which it fetches.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -28,7 +28,7 @@ static void drop_first(struct wants *w)
     memmove(&w->queue[0], &w->queue[1], w->count * sizeof(w->queue[0]));
 }
 
-static void again(struct journal_snapshots *s)
+static void step_soon(struct journal_snapshots *s)
 {
     loop_timer_stop(s->options.loop, &s->wants.late);
     loop_at_iteration_end(s->options.loop, &s->iteration_hook);
@@ -48,7 +48,7 @@ static void offered(struct journal_snapshots *s)
         log_info("node %s is too far behind for the log: it fetches the state at entry %" PRIu64 " from node %s",
                  journal_node_text(want.peer, peer), w->index, journal_node_text(w->source, source));
     }
-    again(s);
+    step_soon(s);
 }
 
 static void first_failed(struct journal_snapshots *s, int error)
@@ -57,7 +57,7 @@ static void first_failed(struct journal_snapshots *s, int error)
     struct want *want = &w->queue[0];
     char peer[17];
     if (!want->self && error != -CV_NOT_LEADER) {
-        want->self = true; /* then from us */
+        want->self = true; /* try ourselves as the source */
         w->state = WANT_IDLE;
     } else {
         uint64_t id = want->peer;
@@ -69,7 +69,7 @@ static void first_failed(struct journal_snapshots *s, int error)
         drop_first(w);
         (void)journal_driver_snapshot_failed(s->driver, id);
     }
-    again(s);
+    step_soon(s);
 }
 
 /* ---- ourselves ---- */
@@ -80,7 +80,7 @@ static void reached(struct journal_dial *d, int result)
     struct wants *w = &s->wants;
     (void)bulk_dialed(s, d, result);
     if (!s->stopping && w->state == WANT_REACH)
-        offered(s); /* also if not: it may reach us */
+        offered(s); /* even after a failed dial: the peer may reach us */
 }
 
 static void on_source(struct journal_snapshots *s, int result, uint64_t index)
@@ -126,7 +126,7 @@ static void dialed(struct journal_dial *d, int result)
         first_failed(s, result < 0 ? result : -CV_BUSY);
 }
 
-static void late(struct loop_timer *timer)
+static void on_prepare_timeout(struct loop_timer *timer)
 {
     struct journal_snapshots *s = container_of(timer, struct journal_snapshots, wants.late);
     if (s->wants.state == WANT_REQUESTED)
@@ -155,7 +155,7 @@ void wants_bulk_closed(struct bulk *b)
         first_failed(b->s, -CV_CLOSED);
 }
 
-/* A follower with a state, near the end of the log: it has time that we have not. 0: none. */
+/* Returns a follower that has a state and is near the end of the log; 0: none. It is less busy than the leader. */
 static uint64_t find_follower(struct journal_snapshots *s, const struct want *want)
 {
     struct raft_status status;
@@ -175,7 +175,7 @@ static uint64_t find_follower(struct journal_snapshots *s, const struct want *wa
     return best;
 }
 
-/* Whether the peer knows where others are: it has a configuration. One without a log hears of us only. */
+/* Returns whether the peer has a configuration, and so the others' addresses. One without a log knows only us. */
 static bool knows_others(struct journal_snapshots *s, uint64_t peer)
 {
     struct raft_status status;
@@ -192,7 +192,7 @@ void wants_step(struct journal_snapshots *s)
     if (w->state != WANT_IDLE || w->count == 0 || s->stopping)
         return;
     if (journal_driver_view(s->driver)->role != RAFT_LEADER) {
-        w->count = 0; /* the core asks again when we lead again */
+        w->count = 0; /* the core requests again when we lead again */
         return;
     }
     struct want *want = &w->queue[0];
@@ -233,7 +233,7 @@ void wants_add(struct journal_snapshots *s, uint64_t peer, uint64_t min_index)
 
 void wants_init(struct journal_snapshots *s)
 {
-    loop_timer_init(&s->wants.late, late);
+    loop_timer_init(&s->wants.late, on_prepare_timeout);
 }
 
 void wants_stop(struct journal_snapshots *s)

@@ -21,8 +21,9 @@
 
 enum { MARK_EVERY_NS = NS_PER_S };
 
-/* Whether the next start would not find the log that we write. If so, logs that. A copy in its place would pass every check
- * of a start, since it has a mark of its own. The mark is never renamed, and its inode number is not reused while it is open. */
+/* Returns whether the next start would not find the log that we write. If so, logs that. A copy in its place would pass
+ * every check of a start, since it has a mark of its own. The mark is never renamed, and its inode number is not reused
+ * while it is open. */
 static bool report_if_gone(const struct journal_store *s)
 {
     struct stat ours, named;
@@ -94,7 +95,7 @@ static void delete_conf(struct journal_store *s, uint64_t index)
     rocksdb_writebatch_delete_cf(s->batch, s->db.family[JOURNAL_CONF], (char *)key, sizeof(key));
 }
 
-/* Entries from..below `to`. */
+/* Delete the entries [from, to). */
 static void delete_entries(struct journal_store *s, uint64_t from, uint64_t to)
 {
     uint8_t start[8], end[8];
@@ -105,7 +106,7 @@ static void delete_entries(struct journal_store *s, uint64_t from, uint64_t to)
                                            (char *)end, sizeof(end));
 }
 
-/* Head of an entry that is in the database already. */
+/* Read the head of an entry that is in the database already. */
 static int read_head(struct journal_store *s, uint64_t index, struct journal_entry_head *ret)
 {
     uint8_t key[8];
@@ -122,7 +123,7 @@ static int read_head(struct journal_store *s, uint64_t index, struct journal_ent
 
 /* ---- truncation, installation ---- */
 
-/* Last entry from the tables and the database: after truncation. */
+/* Find the term and the chain of the last entry after a truncation. */
 static int find_end(struct journal_store *s)
 {
     struct journal_state *t = &s->state;
@@ -153,7 +154,7 @@ static int truncate_log(struct journal_store *s, uint64_t from)
             return r;
     }
     delete_entries(s, from, t->last + 1);
-    /* No entry is left: nor is a run, also one that begins before a snapshot that took away its first entries. */
+    /* If no entry is left, no run stays either. That includes one that begins before an installed snapshot. */
     while (t->run_count > 0 && (t->runs[t->run_count - 1].first >= from || from == t->first))
         delete_run(s, t->runs[--t->run_count].first);
     while (t->conf_count > 0 && t->confs[t->conf_count - 1] >= from)
@@ -187,8 +188,8 @@ static void trim_tables(struct journal_store *s)
         memmove(t->confs, t->confs + n, t->conf_count * sizeof(t->confs[0]));
 }
 
-/* The snapshot's configuration is the one up to its end. Ours there may be of entries that were never committed; those
- * after it stay. */
+/* The snapshot's configuration replaces ours up to the snapshot's index, since ours may come from entries that were
+ * never committed. Later ones stay. */
 static int install_conf(struct journal_store *s, const struct journal_install *in)
 {
     struct journal_state *t = &s->state;
@@ -202,7 +203,7 @@ static int install_conf(struct journal_store *s, const struct journal_install *i
     int r = put_conf(s, in->conf_index, in->conf, in->conf_size);
     if (r < 0 || !later)
         return r;
-    r = journal_state_add_conf(t, in->conf_index); /* at the end; it belongs to the front */
+    r = journal_state_add_conf(t, in->conf_index); /* appended here, and moved to the front below */
     if (r < 0)
         return r;
     memmove(t->confs + 1, t->confs, (t->conf_count - 1) * sizeof(t->confs[0]));
@@ -323,7 +324,7 @@ int journal_store_sync(struct journal_store *s, uint64_t now_ns)
 {
     if (rocksdb_writebatch_count(s->batch) == 0)
         return 0;
-    if (s->state.commit != s->hint) { /* rides along, never alone */
+    if (s->state.commit != s->hint) { /* the hint is written only with other rows */
         struct journal_commit_row row = {.commit = s->state.commit};
         put_row(s, JOURNAL_KEY_COMMIT, &row, sizeof(row));
         s->hint = s->state.commit;

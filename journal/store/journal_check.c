@@ -40,7 +40,7 @@ static bool enough(const struct journal_check *c)
     return c->problems_max && c->problems >= c->problems_max;
 }
 
-/* The chain of the entry before from, which is not checked itself. */
+/* Get the chain of the entry before `from`. That entry is not part of the check. */
 static int chain_before(const struct journal_db *d, const struct journal_state *s, uint64_t from, uint64_t *ret)
 {
     if (from == s->first) {
@@ -62,7 +62,7 @@ static int chain_before(const struct journal_db *d, const struct journal_state *
     return r;
 }
 
-/* One entry. chain: of the entry before, moved on. known: the chain before is known. */
+/* Check one entry. *chain is that of the entry before, and becomes this entry's. known: *chain is valid. */
 static int check_entry(struct journal_check *c, const struct journal_state *s, uint64_t index, const char *value,
                        size_t n, bool known, uint64_t *chain)
 {
@@ -154,6 +154,6 @@ uint64_t journal_check_tail_from(const struct journal_db *d, const struct journa
         from = get_be64(key);
         seen += n;
     }
-    /* It ended early: at an entry that cannot be read, or is not there. The check begins with that one, and says so. */
+    /* If the scan ended early, an entry is unreadable or missing. The check then begins there, and reports it. */
     return seen < bytes && from > s->first ? from - 1 : from;
 }

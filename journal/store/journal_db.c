@@ -20,7 +20,7 @@
 
 enum {
     BLOCK_CACHE_BYTES = 8 << 20,    /* old entries are read once, in order */
-    BLOCK_BYTES = 64 << 10,         /* entries are large: a block an entry or two */
+    BLOCK_BYTES = 64 << 10,         /* entries are large: a block holds one or two */
     SMALL_MEMTABLE_BYTES = 4 << 20, /* families default and conf: small rows, overwritten */
     MEMTABLES = 2,                  /* one filling, one being written out */
     SLOWDOWN_FILES = 64,            /* in the first level */
@@ -45,7 +45,7 @@ int journal_db_error(char *error, const char *what, struct buf *why)
     return r;
 }
 
-/* What makes the log fast and small, and may differ without harm. */
+/* Settings that make the log fast and small. Other values would do no harm. */
 static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memtable_bytes, rocksdb_cache_t *cache)
 {
     rocksdb_options_set_max_background_jobs(o, 2);
@@ -57,7 +57,7 @@ static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memt
     rocksdb_options_set_stats_dump_period_sec(o, 0);
     rocksdb_options_set_stats_persist_period_sec(o, 0);
     rocksdb_options_set_allow_concurrent_memtable_write(o, 0); /* one writer */
-    rocksdb_options_set_bytes_per_sync(o, 1 << 20);            /* files of a flush go out evenly, beside our syncs */
+    rocksdb_options_set_bytes_per_sync(o, 1 << 20);            /* a flush writes its files evenly, beside our syncs */
     /* A start replays what the write-ahead log holds: the small families are flushed early so that they do not keep
      * old files of it alive. */
     rocksdb_options_set_max_total_wal_size(o, 3 * memtable_bytes);
@@ -88,7 +88,7 @@ static rocksdb_options_t *new_options(enum journal_family family, enum journal_d
     return o;
 }
 
-/* Hold the settings of one scope against what is in force; what is wrong goes to why. */
+/* Compare the required settings of one scope with those in force. Differences go to why. */
 static int verify_scope(rocksdb_options_t *o, bool db, struct buf *why)
 {
     enum { DB, FAMILY };
@@ -104,7 +104,7 @@ static int verify_scope(rocksdb_options_t *o, bool db, struct buf *why)
     return r;
 }
 
-/* RocksDB writes what it really runs with to a file in its directory at each start: that is held against ours. */
+/* At each start RocksDB writes its effective settings to a file in its directory. Compare those with ours. */
 static int verify(const char *dir, const struct journal_db *d, struct buf *why)
 {
     if (rocksdb_writeoptions_get_disable_WAL(d->sync)) {
@@ -182,7 +182,7 @@ int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtabl
     for (int i = 0; i < JOURNAL_FAMILIES; i++)
         d.options[i] = new_options((enum journal_family)i, mode, memtable_bytes, d.cache);
     d.sync = rocksdb_writeoptions_create();
-#ifdef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests; that of snapshots with a log that is synced */
+#ifdef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests; those of snapshots keep the log synced */
     rocksdb_writeoptions_set_sync(d.sync, getenv("CV_TEST_SYNC_LOG") != NULL);
 #else
     rocksdb_writeoptions_set_sync(d.sync, 1);

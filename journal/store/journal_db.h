@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Opens RocksDB with the settings that the log needs (journal_settings.def), and turns the errors of its C interface
- * into ours. Nothing else of raft/ opens RocksDB.
+ * into ours. Nothing else in the journal opens RocksDB.
  *
  * The write-ahead log is on, and each batch is synced by fdatasync. journal_db.c says why a sync cannot be cheaper.
  */
@@ -30,7 +30,7 @@ struct journal_db {
     rocksdb_readoptions_t *scan;  /* for long iterations: leaves the cache alone */
     /* As scan, for rows that no range deletion covers. Iterators that look for range deletions (RocksDB 7.7 to 8.5.0,
      * facebook/rocksdb#11782) take a file whose first block cannot be read for the end, without an error; these do not.
-     * The others are believed only after a point read agrees. */
+     * The end that another iterator finds counts only after a point read agrees. */
     rocksdb_readoptions_t *scan_live;
     rocksdb_cache_t *cache;
 };
@@ -48,14 +48,14 @@ void journal_db_close(struct journal_db *d);
 /* Turn an error message of RocksDB into a code, append it to why (may be NULL) after what and free it. error NULL: 0. */
 int journal_db_error(char *error, const char *what, struct buf *why);
 
-/* A whole row. *ret borrows until rocksdb_pinnableslice_destroy(*ret_slice). Errors: -ENOENT; -CV_LOG_DAMAGED. */
+/* Read a whole row. *ret borrows until rocksdb_pinnableslice_destroy(*ret_slice). Errors: -ENOENT; -CV_LOG_DAMAGED. */
 int journal_db_get(const struct journal_db *d, enum journal_family family, const void *key, size_t key_size,
                    rocksdb_pinnableslice_t **ret_slice, struct text *ret);
 
 /* Bytes on disk and in memtables of the family log, about. Any thread. */
 uint64_t journal_db_log_bytes(const struct journal_db *d);
 
-/* Is a flush much cheaper than to rewrite the log, and has the file system of dir_fd ample room for it? */
+/* Returns whether a flush is much cheaper than rewriting the log, and dir_fd's file system has ample space. */
 bool journal_db_flush_pays(const struct journal_db *d, int dir_fd);
 
 /* Write the entries in memory to a table file, and wait for that. Errors: -ENOSPC; -EIO. */

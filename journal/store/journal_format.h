@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Journal: what is on disk. Formats are exact: an unknown version or a wrong size stops the node
+ * The journal's disk formats. Formats are exact: an unknown version or a wrong size stops the node
  * (-CV_FORMAT_TOO_NEW, -CV_BAD_FORMAT), it never guesses.
  *
  *   DIR/lock           held (flock) while a journal or one of its tools works here
@@ -42,7 +42,7 @@ enum journal_family { JOURNAL_DEFAULT, JOURNAL_LOG, JOURNAL_CONF, JOURNAL_FAMILI
 #define JOURNAL_KEY_FORCED "forced"
 #define JOURNAL_RUN_KEY    12 /* bytes of a whole run key */
 
-/* Whose log this is: written by format or join, last of all, so a directory without it was never formatted. */
+/* The log's cluster and node. format or join writes it last, so a directory without it was never formatted. */
 struct journal_ident_row {
     uint32_t version;     /* JOURNAL_FORMAT_VERSION */
     uint32_t incarnation; /* of the cluster, from 1; counts up with force-new-cluster */
@@ -93,8 +93,8 @@ struct journal_snap_row {
 } __attribute__((packed));
 static_assert(sizeof(struct journal_snap_row) == 48, "disk format");
 
-/* force-new-cluster was here: what this log held up to index is the beginning of this incarnation, so a master beside it
- * whose state is of an earlier one and not beyond index may continue with it. */
+/* Written by force-new-cluster. The log up to `index` is the beginning of this incarnation. So this node's master may
+ * continue with a state of an earlier incarnation, unless that is beyond `index`. */
 struct journal_forced_row {
     uint32_t incarnation;
     uint32_t zero;
@@ -113,7 +113,7 @@ struct journal_entry_head {
     uint64_t chain;
     uint32_t size;     /* of the payload */
     uint32_t data_crc; /* CRC32C of the payload, as its proposer computed it */
-    uint32_t head_crc; /* CRC32C of the key and all before */
+    uint32_t head_crc; /* CRC32C of the key and all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct journal_entry_head) == 36, "disk format");
 
@@ -129,7 +129,7 @@ struct journal_mark {
     uint64_t index, index_term; /* last durable entry */
     uint64_t term, vote;        /* durable hard state */
     uint32_t zero2;
-    uint32_t crc; /* of all before */
+    uint32_t crc; /* of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct journal_mark) == 64, "disk format");
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * durable.mark: one sector beside the log that says how far the log had reached on disk. A log that has lost its end
- * (an old copy was restored, a file system lied, a file is missing) is noticed by it before this node votes or
- * acknowledges again. It is raised at most once a second, so the last second is not covered, and lowered before every
+ * durable.mark: one sector beside the log that says how far the log had reached on disk. It reveals a log that has lost
+ * its end (an old copy was restored, a file system lied, a file is missing) before this node votes or acknowledges
+ * again. The mark is raised at most once a second, so the last second is not covered, and lowered before every
  * truncation. Owner: one thread.
  */
 #pragma once

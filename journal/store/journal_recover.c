@@ -55,7 +55,7 @@ static bool differ_at(const struct journal_store *a, const struct journal_store 
     return *error < 0 || p != q;
 }
 
-/* Equal chains mean equal logs up to there, so the place where two part can be searched by halves. */
+/* Equal chains mean equal logs up to there, so a binary search finds where two logs diverge. */
 static int find_parting(const struct journal_store *a, const struct journal_store *b, struct journal_copy *ret)
 {
     const struct journal_state *x = journal_store_state(a), *y = journal_store_state(b);
@@ -166,8 +166,8 @@ int journal_force(struct journal_store *s, const struct raft_conf *conf)
 
 /* ---- rejoin ---- */
 
-#define OLD "log.old" /* what is thrown away, until it is gone */
-#define NEW "rejoin"  /* a directory like ours: what takes its place */
+#define OLD "log.old" /* the old log, until it is deleted */
+#define NEW "rejoin"  /* the new journal directory, until its files are moved */
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
@@ -182,7 +182,7 @@ static int remove_tree(const char *dir, const char *name)
     return nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS) < 0 && errno != ENOENT ? -errno : 0;
 }
 
-/* Whose log it is, as far as it can be read. */
+/* Read the old log's cluster, node and incarnation, as far as that is possible. */
 static int read_old(const char *dir, struct buf *why, struct uuid *cluster, uint64_t *node, uint32_t *incarnation)
 {
     char path[4200];
@@ -207,7 +207,7 @@ static int read_old(const char *dir, struct buf *why, struct uuid *cluster, uint
 }
 
 /* Put what is at NEW in the place of the old log. A crash in between leaves no log, or the old log with a mark that is
- * not its own: refused at every start, and begun again from the top. */
+ * not its own: every start refuses that, and the next rejoin begins again. */
 static int exchange(int dir_fd)
 {
     bool had_log = faccessat(dir_fd, "log", F_OK, 0) == 0;
@@ -222,7 +222,7 @@ static int exchange(int dir_fd)
 static int rejoin_locked(const char *dir, int dir_fd, struct uuid *cluster, uint32_t incarnation, struct buf *why,
                          uint64_t *ret_old, uint64_t *ret_node)
 {
-    /* An attempt that was cut short: its old log is still the one that says who we are. */
+    /* After an interrupted attempt, the old log is still the one that has our identity. */
     bool has_log = faccessat(dir_fd, "log", F_OK, 0) == 0;
     if (!has_log && faccessat(dir_fd, OLD, F_OK, 0) == 0) {
         if (renameat(dir_fd, OLD, dir_fd, "log") < 0)
@@ -286,7 +286,7 @@ int journal_tail_check(const struct journal_store *s, struct journal_check *chec
     const struct journal_mark *m = journal_store_mark(s);
     int r = journal_store_check_mark(s, why);
     if (r < 0)
-        return -EPERM; /* the end is missing already: cutting more does not bring it back */
+        return -EPERM; /* the end is lost already, and truncating more does not bring it back */
     r = journal_check_entries(&s->db, t, t->first, check);
     if (r == 0)
         return -ENODATA;

@@ -169,7 +169,7 @@ static int load_confs(const struct journal_db *d, struct buf *why, struct journa
     return journal_db_error(error, "read the table of configurations", why);
 }
 
-/* Is nothing behind the last entry? The iterator that found it may have taken an unreadable block for the end. */
+/* Check that no entry follows the last one. The iterator may have taken an unreadable block for the end. */
 static int check_end(const struct journal_db *d, struct buf *why, uint64_t last)
 {
     uint8_t key[8];
@@ -185,7 +185,7 @@ static int check_end(const struct journal_db *d, struct buf *why, uint64_t last)
     return r == 0 ? -CV_LOG_DAMAGED : r;
 }
 
-/* The last entry; by now first, base and the tables are known. */
+/* Find the last entry. first, the base and the tables must be loaded already. */
 static int load_last(const struct journal_db *d, struct buf *why, struct journal_state *s)
 {
     s->last = s->first - 1;

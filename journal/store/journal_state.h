@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the log database says about itself in its small rows, and the check of its entries against them. Loaded once at
- * the start; the store keeps it up to date while it writes.
+ * The log's state, as the small rows of its database record it, and the check of its entries against that state. It is
+ * loaded once at the start, and the store keeps it up to date while it writes.
  */
 #pragma once
 
@@ -38,10 +38,10 @@ struct journal_state {
 int journal_state_load(const struct journal_db *d, struct buf *why, struct journal_state *ret);
 void journal_state_fini(struct journal_state *s);
 
-/* Only whose log it is: for a log that cannot be loaded. Errors: as above. */
+/* Read only the log's identity, which also works for a log that cannot be loaded. Errors: as above. */
 int journal_state_load_ident(const struct journal_db *d, struct buf *why, struct journal_state *ret);
 
-/* The run an index belongs to gives its term; 0 when it is not in first - 1 .. last. */
+/* Returns the term of an entry from the table of runs; 0 if the index is not in first - 1 .. last. */
 uint64_t journal_state_term(const struct journal_state *s, uint64_t index);
 
 /* Keep the tables in step with the log. Errors: -ENOMEM. */
@@ -50,22 +50,22 @@ int journal_state_add_conf(struct journal_state *s, uint64_t index);
 
 /* ---- check ---- */
 
-/* What a check saw; problem is called for each thing wrong. */
+/* The options and results of a check. problem() runs for each fault. */
 struct journal_check {
     void (*problem)(void *arg, const char *text); /* may be NULL */
     void *arg;
     uint32_t problems_max; /* stop after so many; 0: never */
 
-    uint64_t entries, bytes, operations; /* looked at; bytes of payload */
+    uint64_t entries, bytes, operations; /* checked so far; bytes of payload */
     uint64_t by_type[RAFT_BARRIER + 1];
     uint32_t problems;
     uint64_t first_bad; /* lowest index with a problem; 0 none */
 };
 
-/* Hold entries from..last against their checksums, the chain, each other and the runs. from: at least s->first.
+/* Check the entries from..last against their checksums, the chain, each other and the runs. from: at least s->first.
  * Errors: -CV_LOG_DAMAGED there was a problem; -CV_FORMAT_TOO_NEW. */
 int journal_check_entries(const struct journal_db *d, const struct journal_state *s, uint64_t from,
                           struct journal_check *check);
 
-/* Where to begin so that the last n bytes of entries are checked. */
+/* Returns the index at which a check must begin, to cover the last `bytes` of entries. */
 uint64_t journal_check_tail_from(const struct journal_db *d, const struct journal_state *s, uint64_t bytes);

@@ -49,7 +49,7 @@ static int lock(struct journal_store *s, const char *dir, struct buf *why)
     return s->dir_fd < 0 ? -errno : 0;
 }
 
-/* Is there a database at all, and how many bytes does its write-ahead log have? */
+/* Find out whether a database exists, and how many bytes its write-ahead log has. */
 static int check_log(const struct journal_store *s, uint64_t *ret_wal_bytes, bool *ret_exists)
 {
     *ret_wal_bytes = 0;
@@ -268,7 +268,7 @@ int journal_store_whose(const char *dir, struct uuid *ret)
     r = check_log(s, &wal_bytes, &exists);
     if (r < 0 || !exists)
         return r < 0 ? r : -CV_NOT_FORMATTED;
-    /* A journal that runs may delete a file between our reading its name and opening it: then look again. */
+    /* A running journal may delete a file after we have read its name and before we open it. So retry. */
     for (int tries = 0; tries < WHOSE_TRIES; tries++) {
         journal_db_close(&s->db);
         r = journal_db_open(s->log_dir, JOURNAL_DB_READ, 0, NULL, &s->db);
@@ -314,7 +314,7 @@ int journal_store_open(const char *dir, const struct journal_store_options *opti
     return 0;
 }
 
-/* ---- questions ---- */
+/* ---- getters ---- */
 
 const struct journal_state *journal_store_state(const struct journal_store *s)
 {
@@ -380,7 +380,7 @@ static int read_one(struct journal_read *out, uint64_t index, const char *value,
     return 0;
 }
 
-/* An iterator found nothing at index. Is nothing there, or can it not be read? See scan_live in journal_db.h. */
+/* An iterator found nothing at index, which may be missing or unreadable. See scan_live in journal_db.h. */
 static int read_point(const struct journal_store *s, uint64_t index, struct journal_read *ret, size_t *offset)
 {
     uint8_t key[8];

@@ -6,9 +6,9 @@
  *
  * Threads: opening and closing anywhere; adding, syncing and compacting on one thread (the log writer); reading on any.
  * After an error from add, sync, idle or compact nothing is known about the disk: the caller stops the process, and
- * the next open judges what is there. Nothing is retried.
+ * the next open checks what is there. Nothing is retried.
  *
- * What must be durable before what: Ongaro (2014) 3.8.
+ * Ongaro (2014) 3.8 says in which order things must be durable.
  */
 #pragma once
 
@@ -51,7 +51,7 @@ struct journal_unit {
     uint32_t count;
 };
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 struct journal_format {
     struct uuid cluster;
@@ -63,11 +63,11 @@ struct journal_format {
     uint64_t behind; /* conf is in force after this entry, whose state a restored master has; 0: from the first */
 };
 
-/* Make the log of a new member in dir, which is created if its parent is there. Never implicit: only a person says
- * this. why gets the cause. Errors: -CV_ALREADY_FORMATTED, -CV_LOCKED, errno. */
+/* Make the log of a new member in dir, which is created if its parent is there. This never happens implicitly, only by
+ * an operator's command. why gets the cause. Errors: -CV_ALREADY_FORMATTED, -CV_LOCKED, errno. */
 int journal_store_format(const char *dir, const struct journal_format *format, struct buf *why);
 
-/* The cluster that the log in dir belongs to. Changes nothing, and may be asked while a journal runs there.
+/* Get the cluster that the log in dir belongs to. Changes nothing, and may be called while a journal runs there.
  * Errors: -CV_NOT_FORMATTED no log; those of journal_state_load_ident(). */
 int journal_store_whose(const char *dir, struct uuid *ret);
 
@@ -87,11 +87,12 @@ int journal_store_open(const char *dir, const struct journal_store_options *opti
 struct journal_store *journal_store_free(struct journal_store *s);
 DEFINE_CLEANUP(struct journal_store *, journal_store_free)
 
-/* What is there. Valid as long as the store; the writer's once it has begun. */
+/* The log's state, valid as long as the store. Once the log writer has started, it owns the state. */
 const struct journal_state *journal_store_state(const struct journal_store *s);
 const struct journal_db *journal_store_db(const struct journal_store *s);
 
-/* durable.mark as it is on disk; hold the log against it (opening does, unless no_check). Errors: -CV_LOG_DAMAGED. */
+/* The first returns durable.mark as it is on disk. The second checks the log against it, as opening does unless
+ * no_check. Errors: -CV_LOG_DAMAGED. */
 const struct journal_mark *journal_store_mark(const struct journal_store *s);
 int journal_store_check_mark(const struct journal_store *s, struct buf *why);
 
@@ -127,8 +128,8 @@ struct journal_read {
     struct buf bytes;
 };
 
-/* Entries from..to, as many as fit in bytes_max, but one at least; they are checked. All zero before the first read;
- * free with journal_read_fini. Errors: -ENOENT from is not there; -CV_LOG_DAMAGED; -ENOMEM. */
+/* Read and check the entries from..to: as many as fit in bytes_max, but at least one. *ret is all zero before the first
+ * read; free it with journal_read_fini(). Errors: -ENOENT from is not there; -CV_LOG_DAMAGED; -ENOMEM. */
 int journal_store_read(const struct journal_store *s, uint64_t from, uint64_t to, size_t bytes_max,
                        struct journal_read *ret);
 void journal_read_fini(struct journal_read *r);

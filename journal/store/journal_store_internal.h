@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Journal store: what its two sources share (journal_store.c: life and reading, journal_append.c: writing). */
+/* The state that the journal store's two files share: journal_store.c opens and reads, journal_append.c writes. */
 #pragma once
 
 #include "journal/store/journal_mark.h"
@@ -13,10 +13,10 @@ struct journal_store {
     struct journal_db db;
     struct journal_mark_file mark;
 
-    /* The writer's. */
+    /* Owned by the writer. */
     struct journal_state state; /* with everything added, synced or not */
     rocksdb_writebatch_t *batch;
-    size_t batch_bytes; /* payloads and some */
+    size_t batch_bytes; /* payloads and their heads */
     bool hs_known;      /* state.term and .vote are in the log or in the batch */
     uint64_t marked_ns; /* when durable.mark was raised */
     bool mark_late;     /* the log is further than durable.mark says */

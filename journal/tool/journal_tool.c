@@ -155,7 +155,7 @@ static int run(struct tool *t, int argc, char **argv, const struct option_sectio
     return TOOL_USAGE;
 }
 
-/* Where the first word is that is no option, nor the value of one; argc: there is none. */
+/* Returns the index of the first argument that is neither an option nor an option's value; argc if there is none. */
 static int find_command(int argc, char **argv)
 {
     static const char *const valued[] = {"-c", "-s", "-d", "--config", "--set", "--dir"};
@@ -173,7 +173,7 @@ int journal_tool_main(int argc, char **argv, const struct option_section *const 
 {
     int at = find_command(argc, argv);
     char *command = argv[at];
-    memmove(argv + 2, argv + 1, (size_t)(at - 1) * sizeof(*argv)); /* to the front */
+    memmove(argv + 2, argv + 1, (size_t)(at - 1) * sizeof(*argv)); /* move the command to the front */
     argv[1] = command;
     struct tool t = {.command = command, .from = 1, .to = UINT64_MAX};
     t.sets = calloc((size_t)argc, sizeof(t.sets[0]));

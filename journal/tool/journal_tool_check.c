@@ -62,7 +62,7 @@ static void print_json(const struct tool *t, const struct journal_state *s, cons
            c->entries, c->bytes, c->operations, (int)p->json.n, (const char *)p->json.p);
 }
 
-/* To look at only, whatever is wrong with it. TOOL_OK, or it is said. */
+/* Open the log read-only and without checks. Returns TOOL_OK, or prints the error and returns the exit status. */
 static int open_to_inspect(struct tool *t, struct journal_store **ret)
 {
     struct buf why cleanup(buf_fini) = {0};

@@ -16,8 +16,8 @@
 
 enum { NAME_MAX_SIZE = 64 };
 
-/* "host:port" of a journal to a member with the client address of the master beside it. beside: that master's port;
- * NULL: as configured here. */
+/* Make a member from a journal's "host:port". Its client address is that of the master on the same host. beside: that
+ * master's port; NULL: as configured here. */
 static int make_member(const struct tool *t, const char *address, const char *beside, uint64_t id,
                        struct raft_member *ret)
 {
@@ -116,7 +116,7 @@ static int peers_conf(const struct tool *t, struct uuid cluster, struct raft_con
     return 0;
 }
 
-/* What join would make is here. */
+/* Returns whether the directory already has the log that join would make, and prints that if so. */
 static bool joined_already(const struct tool *t, struct uuid cluster)
 {
     struct journal_store *s cleanup(journal_store_free_p) = NULL;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tools of a journal's directory: what their sources share. Each line calls those below it:
+ * The internals that the files of journal_tool.h share. Each line calls those below it:
  *
  *      journal_tool.c          the command line
  *      journal_tool_format.c   format, join
  *      journal_tool_check.c    check, dump
- *      journal_tool_recover.c  compare, and what throws something away
- *      journal_tool_report.c   what tools say to people
+ *      journal_tool_recover.c  compare, and the tools that delete something
+ *      journal_tool_report.c   error messages
  */
 #pragma once
 
@@ -33,8 +33,8 @@ void tool_complain(const struct tool *t, const char *format, ...) __attribute__(
 /* Report r, with why if there is more to say. Returns the exit status. */
 int tool_failed(const struct tool *t, int r, const struct buf *why);
 
-/* An empty log of this cluster, and this incarnation if one was said, that never voted: the id it waits to be added by may stay.
- * (No step of a rejoin is left to be done.) */
+/* Returns whether the log only waits to be added: it is empty, never voted, belongs to this cluster (and incarnation,
+ * if one was given), and no step of a rejoin is left. Such a log may keep its id. */
 bool tool_waits(const struct tool *t, const struct journal_state *s, struct uuid cluster);
 
 /* What a check found: printed as it comes, or kept for JSON. */

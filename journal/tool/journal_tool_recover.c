@@ -15,9 +15,9 @@
 #include "journal/driver/journal_status.h"
 #include "journal/tool/journal_tool_internal.h"
 
-/* ---- the question ---- */
+/* ---- confirmation ---- */
 
-/* 0: continue. Otherwise the exit status; nothing was changed. */
+/* Returns 0 if the user confirms. Otherwise it returns the exit status, and nothing was changed. */
 static int confirm(const struct tool *t, struct uuid cluster)
 {
     char expected[UUID_STRING], typed[128] = "";
@@ -200,7 +200,7 @@ static void say_force(const struct tool *t, const struct journal_store *s)
             journal_next_incarnation(s));
 }
 
-/* Everything that speaks against it. 0: nothing. */
+/* Check that this log may be forced. Returns TOOL_OK, or prints the reason and returns the exit status. */
 static int refuse_force(const struct tool *t, const struct journal_store *s, struct raft_conf *ret)
 {
     const struct journal_state *st = journal_store_state(s);
@@ -287,7 +287,8 @@ static void say_waits(const struct tool *t, uint64_t node, struct uuid cluster)
                    t->dir, text, id, SHELL(id));
 }
 
-/* What is known of the log that goes: not much, if it is damaged. *ret_waits: the node that waits already, nothing goes; or 0. */
+/* Print what is known of the log that will be deleted. *ret_waits: the node's id if it already waits to be added, so
+ * that nothing is deleted; else 0. */
 static int say_rejoin(const struct tool *t, struct uuid *cluster, uint64_t *ret_waits)
 {
     struct buf why cleanup(buf_fini) = {0};
