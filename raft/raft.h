@@ -7,7 +7,7 @@
  *
  *                     tick, message, proposal, written, read, ...
  *                                       |
- *      raft_new(state from disk) -> raft_step() -> one write unit  (disk; answered by RAFT_IN_WRITTEN)
+ *      raft_new(state from disk) -> raft_step() -> one write unit  (disk; confirmed by RAFT_IN_WRITTEN)
  *                                       |          messages        (network; some wait for a write)
  *                                       |          role, commit, reads, snapshot requests  (application)
  *
@@ -23,7 +23,7 @@
  * One raft_step() at a time; carry out its output completely before the next (queueing a write or a message is
  * carrying out), in this order:
  *
- *  1. role_changed: tell the application the new role, term, leader. A leader's proposals count only when they were
+ *  1. role_changed: give the application the new role, term, leader. A leader's proposals count only when they were
  *     executed under this very term.
  *  2. write (seq != 0): queue it for the disk. Units are written in order of seq, each atomically: all of
  *       - hard state: term and vote as one record (always given; unchanged ones may be skipped),
@@ -45,7 +45,7 @@
  *     prev_index+count as they are in the log when attached (queued writes included), read in order of index. If the
  *     last one's term is not append.last_term, or one is gone (truncated or compacted meanwhile): drop the message.
  *     By log matching the check of the last term covers all of them, so attaching may happen late. The driver may
- *     cut one range into several messages (prev_term and last_term adjusted) or send a shorter prefix; acks follow
+ *     split one range in several messages (prev_term and last_term adjusted) or send a shorter prefix; acks follow
  *     what was sent. Heartbeats should not queue behind entries (own connection); order between connections is free.
  *  6. reads, snapshot requests and offers: as described at their structs.
  *
@@ -54,7 +54,7 @@
  * another cluster or incarnation is not: the driver's frames and HELLO exclude them.
  *
  * Refused inputs (a proposal at a follower, a change that may not be made now) return an error, change nothing and
- * ask for nothing.
+ * produce no output.
  */
 #pragma once
 
@@ -68,7 +68,7 @@ enum {
     RAFT_MEMBERS_MAX = 16,        /* voters and learners in a configuration */
     RAFT_ADDRESS_SIZE = 128,      /* bytes of an address with its final zero */
     RAFT_APPEND_ENTRIES_MAX = 64, /* entries in one message, and in one proposal */
-    RAFT_SENDS_MAX = 128,         /* messages one step may ask for */
+    RAFT_SENDS_MAX = 128,         /* messages that one step may send */
     RAFT_READS_MAX = 1024,        /* reads waiting for confirmation */
     RAFT_WRITES_MAX = 1024,       /* write units not yet reported durable */
     RAFT_CONF_ENCODED_MAX = 16 + RAFT_MEMBERS_MAX * (16 + 2 * RAFT_ADDRESS_SIZE),
@@ -103,7 +103,7 @@ struct raft_member {
     uint64_t id;                          /* random, never 0, never reused: a wiped machine is a new member */
     uint8_t role;                         /* enum raft_member_role */
     uint8_t journal_only;                 /* 1: keeps the log but no state; campaigns last and hands over */
-    uint8_t priority;                     /* who is asked first to take over; higher first */
+    uint8_t priority;                     /* the successor to choose first, among equals; higher first */
     char raft_address[RAFT_ADDRESS_SIZE]; /* "host:port" for voters, opaque to the core */
     char client_address[RAFT_ADDRESS_SIZE];
 };
@@ -114,7 +114,7 @@ struct raft_conf {
     struct raft_member members[RAFT_MEMBERS_MAX];
 };
 
-/* The member, or NULL. */
+/* Returns the member with this id, or NULL. */
 const struct raft_member *raft_conf_find(const struct raft_conf *conf, uint64_t id);
 
 uint32_t raft_conf_voters(const struct raft_conf *conf);
@@ -122,8 +122,8 @@ uint32_t raft_conf_voters(const struct raft_conf *conf);
 /* Add or replace a member, keeping the order. Errors: -ENOSPC RAFT_MEMBERS_MAX reached. */
 int raft_conf_put(struct raft_conf *conf, const struct raft_member *member);
 
-/* Is it a configuration a cluster may have: ids ascending and not 0, roles known, addresses terminated, at least one
- * full (not journal-only) voter. Errors: -EINVAL. */
+/* Check that a cluster may have this configuration: ids ascending and not 0, roles known, addresses terminated, at
+ * least one full (not journal-only) voter. Errors: -EINVAL. */
 int raft_conf_check(const struct raft_conf *conf);
 
 /* The payload of a CONF entry, also used in snapshots' records. Writes at most RAFT_CONF_ENCODED_MAX bytes to out and
@@ -173,7 +173,7 @@ struct raft_message {
     const struct raft_entry *entries;
 };
 
-/* "append_reply"; "unknown". Static storage. */
+/* Returns "append_reply" and so on, or "unknown". Static storage. */
 const char *raft_message_name(uint8_t type);
 
 /* Bytes of the fixed part of any message, at most. */
@@ -194,7 +194,7 @@ int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, 
 
 /* ---- Start ---------------------------------------------------------------------------------------------------------- */
 
-/* 0 takes the default. */
+/* A field that is 0 takes its default, with which its comment begins. */
 struct raft_options {
     uint64_t id;                   /* this node's; required */
     uint64_t seed;                 /* for the jitter of election timeouts */
@@ -286,18 +286,18 @@ struct raft_input {
             uint64_t seq;
         } written;
 
-        /* A read wants to know from which applied index on its response is linearizable (6.4). Answered in a later (or
-         * this) step's reads, by the leader or, at a follower, by asking the leader. Errors: -CV_BUSY too many wait;
-         * -CV_NOT_LEADER there is no known leader. */
+        /* Request the applied index from which a read is linearizable (6.4). The result comes in the `reads` of this or
+         * a later step. A follower gets it from the leader. Errors: -CV_BUSY too many wait; -CV_NOT_LEADER there is no
+         * known leader. */
         struct {
             uint64_t context; /* returned as is */
         } read;
 
-        /* Change the membership, at the leader; takes effect when appended, done when proposed_first is committed,
-         * void when truncated. Errors: -CV_NOT_LEADER; -EBUSY another change or this term's first entry is not
-         * committed yet, or a transfer is under way; -EEXIST, -ENOENT the member is (not) there, or already so;
-         * -EAGAIN the learner to promote has not caught up; -CV_UNREACHABLE no majority of the new configuration
-         * answered lately; -EINVAL not a valid configuration; -ENOSPC RAFT_MEMBERS_MAX. */
+        /* Change the membership, at the leader; takes effect when appended, done when proposed_first is committed, void
+         * when truncated. Errors: -CV_NOT_LEADER; -EBUSY another change or this term's first entry is not committed
+         * yet, or a transfer is under way; -EEXIST, -ENOENT the member is (not) there, or already so; -EAGAIN the
+         * learner to promote has not caught up; -CV_UNREACHABLE no majority of the new configuration responded lately;
+         * -EINVAL not a valid configuration; -ENOSPC RAFT_MEMBERS_MAX. */
         struct {
             enum raft_conf_op op;
             struct raft_member member; /* only id for PROMOTE, DEMOTE, REMOVE */
@@ -305,7 +305,7 @@ struct raft_input {
 
         /* Hand leadership over (3.10): to 0 is the best full voter. Until it is done or given up (one election_ms)
          * proposals get -CV_BUSY; leases are over for the rest of this term. Errors: -CV_NOT_LEADER; -ENOENT no such
-         * (other, full) voter; -EBUSY one is under way; -CV_UNREACHABLE nobody suitable answers. */
+         * (other, full) voter; -EBUSY one is under way; -CV_UNREACHABLE nobody suitable responds. */
         struct {
             uint64_t to;
         } transfer;
@@ -326,8 +326,8 @@ struct raft_input {
             uint64_t first;
         } compact;
 
-        /* Leader: the state at index can be fetched from node source; answers output.wants. The core offers it to
-         * peer and keeps the log from there. Errors: -CV_NOT_LEADER; -ENOENT peer does not wait for one; -EINVAL
+        /* Leader: the state at index can be fetched from node source; this responds to output.wants. The core offers it
+         * to peer and keeps the log from there. Errors: -CV_NOT_LEADER; -ENOENT peer does not wait for one; -EINVAL
          * index not in [compacted, commit]. */
         struct {
             uint64_t peer, source, index;
@@ -342,8 +342,8 @@ struct raft_input {
             const struct raft_conf *conf;
         } snapshot_install;
 
-        /* Leader: no snapshot for peer, or its pin has to go (peer != 0): it will be asked for again. Receiver
-         * (peer 0): the fetch was given up. */
+        /* Leader: no snapshot for peer, or its pin has to go (peer != 0): it will be requested again. Receiver (peer
+         * 0): the fetch was given up. */
         struct {
             uint64_t peer;
         } snapshot_failed;
@@ -385,7 +385,7 @@ struct raft_send {
 struct raft_read {
     uint64_t context;
     uint64_t index; /* serve when applied >= index */
-    int result;     /* 0, or -CV_NOT_LEADER: ask (the new leader) again */
+    int result;     /* 0, or -CV_NOT_LEADER: retry, at the new leader */
 };
 
 /* Leader: peer needs a state at an index >= min_index. Make (or name) a checkpoint, then RAFT_IN_SNAPSHOT_READY or
@@ -436,12 +436,12 @@ struct raft_output {
     struct raft_snapshot_offer offer;
 };
 
-/* Take one input. *ret is always filled, also when the input is refused (then with nothing to do).
- * Errors: the input's, see struct raft_input; -ENOMEM nothing happened (a message may be dropped, others retried);
- * -CV_LOG_DIVERGED an invariant broke: stop the process (raft_alarm). */
+/* Process one input. *ret is always filled, also when the input is refused (then with nothing to do). Errors: the
+ * input's, see struct raft_input; -ENOMEM nothing happened (a message may be dropped, others retried); -CV_LOG_DIVERGED
+ * an invariant broke: stop the process (raft_alarm). */
 int raft_step(struct raft *r, const struct raft_input *in, struct raft_output *ret);
 
-/* ---- Questions -------------------------------------------------------------------------------------------------------- */
+/* ---- Getters --------------------------------------------------------------------------------------------------- */
 
 /* The alarm that stopped this node as text, or NULL. Static storage. */
 const char *raft_alarm(const struct raft *r);
@@ -463,7 +463,7 @@ struct raft_peer_status {
     enum raft_progress_state state;
     uint64_t match, next;     /* acknowledged; next to send */
     uint64_t flushed;         /* the peer application's */
-    uint64_t last_contact_ms; /* when it last answered in this term; 0 never */
+    uint64_t last_contact_ms; /* when it last responded in this term; 0 never */
     uint64_t snapshot_index;  /* SNAPSHOT: offered, 0 while wanted */
     uint64_t disk_wait_ms;    /* as raft_status.disk_wait_ms, by its responses to heartbeats */
     bool can_lead, caught_up;

@@ -96,8 +96,8 @@ void raft_peers_sync(struct raft *r)
             add_peers(r, &r->confs[0].conf, old, old_count);
         return;
     }
-    /* Who is removed gets that entry too, and hears that it is committed, so that it stops campaigning; within T_min,
-     * or not at all: then pre-votes keep it harmless. */
+    /* A removed member still gets that entry and learns that it is committed, so that it stops campaigning. That
+     * happens within T_min or not at all; in that case pre-votes keep it harmless. */
     for (uint32_t o = 0; o < old_count && r->peer_count < RAFT_PEERS_MAX; o++) {
         struct raft_peer *p = &old[o];
         if (raft_peer_find(r, p->id))
@@ -110,7 +110,7 @@ void raft_peers_sync(struct raft *r)
     }
 }
 
-/* The configuration after op, or why not. */
+/* Compute the configuration after op, or return why it is refused. */
 static int changed_conf(const struct raft *r, enum raft_conf_op op, const struct raft_member *wanted,
                         struct raft_conf *ret)
 {
@@ -181,13 +181,13 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
     int e = changed_conf(r, op, member, &conf);
     if (e < 0)
         return e;
-    /* A new voter must be near, or the cluster stalls until it is (4.2.1). */
+    /* A new voter must have caught up, or the cluster stalls until it has (4.2.1). */
     if (op == RAFT_PROMOTE) {
         const struct raft_peer *p = raft_peer_find(r, member->id);
         if (!p || !p->caught_up || !raft_peer_is_active(r, p))
             return -EAGAIN;
     }
-    /* The change itself has to be committed by the new majority: is it there? */
+    /* The new majority has to commit the change itself, so it must be reachable. */
     if (!raft_quorum_is_active(r, &conf, false))
         return -CV_UNREACHABLE;
     size_t size = raft_conf_encode(&conf, r->made_data);

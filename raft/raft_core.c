@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The core's frame: start, one step, roles.
+ * The top of the Raft core: its start, one step, and the changes of role.
  *
  *   raft_step(input):  reserve what the step may need  ->  the handler of the input changes state
- *                      ->  a candidate counts votes, a leader commits, answers, sends (after every input alike)
- *                      ->  put_out: number the write unit, gate the messages, report state
+ *                      ->  a candidate counts votes, a leader commits, serves reads, sends (after every input alike)
+ *                      ->  put_out: number the write unit, make messages wait for it, report state
  *
  *                 timeout                   majority: pre-votes          majority, own vote durable
  *    FOLLOWER ---------------> PRECANDIDATE ---------------> CANDIDATE ---------------------------> LEADER
  *       ^  ^                        |     leader's TIMEOUT_NOW   |                                     |
  *       |  +------------------------+----------------------------+                                     |
- *       |        a leader is heard, a higher term is met                                               |
+ *       |        a message of a leader, or a higher term                                               |
  *       +----------------------------------------------------------------------------------------------+
- *                 a higher term is met, no majority answers (6.2), removal committed (4.2.2)
+ *                 a higher term is met, no majority responds (6.2), removal committed (4.2.2)
  */
 #include "raft/raft_state.h"
 
@@ -182,7 +182,7 @@ void raft_set_commit(struct raft *r, uint64_t index)
     }
     r->commit = index;
     if (r->receiving_index && r->receiving_index <= index)
-        r->receiving_index = 0; /* the entries came first */
+        r->receiving_index = 0; /* the entries came before the snapshot */
 }
 
 void raft_follow(struct raft *r, uint64_t leader)
@@ -210,7 +210,7 @@ static void become_leader(struct raft *r)
     r->receiving_index = 0;
     r->peer_count = 0;
     raft_peers_sync(r);
-    /* What earlier terms left is committed, and reads are answered, only after an entry of this term (3.6.2, 6.4). */
+    /* Entries of earlier terms are committed, and reads are served, only after an entry of this term (3.6.2, 6.4). */
     r->start_index = r->log.last + 1;
     raft_append_made(r, RAFT_NOOP, 0);
     raft_round_begin(r);
@@ -273,7 +273,7 @@ struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, 
 
 /* ---- Messages ---- */
 
-/* The sender leads our term. */
+/* Note that the sender leads our term. */
 static void note_leader(struct raft *r, uint64_t leader)
 {
     if (r->role == RAFT_LEADER || (r->leader && r->leader != leader)) {
@@ -285,8 +285,8 @@ static void note_leader(struct raft *r, uint64_t leader)
     r->sticky_ms = r->now_ms + r->options.election_ms;
 }
 
-/* A message of an older term is void, but its sender shall learn of ours: a leader steps down, a node that asks for
- * votes catches up, a node stuck at a higher term comes back (3.3). */
+/* A message of an older term is ignored, but its sender must learn our term. A leader then steps down, a node that
+ * requests votes catches up, and a node stuck at a higher term comes back (3.3). */
 static void on_older_term(struct raft *r, const struct raft_message *m)
 {
     struct raft_message *reply;
@@ -308,7 +308,7 @@ static void dispatch_leaders_peer(struct raft *r, const struct raft_message *m)
 {
     struct raft_peer *p = r->role == RAFT_LEADER ? raft_peer_find(r, m->from) : NULL;
     if (!p)
-        return; /* a response to what we no longer are, or from who no longer belongs to us */
+        return; /* we no longer lead, or the sender is no longer a member */
     p->last_contact_ms = r->now_ms;
     switch (m->type) {
     case RAFT_MSG_APPEND_REPLY: raft_on_append_reply(r, p, m); break;
@@ -323,12 +323,12 @@ static int on_message(struct raft *r, const struct raft_message *m)
         return -CV_BAD_MESSAGE;
     if (raft_log_writes_left(&r->log) < 1)
         return -CV_BUSY;
-    /* Questions about votes neither bring a term nor a response while we hold to a leader (4.2.3, 9.6). */
+    /* A pre-vote never raises our term. While we stick to a leader, we ignore vote requests (4.2.3, 9.6). */
     if (m->type == RAFT_MSG_PREVOTE && m->term >= r->term) {
         raft_on_prevote(r, m);
         return 0;
     }
-    /* Nor did granting one raise the voter's term: it may well be older than ours. */
+    /* Granting a pre-vote did not raise the voter's term, so that may well be older than ours. */
     if (m->type == RAFT_MSG_PREVOTE_REPLY && m->prevote_reply.granted && m->term <= r->term) {
         raft_on_prevote_reply(r, m);
         return 0;
@@ -355,7 +355,7 @@ static int on_message(struct raft *r, const struct raft_message *m)
     default: break;
     }
     switch (m->type) {
-    case RAFT_MSG_PREVOTE_REPLY: break; /* refused: it told its term */
+    case RAFT_MSG_PREVOTE_REPLY: break; /* a refusal, which only told us the sender's term */
     case RAFT_MSG_VOTE: raft_on_vote(r, m); break;
     case RAFT_MSG_VOTE_REPLY: raft_on_vote_reply(r, m); break;
     case RAFT_MSG_APPEND: raft_on_append(r, m); break;
@@ -426,7 +426,7 @@ static int dispatch(struct raft *r, const struct raft_input *in)
     return -EINVAL;
 }
 
-/* What follows from the state alone, whatever the input was. */
+/* Do what follows from the state alone, whatever the input was. */
 static void settle(struct raft *r)
 {
     if (r->role == RAFT_CANDIDATE) {
@@ -518,7 +518,7 @@ static void put_out(struct raft *r, bool role_changed, struct raft_output *ret)
     };
 }
 
-/* What holds between steps, whatever other nodes and the disk say: that is refused, or raises an alarm. */
+/* Assert the invariants between steps. No input can break them: bad input is refused, or raises an alarm. */
 static void check_state(const struct raft *r)
 {
     const struct raft_log *log = &r->log;
@@ -560,7 +560,7 @@ int raft_step(struct raft *r, const struct raft_input *in, struct raft_output *r
     return r->alarm ? -CV_LOG_DIVERGED : e;
 }
 
-/* ---- Questions ---- */
+/* ---- Getters ---- */
 
 int raft_term(const struct raft *r, uint64_t index, uint64_t *ret)
 {

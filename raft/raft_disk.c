@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A node whose disk stalls still answers heartbeats. So each node times its own writes. One that was slow lately says so in its
- * answers, and a leader does not hand over to it for being faster once. That keeps leadership in place when all disks are slow.
+ * Times the writes of the log. A node whose disk stalls still responds to heartbeats, so each node times its own
+ * writes. A node that was slow lately says so in its responses, and a leader does not hand over to it for being faster
+ * once. That keeps leadership in place when all disks are slow.
  */
 #include "raft/raft_state.h"
 
@@ -11,7 +12,7 @@ enum {
     WORST_MS = 15000,
 };
 
-/* Returns whether that is slow. */
+/* Record the wait if it was slow. Returns whether it was. */
 static bool note_wait(const struct raft *r, struct raft_waits *w, uint64_t waited_ms)
 {
     const bool slow = waited_ms >= r->options.stall_ms / 2;

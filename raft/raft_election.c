@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Elections (3.4), made rarer and calmer: a node first asks whether it could win (pre-vote, 9.6), and nobody votes
- * within T_min of hearing a leader (stickiness, 4.2.3), which is also what leases rest on (6.4.1). A vote counts when
- * it is on disk, our own too.
+ * Elections (3.4), with two ways to make them rarer. A node first checks whether it could win (pre-vote, 9.6). And
+ * nobody votes within T_min of a leader's message (stickiness, 4.2.3), which leases also rely on (6.4.1). A vote counts
+ * when it is on disk, our own too.
  */
 #include "raft/raft_state.h"
 
@@ -32,7 +32,7 @@ static bool is_up_to_date(const struct raft *r, uint64_t last_index, uint64_t la
     return last_term > own_term || (last_term == own_term && last_index >= r->log.last);
 }
 
-/* Votes so far against the voters of the configuration in force. */
+/* Returns whether `votes` is a majority of the voters of the configuration in force. */
 static bool has_majority(const struct raft *r, uint32_t votes)
 {
     const struct raft_conf *conf = raft_conf_current(r);
@@ -56,7 +56,7 @@ static uint32_t vote_bit(const struct raft *r, uint64_t id)
 void raft_campaign(struct raft *r, bool transfer)
 {
     if (raft_log_writes_left(&r->log) < 1)
-        return; /* the disk stands still: no leader may start here; again after the next timeout */
+        return; /* the disk stalls, so do not lead; retry after the next timeout */
     raft_set_term(r, r->term + 1);
     raft_set_vote(r, r->options.id);
     r->role = RAFT_CANDIDATE;
@@ -95,8 +95,8 @@ static void start_prevote(struct raft *r)
     }
 }
 
-/* Learners and removed nodes do not campaign, but who was a voter continues until its removal is committed: the others
- * may need it to get there (4.2.2). A node whose state is being replaced waits. */
+/* Learners and removed nodes do not campaign, but a former voter does until its removal is committed, since the others
+ * may need it for that commit (4.2.2). A node whose state is being replaced waits. */
 static bool may_campaign(const struct raft *r)
 {
     if (r->receiving_index)
@@ -121,7 +121,7 @@ void raft_election_tick(struct raft *r)
     if (!alone && r->now_ms < r->election_ms)
         return;
     if (!alone && !(self && self->journal_only) && (!r->can_lead || r->reluctant || r->slow) && !r->waited_extra) {
-        /* Let somebody whose application is able and willing go first, but never forbid it: we may hold the only copy. */
+        /* Let a node whose application is able and willing go first. Only wait, since we may hold the only copy. */
         r->election_ms = r->now_ms + r->options.election_ms;
         r->waited_extra = true;
         return;

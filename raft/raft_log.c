@@ -7,9 +7,9 @@
  *    base (compacted, its term kept)        ^ durable
  *
  * Write units are numbered and finish in order. Each unit has a claim: how far the log is durable when the unit is. A
- * truncation cuts all claims that are not fulfilled yet, because a later ack speaks of bytes that the queued truncation
- * is about to remove. (The ABA case: the same index, perhaps even with the same term, is durable only with the unit
- * that wrote it again.)
+ * truncation lowers all claims that are not fulfilled yet, because a later ack speaks of bytes that the queued
+ * truncation is about to remove. (The ABA case: the same index, perhaps even with the same term, is durable only with
+ * the unit that wrote it again.)
  */
 #include "raft/raft_state.h"
 
@@ -21,7 +21,7 @@
 static uint32_t find_run(const struct raft_log *log, uint64_t index)
 {
     const uint32_t newest = log->run_count - 1;
-    if (log->runs[newest].first <= index) /* mostly the question is about that one */
+    if (log->runs[newest].first <= index) /* most lookups are for the newest run */
         return newest;
     return search_first(i, newest, log->runs[i + 1].first > index);
 }
@@ -42,7 +42,7 @@ uint64_t raft_log_run_first(const struct raft_log *log, uint64_t index)
 
 uint64_t raft_log_last_of_term(const struct raft_log *log, uint64_t term, uint64_t upto)
 {
-    uint64_t end = log->last; /* of the run looked at */
+    uint64_t end = log->last; /* of the current run */
     for (uint32_t i = log->run_count; i > 0; i--) {
         const struct raft_run *run = &log->runs[i - 1];
         if (run->term < term)
@@ -76,7 +76,7 @@ void raft_log_append(struct raft_log *log, uint64_t term)
         log->runs[log->run_count++] = (struct raft_run){.first = log->last, .term = term};
 }
 
-/* No write queued before now makes more than this durable. */
+/* No write that is already queued may make the log durable beyond index. */
 static void limit_durable_claims(struct raft_log *log, uint64_t index)
 {
     log->durable = min(log->durable, index);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rounds of heartbeats, and what the responses of a majority to a round prove (6.2, 6.4). The leader may go on leading.
- * Reads that arrived before the round began are linearizable. And since nobody who answered votes within T_min, there
- * is no other leader until T_min after the round was sent: the lease (6.4.1), less the clocks' drift.
+ * Rounds of heartbeats, and what the responses of a majority to a round prove (6.2, 6.4). The leader may continue to
+ * lead. Reads that arrived before the round began are linearizable. And since no node that responded votes within
+ * T_min, there is no other leader until T_min after the round was sent: the lease (6.4.1), less the clocks' drift.
  */
 #include "raft/raft_state.h"
 
@@ -45,7 +45,7 @@ uint64_t raft_round_confirmed(const struct raft *r)
         if (!raft_votes(&conf->members[i]))
             continue;
         const struct raft_peer *p = peer_of(r, conf->members[i].id);
-        uint64_t round = p ? p->acked_round : r->round; /* who is no peer is us */
+        uint64_t round = p ? p->acked_round : r->round; /* the only voter that is no peer is this node */
         uint32_t at = n++;
         for (; at > 0 && rounds[at - 1] < round; at--)
             rounds[at] = rounds[at - 1];
@@ -56,7 +56,7 @@ uint64_t raft_round_confirmed(const struct raft *r)
 
 uint64_t raft_lease_until(const struct raft *r)
 {
-    /* Not without a vote of our own: the configuration that removes us may already elect without us. Not after a
+    /* No lease unless we are a voter: the configuration that removes us may already elect without us. None after a
      * transfer began: a delayed TIMEOUT_NOW makes voters break their promise at any time in this term. */
     if (r->role != RAFT_LEADER || r->options.no_lease || !raft_is_voter(r) || r->lease_lost)
         return 0;
@@ -96,13 +96,14 @@ void raft_leader_tick(struct raft *r)
     }
     for (uint32_t i = 0; i < r->peer_count; i++) {
         struct raft_peer *p = &r->peers[i];
-        /* A round lasted too long: not while it is under way; and who has it all is near, also where nothing is appended
-         * that a shorter round could be measured by. */
+        /* A peer whose catch-up round is overdue is not caught up. A peer that has the whole log is, even if nothing is
+         * appended by which a shorter round could be measured. */
         if (r->now_ms - p->target_ms >= r->options.election_ms && p->match < p->target)
             p->caught_up = false;
         else if (r->now_ms - p->target_ms >= r->options.election_ms && p->match == r->log.last)
             p->caught_up = true;
-        /* No acknowledgement ends a round that has nothing to fetch. Without a new round, a peer that stalls now would stay near. */
+        /* No acknowledgement ends a round that has nothing to fetch. Without a new round, a peer that stalls now would
+         * still count as caught up. */
         if (p->caught_up && p->match >= p->target) {
             p->target = r->log.last;
             p->target_ms = r->now_ms;
@@ -124,7 +125,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
         raft_alarm_raise(r, RAFT_ALARM_COMMIT_MISSING);
         return;
     }
-    /* After a restart we do not know yet that our log is the leader's up to there: its next entries tell. */
+    /* After a restart we do not know yet that our log equals the leader's up to there. Its next entries show that. */
     uint64_t commit = min(m->heartbeat.commit, r->accepted);
     if (commit > r->commit)
         raft_set_commit(r, commit);
@@ -140,7 +141,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
         (r->slow || is_slow ? RAFT_HEARTBEAT_SLOW : 0) | (r->log_full ? RAFT_HEARTBEAT_LOG_FULL : 0);
 }
 
-/* What its log holds of ours tells whether messages were lost. */
+/* Detect lost messages by `accepted`, which says how much of our log the peer has. */
 static void notice_loss(struct raft *r, struct raft_peer *p, uint64_t accepted)
 {
     if (accepted > p->accepted)
@@ -160,7 +161,7 @@ static void notice_loss(struct raft *r, struct raft_peer *p, uint64_t accepted)
         raft_peer_slow(p);
         if (accepted && accepted >= p->match)
             raft_peer_replicate(r, p, accepted + 1);
-        else /* it restarted, and does not know yet that what it has is ours */
+        else /* it has restarted, and does not know yet that its log equals ours */
             raft_peer_probe(p, p->match + 1);
         break;
     case RAFT_SNAPSHOT:
@@ -180,7 +181,7 @@ void raft_on_heartbeat_reply(struct raft *r, struct raft_peer *p, const struct r
         return;
     }
     if (h->round <= p->acked_round)
-        return; /* late: nothing here is newer */
+        return; /* a late reply, with nothing new */
     p->acked_round = min(h->round, r->round);
     p->flushed = h->flushed;
     p->can_lead = h->flags & RAFT_HEARTBEAT_CAN_LEAD;
@@ -199,7 +200,7 @@ static struct raft_waiting *read_at(struct raft *r, uint64_t number)
     return &r->reads[number % RAFT_READS_MAX];
 }
 
-/* Answer a waiting read: to our application, or to the follower that asked. False: the queue is full, retry later. */
+/* Respond to a waiting read of our application, or of a follower. false: the queue is full, retry later. */
 static bool respond(struct raft *r, struct raft_waiting *w, int result)
 {
     if (w->is_served)
@@ -226,9 +227,9 @@ static void pop_served(struct raft *r)
     }
 }
 
-/* Leader: a read enters. Its index: everything committed so far anywhere is at or below our commit or, before
- * this term has committed anything, below the first entry of this term, which then has to be applied (6.4 step 1). */
-static int enter(struct raft *r, uint64_t context, uint64_t from)
+/* Leader: queue a read. Everything committed so far is at or below our commit index. Before this term has committed
+ * anything, it is below the term's first entry, which then has to be applied (6.4 step 1). */
+static int queue_read(struct raft *r, uint64_t context, uint64_t from)
 {
     if (r->read_count == RAFT_READS_MAX)
         return -CV_BUSY;
@@ -237,7 +238,7 @@ static int enter(struct raft *r, uint64_t context, uint64_t from)
         .context = context,
         .from = from,
         .index = max(r->commit, r->start_index),
-        .round = r->round + 1, /* one that begins after the read arrived */
+        .round = r->round + 1, /* a round that begins after the read arrived */
         .since_ms = r->now_ms,
     };
     if (raft_lease_until(r) > r->now_ms)
@@ -283,7 +284,7 @@ void raft_reads_expire(struct raft *r)
 int raft_on_read_local(struct raft *r, uint64_t context)
 {
     if (r->role == RAFT_LEADER)
-        return enter(r, context, 0);
+        return queue_read(r, context, 0);
     if (!r->leader)
         return -CV_NOT_LEADER;
     if (r->read_count == RAFT_READS_MAX)
@@ -297,7 +298,7 @@ int raft_on_read_local(struct raft *r, uint64_t context)
 
 void raft_on_read(struct raft *r, const struct raft_message *m)
 {
-    if (r->role == RAFT_LEADER && enter(r, m->read.context, m->from) == 0)
+    if (r->role == RAFT_LEADER && queue_read(r, m->read.context, m->from) == 0)
         return;
     struct raft_message *reply = raft_send_new(r, RAFT_MSG_READ_REPLY, m->from, RAFT_WAIT_FOR_TERM);
     reply->read_reply.context = m->read.context;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Entries from the leader to its followers (3.5), and what is committed (3.6.2).
+ * Replicates entries from the leader to its followers (3.5), and commits them (3.6.2).
  *
  *          a reply shows where the logs part or agree            everything up to next - 1 is there or under way
  *   PROBE ------------------------------------------> REPLICATE: pipelined, at most window behind match
@@ -12,7 +12,7 @@
  * The window is inflight_entries_max; it halves with each gap and grows again by what is acknowledged, so that where
  * messages overtake each other they become few instead of many.
  *
- * Messages may be lost without a word. A rejection shows a gap; without further traffic the heartbeat's answer shows
+ * Messages may be lost silently. A rejection shows a gap; without further traffic the heartbeat's reply shows
  * it: it says how far the follower's log agrees, durable or not, so that a slow disk is not taken for a lost message.
  */
 #include "raft/raft_state.h"
@@ -82,7 +82,7 @@ uint64_t raft_resend_ms(const struct raft *r)
 static bool send_entries(struct raft *r, struct raft_peer *p, uint64_t count)
 {
     if (r->send_count >= RAFT_SENDS_MAX - RAFT_SENDS_SPARE)
-        return false; /* the rest with the next input */
+        return false; /* the next step sends the rest */
     struct raft_message *m = raft_send_new(r, RAFT_MSG_APPEND, p->id, RAFT_WAIT_FOR_NONE);
     m->append.prev_index = p->next - 1;
     m->append.prev_term = raft_log_term(&r->log, p->next - 1);
@@ -116,12 +116,12 @@ void raft_peer_send(struct raft *r, struct raft_peer *p)
         if (!send_entries(r, p, count))
             return;
         if (p->accepted + 1 >= p->next)
-            p->moved_ms = r->now_ms; /* nothing was under way: its time runs from now */
+            p->moved_ms = r->now_ms; /* nothing was under way, so the resend timer starts now */
         p->next += count;
     }
 }
 
-/* Also while its own removal, already in force, is not committed. */
+/* Returns whether this node is journal-only, also while its own removal is in force but not committed. */
 static bool is_journal_only(const struct raft *r)
 {
     for (uint32_t i = r->conf_count; i > 0; i--) {
@@ -155,7 +155,7 @@ int raft_on_propose(struct raft *r, uint64_t term, struct raft_entry *entries, u
     return 0;
 }
 
-/* ---- Leader: answers and commit ---- */
+/* ---- Leader: replies and commit ---- */
 
 /* A learner catches up in rounds: each ends when it has what the log held at its beginning (4.2.1). */
 static void catch_up(struct raft *r, struct raft_peer *p)
@@ -181,7 +181,7 @@ void raft_peer_acked(struct raft *r, struct raft_peer *p, uint64_t index)
 static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_message *m)
 {
     const __typeof__(m->append_reply) *a = &m->append_reply;
-    /* Late answers: to a message before the one that agreed, or before the one being probed. */
+    /* Ignore late replies: to a message before the one that agreed, or before the one being probed. */
     if (a->index <= p->match || a->index >= p->next || p->state == RAFT_SNAPSHOT ||
         (p->state == RAFT_PROBE && a->index != p->next - 1))
         return;
@@ -191,7 +191,7 @@ static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_m
         raft_peer_slow(p);
     uint64_t next = a->index;
     if (!r->options.pessimistic_hints) {
-        /* Where the follower's term ends in our log, or where it begins in its log, or where its log ends. */
+        /* Continue where the conflicting term ends in our log, else where it begins in the peer's, or at its end. */
         if (a->conflict_term) {
             uint64_t ours = raft_log_last_of_term(&r->log, a->conflict_term, a->index - 1);
             next = ours ? ours + 1 : a->conflict_first;
@@ -199,8 +199,8 @@ static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_m
             next = a->last_index + 1;
         }
     }
-    /* Not below where our log begins without having asked there: a hint may be too low, and nobody may be left who could
-     * give a snapshot. */
+    /* Do not go below our log's first entry without probing there. A hint may be too low, and no node may be left that
+     * could send a snapshot. */
     if (a->index >= r->log.first)
         next = max(next, r->log.first);
     next = min(next, a->index);
@@ -244,7 +244,7 @@ void raft_leader_commit(struct raft *r)
         matches[at] = match;
     }
     uint64_t index = n ? matches[n / 2] : 0; /* descending: n / 2 + 1 voters have it */
-    /* Only entries of our own term by counting; older ones with them (3.6.2, figure 3.7). */
+    /* Counting commits only entries of our own term; older ones commit with them (3.6.2, figure 3.7). */
     if (index <= r->commit || raft_log_term(&r->log, index) != r->term)
         return;
     uint64_t conf_index = r->confs[r->conf_count - 1].index;
@@ -305,8 +305,8 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
             reject(r, m);
         return;
     }
-    /* What is there already stays: only a differing entry, and what follows it, goes. A delayed message must not
-     * remove entries that were acknowledged after it was sent. */
+    /* Entries that we have already stay. Only a differing entry is removed, with all that follow it. A delayed message
+     * must not remove entries that were acknowledged after it was sent. */
     uint64_t index = a->prev_index + skip;
     for (; skip < a->count && index + 1 <= log->last; skip++, index++)
         if (raft_log_term(log, index + 1) != m->entries[skip].term)
@@ -324,7 +324,7 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
     if (r->alarm)
         return;
     r->accepted = max(r->accepted, end);
-    /* Up to what this message covers: after it our log may differ from the leader's (3.5). */
+    /* Commit only up to the end of this message: after it our log may differ from the leader's (3.5). */
     uint64_t commit = min(a->commit, end);
     if (commit > r->commit)
         raft_set_commit(r, commit);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Peers whose log ends before ours begins get the state instead (5.1-5.3), and what may be compacted.
+ * Snapshots for peers whose log ends before ours begins (5.1-5.3), and how far the log may be compacted.
  *
  *   leader                                        driver / source                     receiver
  *   peer in SNAPSHOT, log pinned -- want -->      checkpoint
  *   pin at its index             <-- ready --
  *   SNAPSHOT message ------------------------------------------------------------->   offer -> fetches files
- *   (again every T_min until it answers)                                              <- install: one write
+ *   (again every T_min until it replies)                                              <- install: one write
  *   REPLICATE from index + 1     <------------------------------ APPEND_REPLY ----    when that is durable
  *
  * The state at an index is committed, so it stays good when the leader changes. The core moves no bytes.
@@ -19,7 +19,7 @@
 
 void raft_snapshot_want(struct raft *r, struct raft_peer *p)
 {
-    /* Not for somebody silent: the log would be kept for nothing. */
+    /* Not for a silent peer: the log would be pinned for nothing. */
     if (r->now_ms < p->want_after_ms || !raft_peer_is_active(r, p))
         return;
     p->state = RAFT_SNAPSHOT;
@@ -52,7 +52,7 @@ int raft_on_snapshot_ready(struct raft *r, uint64_t peer, uint64_t source, uint6
     return 0;
 }
 
-/* Let the log go; ask again later if the peer still needs it. */
+/* Unpin the log, and request a snapshot again later if the peer still needs one. */
 static void give_up(struct raft *r, struct raft_peer *p)
 {
     if (p->state != RAFT_SNAPSHOT)
@@ -73,7 +73,7 @@ void raft_on_snapshot(struct raft *r, const struct raft_message *m)
 {
     uint64_t index = m->snapshot.index, term = m->snapshot.index_term;
     if (index <= r->commit) {
-        /* The leader does not know yet: what is committed here is in its log too. */
+        /* We need no snapshot, which the leader does not know yet. Our committed entries are in its log too. */
         raft_ack(r, m->from, index);
         return;
     }
@@ -83,7 +83,7 @@ void raft_on_snapshot(struct raft *r, const struct raft_message *m)
         return;
     }
     if (r->receiving_index == index && r->receiving_term == term)
-        return; /* repeated: under way */
+        return; /* a repeated offer, already being fetched */
     r->receiving_index = index;
     r->receiving_term = term;
     r->offer = (struct raft_snapshot_offer){index, term, m->snapshot.source};
@@ -106,7 +106,7 @@ int raft_on_snapshot_install(struct raft *r, const struct raft_input *in)
         return r->alarm ? 0 : -EALREADY;
     }
     if (r->role != RAFT_FOLLOWER)
-        raft_follow(r, 0); /* a candidate asked for votes with another log */
+        raft_follow(r, 0); /* a candidate has requested its votes with the old log */
     r->receiving_index = 0;
     if (raft_log_term(&r->log, index) == term) {
         /* Our log continues after the snapshot: keep what follows, it may have been acknowledged. */
@@ -181,7 +181,7 @@ void raft_compact_floor(struct raft *r)
 uint64_t raft_compact_to(const struct raft *r)
 {
     const struct raft_member *self = raft_self(r);
-    /* A journal-only member has no state to rebuild from, nor to give: it keeps what full members may need. */
+    /* A journal-only member has no state to rebuild from, nor to send, so it keeps what full members may need. */
     uint64_t to = self && self->journal_only ? r->floor : r->flushed;
     to = min(to, r->commit);
     to = min(to, r->log.durable);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of the consensus core (raft.h): the state of one replica, and which file works on which part of it.
+ * The internals of the consensus core (raft.h): the state of one replica, and which file works on which part of it.
  *
  *   raft_core.c       raft_new, raft_step: takes an input apart, puts the output together; roles
  *   raft_log.c        struct raft_log: term runs, what is durable, the queue of writes
@@ -67,7 +67,7 @@ struct raft_peer {
     bool probing;      /* PROBE: its one message is under way */
     bool can_lead, reluctant, slow, log_full;
     uint64_t last_contact_ms; /* last response in this term, 0 never */
-    uint64_t acked_round;     /* newest heartbeat round it answered */
+    uint64_t acked_round;     /* newest heartbeat round that it has responded to */
     uint64_t flushed;
     uint64_t timed_index, timed_ms; /* it had this entry in its log then; the wait ends when it is durable */
     struct raft_waits waits;
@@ -75,7 +75,7 @@ struct raft_peer {
     uint64_t snapshot_index, snapshot_source; /* offered; 0 while wanted */
     uint64_t snapshot_pin;                    /* keep the log after this index; 0 none */
     uint64_t offered_ms;                      /* when the offer was last sent */
-    uint64_t want_after_ms;                   /* do not ask for a snapshot before */
+    uint64_t want_after_ms;                   /* request no snapshot before this time */
 
     uint64_t leaving_ms;        /* removed: when that was committed; 0 a member */
     uint64_t target, target_ms; /* catch-up round (4.2.1): the last index when it began, and when */
@@ -87,10 +87,10 @@ struct raft_conf_at {
     struct raft_conf conf;
 };
 
-/* A read waiting: for a heartbeat round (leader) or for the leader's word (follower). */
+/* A read that waits: for a heartbeat round (leader), or for the leader's reply (follower). */
 struct raft_waiting {
     uint64_t context;
-    uint64_t from; /* the follower that asks; 0 our own application */
+    uint64_t from; /* the follower that sent it; 0 our own application */
     uint64_t index, round;
     uint64_t since_ms;
     bool is_served;
@@ -106,7 +106,7 @@ struct raft_disk {
 
 /* What a message waits for (raft_send.after_seq). */
 enum raft_wait_for {
-    RAFT_WAIT_FOR_NONE, /* entries and heartbeats of a leader, questions: they promise nothing of ours */
+    RAFT_WAIT_FOR_NONE, /* a leader's entries, heartbeats and requests: they promise nothing of ours */
     RAFT_WAIT_FOR_TERM, /* the write that made the term durable: no message carries a term a crash can undo */
     RAFT_WAIT_FOR_ALL,  /* the newest write of all */
 };
@@ -129,8 +129,8 @@ struct raft {
     uint64_t accepted; /* follower: our log equals this term's leader's up to here */
 
     /* Elections. */
-    uint64_t election_ms;  /* campaign at */
-    uint64_t sticky_ms;    /* no votes before (4.2.3) */
+    uint64_t election_ms;  /* when to campaign */
+    uint64_t sticky_ms;    /* grant no vote before this time (4.2.3) */
     bool waited_extra;     /* the extra timeout of a node that cannot lead has been granted */
     uint32_t votes;        /* bit i: member i of the newest configuration said yes */
     uint64_t own_vote_seq; /* candidate: our own vote counts once this is durable */
@@ -162,9 +162,9 @@ struct raft {
     bool hard_changed;
     uint64_t hard_seq; /* the newest unit that changed term or vote */
     struct raft_write write;
-    struct raft_entry made; /* an entry of our own making, and its payload */
+    struct raft_entry made; /* an entry that the core has made, and its payload */
     uint8_t made_data[RAFT_CONF_ENCODED_MAX];
-    struct raft_send sends[RAFT_SENDS_MAX + 1]; /* the last takes what is lost */
+    struct raft_send sends[RAFT_SENDS_MAX + 1]; /* the last slot takes the messages that are dropped */
     uint8_t waits_for[RAFT_SENDS_MAX + 1];      /* enum raft_wait_for */
     uint32_t send_count;
     struct raft_read read_results[RAFT_READS_MAX];
@@ -180,7 +180,7 @@ struct raft {
 /* An invariant does not hold: the step puts out nothing and the node stops. */
 void raft_alarm_raise(struct raft *r, enum raft_alarm_code code);
 
-/* A message to fill in. When this step sends enough it is lost, as any message may be. */
+/* Returns a message to fill in. If this step already sends too many, it is dropped, as any message may be. */
 struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, uint64_t to,
                                    enum raft_wait_for wait_for);
 
@@ -239,7 +239,7 @@ int raft_log_written(struct raft_log *log, uint64_t seq);
 void raft_reset_timeout(struct raft *r);
 void raft_election_tick(struct raft *r);
 
-/* Ask for votes in the next term. transfer: the leader wants it, voters' promises to it do not matter (3.10). */
+/* Request votes in the next term. transfer: the leader wants that, so promises to it do not matter (3.10). */
 void raft_campaign(struct raft *r, bool transfer);
 
 /* Does a candidate have the votes? */
@@ -257,20 +257,20 @@ int raft_on_campaign(struct raft *r, bool force);
 
 struct raft_peer *raft_peer_find(struct raft *r, uint64_t id);
 
-/* Did it answer within T_min? */
+/* Returns whether the peer has responded within T_min. */
 bool raft_peer_is_active(const struct raft *r, const struct raft_peer *p);
 
 /* Start over with a peer whose log we do not know. */
 void raft_peer_init(struct raft *r, struct raft_peer *p, uint64_t id);
 
-/* It has our log durably up to index. */
+/* Note that the peer has our log durably up to index. */
 void raft_peer_acked(struct raft *r, struct raft_peer *p, uint64_t index);
 
-/* Next entry to send to it: first one message to see, or many. */
+/* Set the peer's state and its next entry. Probing sends one message at a time; replicating sends many. */
 void raft_peer_probe(struct raft_peer *p, uint64_t next);
 void raft_peer_replicate(struct raft *r, struct raft_peer *p, uint64_t next);
 
-/* Messages were lost or overtook each other: fewer at a time. */
+/* Halve the peer's window, because messages were lost or overtook each other. */
 void raft_peer_slow(struct raft_peer *p);
 
 /* Time without progress after which what was sent counts as lost. */
@@ -289,14 +289,14 @@ void raft_ack(struct raft *r, uint64_t to, uint64_t index);
 
 /* ---- raft_read.c ---- */
 
-/* A heartbeat of the current round; to everybody, in a new round. */
+/* The first sends one peer a heartbeat of the current round. The second begins a new round, and sends one to all. */
 void raft_heartbeat_send(struct raft *r, const struct raft_peer *p);
 void raft_round_begin(struct raft *r);
 
-/* The newest round a majority answered. */
+/* Returns the newest round that a majority has responded to. */
 uint64_t raft_round_confirmed(const struct raft *r);
 
-/* Did a majority of the voters of conf answer within T_min? Ourselves included. */
+/* Returns whether a majority of the voters of conf, this node included, has responded within T_min. */
 bool raft_quorum_is_active(const struct raft *r, const struct raft_conf *conf, bool grace);
 uint64_t raft_lease_until(const struct raft *r);
 void raft_leader_tick(struct raft *r);
@@ -311,7 +311,7 @@ void raft_on_heartbeat_reply(struct raft *r, struct raft_peer *p, const struct r
 
 /* ---- raft_conf.c ---- */
 
-/* In force; empty when none is known. */
+/* Returns the configuration in force; an empty one when none is known. */
 const struct raft_conf *raft_conf_current(const struct raft *r);
 const struct raft_member *raft_self(const struct raft *r);
 bool raft_is_voter(const struct raft *r);
@@ -334,10 +334,10 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
 int raft_on_transfer(struct raft *r, uint64_t to);
 void raft_transfer_tick(struct raft *r);
 
-/* Leader, after every input: tell the successor when it has everything. */
+/* Leader, after every input: send TIMEOUT_NOW to the successor once it has the whole log. */
 void raft_leader_transfer(struct raft *r);
 
-/* Leadership ends by its own configuration: name a successor, so that nobody waits for a timeout (4.2.2). */
+/* The leader has removed or demoted itself. Name a successor, so that nobody waits for a timeout (4.2.2). */
 void raft_transfer_parting(struct raft *r);
 
 /* ---- raft_disk.c ---- */
@@ -346,7 +346,7 @@ void raft_disk_watch(struct raft *r); /* after every input */
 bool raft_disk_is_slow(const struct raft *r);
 uint64_t raft_disk_wait_ms(const struct raft *r, const struct raft_waits *w);
 
-/* Leader: time a peer's disk by its response to a heartbeat. Nobody else can ask a journal-only voter. */
+/* Leader: time a peer's disk by its response to a heartbeat. There is no other way to query a journal-only voter. */
 void raft_disk_watch_peer(const struct raft *r, struct raft_peer *p, uint64_t accepted, uint64_t match);
 
 /* Leader: for how long the others have had an entry committed that our disk lacks. */
@@ -369,5 +369,5 @@ int raft_on_compact(struct raft *r, uint64_t first);
 
 /* ---- raft_message.c ---- */
 
-/* Does it contradict itself? Errors: -CV_BAD_MESSAGE. */
+/* Check that a message does not contradict itself. Errors: -CV_BAD_MESSAGE. */
 int raft_message_check(const struct raft_message *m);

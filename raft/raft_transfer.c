@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handing leadership over (3.10): take no more proposals, bring the successor to the end of the log, tell it to
- * campaign at once. This happens when somebody asks for it, when this node leads but should not (it is journal-only, its
+ * campaign at once. This happens on request, when this node leads but should not (it is journal-only, its
  * application cannot lead, or its disk stalls), and when its own removal is committed.
  *
  * A leader's disk stalls if it still lacks an entry stall_ms (2 s) after the others have committed it. After four times
@@ -28,7 +28,8 @@ static enum fitness fitness(bool can_lead, bool reluctant, bool slow)
     return !can_lead ? UNABLE : reluctant ? RELUCTANT : slow ? SLOW : ABLE;
 }
 
-/* The full voter to ask first: fittest, then furthest, then by priority. Only those that are so fit at least. */
+/* Returns the best full voter to hand over to: the fittest, then the furthest, then by priority. It is at least as fit
+ * as `least`. */
 static struct raft_peer *best_successor(struct raft *r, enum fitness least)
 {
     const struct raft_conf *conf = raft_conf_current(r);
@@ -91,8 +92,9 @@ int raft_on_transfer(struct raft *r, uint64_t to)
     return 0;
 }
 
-/* A leader answers only for what its own disk has, so its stall stops everybody. It gives way to a voter whose disk is fast, and after a
- * long stall to any that can lead. The application holds the lease that we told it, so that one ends first. */
+/* A leader acknowledges only what its own disk has, so its stall stops everybody. It gives way to a voter whose disk is
+ * fast, and after a long stall to any that can lead. The application holds the lease that we gave it, so that one ends
+ * first. */
 static enum fitness fitness_of_disk(struct raft *r)
 {
     enum { HUNG_STALLS = 4 };
@@ -112,7 +114,7 @@ void raft_transfer_tick(struct raft *r)
         r->transfer_to = 0;
         r->handover_after_ms = r->now_ms + r->options.election_ms;
     }
-    /* A leader that should not be one: never with one voter, there is nobody else. */
+    /* Hand over if this node should not lead. A single voter never does, since there is nobody else. */
     const struct raft_member *self = raft_self(r);
     enum fitness own = self && self->journal_only ? UNABLE : fitness(r->can_lead, r->reluctant, r->slow);
     own = min(own, fitness_of_disk(r));
