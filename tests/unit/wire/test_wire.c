@@ -158,11 +158,12 @@ TEST(lookup_has_golden_bytes)
     ck_assert_int_eq(msg_lookup_encode(&m, &b), 0);
     keep(b.p);
     static const uint8_t golden[] = {
-        56, 0, 0, 0,                                         /* length of the head */
+        60, 0, 0, 0,                                         /* length of the head */
         2,  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,                 /* session, slot */
         0,  0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0,   0,   0, 0, /* sequence, uid, gid */
         0,  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,                 /* groups, flags, pid */
         0,  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,   0,   0, 0, /* age_ns, job_ms, job_names: since 0.6 */
+        0,  0, 0, 0,                                         /* program: since 0.7 */
         1,  0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 'a', 'b',       /* parent, name */
         0,                                                   /* single: since 0.7 */
     };
