@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * GETATTR and SETATTR of a file that has uncommitted writes here, answered without the master. tar, cp -p and rsync set times, owner
- * and mode of each file before they close it. Times travel with the commit that is due anyway. An owner or a mode is answered here only
- * if the file has it already: rights must not be late.
+ * Serves GETATTR and SETATTR without the master, for a file that has uncommitted writes here. tar, cp -p and rsync set
+ * times, owner and mode of each file before they close it. Times travel with the commit that is due anyway. An owner or
+ * a mode is accepted here only if the file has it already, because a change of rights must not be delayed.
  */
 #include <sys/stat.h>
 
@@ -10,7 +10,7 @@
 #include "client/write/client_writer.h"
 #include "wire/objects.h"
 
-static bool stays_here(const struct client_call *call, const struct client_inode *in, const struct curvine_attr *attr)
+static bool can_set_locally(const struct client_call *call, const struct client_inode *in, const struct curvine_attr *attr)
 {
     const struct curvine_request *q = call->request;
     const struct client_writer *w = in->writer;
@@ -23,7 +23,7 @@ static bool stays_here(const struct client_call *call, const struct client_inode
            (!(q->valid & CURVINE_SET_UID) || q->uid == attr->uid) &&
            (!(q->valid & CURVINE_SET_GID) || q->gid == attr->gid) &&
            (!(q->valid & CURVINE_SET_MODE) || (q->mode & 07777) == (attr->mode & 07777)) &&
-           (!(q->valid & CURVINE_SET_ATIME) || q->atime_ns); /* a commit cannot say the time 0 */
+           (!(q->valid & CURVINE_SET_ATIME) || q->atime_ns); /* in a commit, 0 means "not set" */
 }
 
 bool client_attr_serve(struct client_call *call)
@@ -35,7 +35,7 @@ bool client_attr_serve(struct client_call *call)
     struct client_inode *in = client_inode_find(call->cv, q->inode);
     if (!in || !client_inode_dirty(in) || !client_view_attr(view, q->inode, clock_ns(), &q->attr, &q->lease_ms))
         return false;
-    if (q->op == CURVINE_SETATTR && !stays_here(call, in, &q->attr))
+    if (q->op == CURVINE_SETATTR && !can_set_locally(call, in, &q->attr))
         return false;
     if (q->op == CURVINE_SETATTR)
         client_times_set_here(in, q);

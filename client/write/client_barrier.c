@@ -49,11 +49,11 @@ void client_barriers_next(struct client_inode *in)
     if (in->writer->barrier_call || list_empty(&in->writer->barriers) || !list_empty(&in->writer->pieces) ||
         in->pending.converting || in->pending.commit_call)
         return;
-    list_for_each (e, &in->pending.writes) /* those that wait for us are not in the way */
+    list_for_each (e, &in->pending.writes) /* writes that wait for the barrier have not started */
         if (list_entry(e, struct client_io, order)->started)
             return;
     if (client_inode_dirty(in)) {
-        if (in->writer->dirty_since_ns) /* not again at once when no master answers */
+        if (in->writer->dirty_since_ns) /* 0: no master has responded, so the tick retries */
             client_commit_start(in, 0);
         return;
     }
@@ -75,10 +75,10 @@ void client_barrier_ended(struct client_call *call)
     client_inode_unref(in);
 }
 
-/* All grants are over. l NULL, or without a block size: the layout must be asked for. */
+/* Applies a truncation, which ends all grants. If l is NULL or has no block size, the layout is fetched again. */
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l)
 {
-    if (attr->size <= in->layout.size) /* what was lost is cut off */
+    if (attr->size <= in->layout.size) /* the lost bytes lay beyond the new size */
         list_for_each (e, &in->open_files)
             list_entry(e, struct curvine_file, link)->gather_error = 0;
     in->overwrites.here += attr->size < client_size(in);
@@ -98,7 +98,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
     in->pending.size_next = attr->size;
     pthread_rwlock_unlock(&in->lock);
     client_times_set(in, attr);
-    list_for_each (e, &in->pending.writes) { /* those that wait for us: what is appended goes after the new end */
+    list_for_each (e, &in->pending.writes) { /* waiting appends get a new place, after the new end */
         struct client_io *io = list_entry(e, struct client_io, order);
         if (!io->started)
             io->end = 0;
@@ -107,6 +107,6 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
     client_chunks_drop(in, 0, 0, UINT32_MAX);
     if (!l || !l->block_shift || client_layout_apply(in, l, false) < 0)
         client_layout_expire(in);
-    client_gather_drop(in, 0); /* only a CREATE truncates without waiting for them */
+    client_gather_drop(in, 0); /* only a CREATE truncates without waiting for gathered writes */
     client_files_note(in);
 }

@@ -8,7 +8,7 @@
  * "dirty_generation" counts writes. A commit carries the count at which it was made, so each waiting request knows when
  * all of its writes are committed.
  *
- * A commit also carries the seal of one open file (client_finalize.h). If nothing else is left to tell, the commit is *bare*.
+ * A commit can also finalize one open file (client_finalize.h). If it has nothing else to report, the commit is *bare*.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -23,15 +23,15 @@ struct commit {
     struct client_master_call call;
     struct client_inode *in;
     uint64_t closing, handle, mtime_ns;
-    uint64_t finalized; /* the last change of client_writer.sealer that it seals */
+    uint64_t finalized; /* the last change of client_writer.finalizer that this commit finalizes */
     bool all, inlined, bare;
-    bool recount; /* of some blocks the holes have changed while they were counted */
+    bool recount; /* the holes of some blocks changed while they were counted */
     uint32_t count;
     struct rec_written_length lengths[];
 };
 
-/* The master compares epochs: so it hears of all that was written, also where no block has become longer. Otherwise what was written after
- * somebody truncated the file would be lost without a word. */
+/* A commit names every written block, even one that has not grown, so that the master can compare its epoch. Otherwise
+ * data that was written after another client truncated the file would be lost silently. */
 static bool is_reported(const struct client_inode *in, const struct client_extent *e)
 {
     return e->valid > e->committed || e->counted || e->written > in->pending.committed_generation;
@@ -87,7 +87,7 @@ static void take_commit(struct commit *c, const struct msg_write_commit_response
     pthread_rwlock_unlock(&in->lock);
     in->coherent_version += in->coherent_version + 1 == a->attr.version; /* nobody wrote in between */
     in->layout.version = a->attr.version;
-    if (in->pending.reopening) /* a repeated answer may show later changes of others */
+    if (in->pending.reopening) /* a replayed response may show later changes of others */
         in->writer->base = (struct rec_write_base){in->writer->base.next_version + 1};
     else
         in->writer->base = (struct rec_write_base){a->attr.version + 1, a->attr.ctime_ns};
@@ -110,13 +110,14 @@ static void take_commit(struct commit *c, const struct msg_write_commit_response
     client_attr_learn_from(&c->call, &a->attr);
 }
 
-/* The master gave a block another epoch for a grant of ours (a new leader does not know the one before) that overtook this
- * commit: its lengths go again, under the new epochs. The first grant of an inline file may overtake a commit, too. */
+/* Returns whether one of our own grants explains why the commit was refused. A grant that overtakes a commit may give a
+ * block a new epoch, since a new leader does not know the previous grant. The lengths are then sent again under the new
+ * epochs. The first grant of an inline file may overtake a commit, too. */
 static bool overtaken_by_grant(struct commit *c)
 {
     struct client_inode *in = c->in;
     bool newer = false;
-    if (c->inlined) /* that content is on its way to block 0, or there */
+    if (c->inlined) /* the inline content is moving to block 0, or has moved */
         return in->pending.converting || in->layout.extent_count;
     for (uint32_t i = 0; i < c->count; i++) {
         const struct client_extent *e = client_extent_find(in, c->lengths[i].block);
@@ -124,11 +125,11 @@ static bool overtaken_by_grant(struct commit *c)
             return false;
         newer |= e->epoch != c->lengths[i].epoch;
     }
-    in->writer->commit_after_grant = !newer && in->pending.grant_call; /* its response will tell */
+    in->writer->commit_after_grant = !newer && in->pending.grant_call; /* the grant's response decides */
     return newer || in->writer->commit_after_grant;
 }
 
-/* It will never be accepted: forget it, but not that it failed. */
+/* The master will never accept this commit. Drops its changes; the caller records the error. */
 static void commit_refused(struct commit *c, int result)
 {
     struct client_inode *in = c->in;
@@ -148,8 +149,9 @@ static void commit_refused(struct commit *c, int result)
     client_layout_expire(in);
 }
 
-/* A commit nobody answered is an error for what it carried; later writes wait for the next one. A refused one took with it
- * what was written to its blocks since, so it fails whoever waits, and is kept for those who will ask. */
+/* Resumes the operations that waited for a commit. A commit without a response fails only those whose writes it
+ * carried; the others wait for the next commit. A refused commit also loses later writes to its blocks, so it fails all
+ * waiters, and the error is kept for later flushes. */
 static void wake_committed(struct client_inode *in, int error, bool refused)
 {
     struct list waiting = LIST_INIT(waiting);
@@ -166,26 +168,26 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
         }
         if (failed)
             io->error = error;
-        if (failed && io->request->op != CURVINE_LOCK) { /* programs do not look at what an unlock returns */
+        if (failed && io->request->op != CURVINE_LOCK) { /* programs ignore the result of an unlock */
             client_error_reported(io->request);
             reported = max(reported, io->generation);
         }
         io->resume(io);
     }
     if (refused && reported < in->pending.dirty_generation)
-        client_error(in, error); /* also to those who were told, and wrote since */
+        client_error(in, error); /* also for files that got the error and wrote since */
     if (!list_empty(&in->writer->commit_waiting))
         client_commit_start(in, 0);
 }
 
-/* The master has to know whether the sealed version is still intact. */
+/* The master has to know whether the finalized version is still intact. */
 static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 {
     in->overwrites.ours = OVERWRITE_NO;
     in->overwrites.finalized |= is_delegation_handle(handle, in->inode);
 }
 
-/* The master has answered. A seal that it has refused is not repeated. */
+/* The master has responded to a finalization. A refused one is not repeated. */
 static void finalization_ended(struct commit *c, struct curvine_file *finalizer)
 {
     finalizer->finalization.reported = c->finalized;
@@ -201,13 +203,13 @@ static void on_commit(struct client_master_call *m, int result)
         result = msg_write_commit_response_decode(m->response.p, m->response.n, &a);
     in->pending.commit_call = NULL;
     struct curvine_file *finalizer = take(in->writer->finalizer);
-    bool later = client_worker_error(result);                   /* no master: again with the next tick */
-    bool bad = result == -EBADF || result == -CV_SESSION_ENDED; /* a commit may happen twice */
+    bool later = client_worker_error(result);                   /* no master: the next tick retries */
+    bool bad = result == -EBADF || result == -CV_SESSION_ENDED; /* repeating a commit is harmless */
     bool again = bad ? client_reopen_bad(in, c->handle) : result == -CV_STALE_EPOCH && overtaken_by_grant(c);
     if (again) {
         client_master_call_fini(m);
         free(c);
-        in->ops->advance(in); /* sent again when the handle or the grant is good, which may be now */
+        in->ops->advance(in); /* resends when the handle or grant is valid, which may be now */
         client_inode_unref(in);
         return;
     }
@@ -231,14 +233,14 @@ static void on_commit(struct client_master_call *m, int result)
     free(c);
     wake_committed(in, result, result < 0 && !later);
     if (result < 0 && later && !list_empty(&in->writer->barriers) && in->cv->state != CLIENT_CLOSING)
-        in->writer->dirty_since_ns = 0; /* a barrier waits for it until its deadline */
+        in->writer->dirty_since_ns = 0; /* a barrier waits for the commit until its deadline */
     if (!later)
-        client_pieces_send(in); /* a new epoch may have waited for it */
+        client_pieces_send(in); /* a grant of a new epoch may have waited for this commit */
     in->ops->advance(in);
     client_inode_unref(in);
 }
 
-/* sealer: client_finalize_next(), or NULL. */
+/* finalizer: client_finalize_next(), or NULL. */
 static void commit_send(struct commit *c, struct msg_write_commit *q, struct curvine_file *finalizer)
 {
     struct client_inode *in = c->in;
@@ -274,7 +276,7 @@ static void commit_bare(struct client_inode *in, uint64_t closing)
     commit_send(c, &(struct msg_write_commit){.inode = in->inode}, finalizer);
 }
 
-/* closing: with this handle, which is closed by it. */
+/* closing: a handle that the commit uses and closes, or 0. */
 void client_commit_start(struct client_inode *in, uint64_t closing)
 {
     if (in->pending.commit_call || in->writer->commit_after_grant || in->writer->counting || in->pending.reopening ||

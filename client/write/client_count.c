@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * stat(2) says how much space a file uses, so a commit tells the master the holes of each block. A writer that
- * continues where it stopped makes none and asks nobody. For other blocks the worker counts them, once a commit.
+ * Counts the holes of blocks. stat(2) reports how much space a file uses, so a commit tells the master the holes of
+ * each block. A sequential writer makes no holes and needs no request. For other blocks the worker counts them, once
+ * per commit.
  */
 #include <stdlib.h>
 
@@ -9,9 +10,9 @@
 #include "base/clock.h"
 #include "client/write/client_writer.h"
 
-#define COUNT_TIME_MS 5000 /* then the commit goes without, and st_blocks counts the holes as data */
+#define COUNT_TIME_MS 5000 /* then the commit proceeds without the count, and st_blocks counts holes as data */
 
-/* While holes are being counted, nobody can tell whether the count has this in it. */
+/* A write during a count needs another count, since the running one may or may not include it. */
 void client_holes_note(struct client_inode *in, struct client_extent *e, uint32_t offset, uint32_t n, bool punched)
 {
     if (in->layout.flags & LAYOUT_COUNTED &&
@@ -73,12 +74,12 @@ bool client_holes_count(struct client_inode *in, uint64_t closing,
             continue;
         *x = (struct count){
             .in = in, .block = e->block, .version = e->version, .epoch = e->epoch, .closing = closing, .then = then};
-        e->recount = false; /* what is written from now on may change it again */
+        e->recount = false; /* a later write sets it again */
         if (!count_start(in, e, x))
             free(x);
     }
     if (in->writer->counting)
         return true;
-    in->writer->count_next = 0; /* all were asked about: the commit can go, the next one begins anew */
+    in->writer->count_next = 0; /* all blocks are counted; the next commit starts from the first */
     return false;
 }

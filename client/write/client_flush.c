@@ -24,31 +24,31 @@
 #include "client/write/client_writer.h"
 
 #define SYNC_AGAIN_MS 50
-#define NAMED_MAX     16384 /* blocks in one message */
+#define NAMED_MAX     16384 /* blocks in one block_sync message */
 #define MARK_MS       4000  /* longer than a lease; the worker may be back before a master is */
 
 enum flush_state { FLUSH_DRAIN, FLUSH_SYNC, FLUSH_COMMIT, FLUSH_COMMITTED, FLUSH_DURABLE, FLUSH_CLOSE };
 
 struct client_sync {
-    struct client_io *io; /* who waits for it; NULL: not any more, it continues */
+    struct client_io *io; /* the FSYNC that waits; NULL: none does, and the sync continues */
     struct client_inode *in;
     uint64_t began_ns, deadline_ns;
     unsigned count, outstanding;
-    bool ahead; /* nobody has asked for it: it tries once, and reports nothing */
+    bool ahead; /* no FSYNC requested it: it tries once, and reports no error */
     struct sync_call {
         struct rpc_call rpc;
         struct loop_timer timer;
         struct client_sync *sync;
         uint64_t worker, boot, sent_ns;
         uint32_t first, end;     /* the message names the blocks between these */
-        bool more;               /* another one follows */
-        uint64_t named, refused; /* hashes of their epochs, and of those that the worker refused; 0: none */
+        bool more;               /* another message follows */
+        uint64_t named, refused; /* hashes of the named blocks' epochs, and of the refused ones; 0: none */
         enum client_unsynced why;
         int result;
     } calls[];
 };
 
-static void flush_go(struct client_io *io);
+static void flush_advance(struct client_io *io);
 static void sync_send(struct sync_call *s);
 
 static void sync_finish(struct client_sync *y)
@@ -64,12 +64,12 @@ static void sync_finish(struct client_sync *y)
         all = false;
         if (io && !io->error)
             io->error = s->result;
-        if (s->result == -CV_WRITES_LOST && !y->ahead) { /* what has been written since is of another boot */
+        if (s->result == -CV_WRITES_LOST && !y->ahead) { /* later writes belong to the new boot */
             client_error(in, s->result);
             continue;
         }
         retried = true;
-        t->boot = s->boot ?: t->boot; /* still to be done, also if more was written meanwhile */
+        t->boot = s->boot ?: t->boot; /* the worker stays unsynced, even if more was written meanwhile */
         t->unsynced = max(t->unsynced, s->why);
     }
     for (uint32_t i = 0; !retried && i < in->layout.extent_count; i++) {
@@ -82,19 +82,19 @@ static void sync_finish(struct client_sync *y)
     in->writer->sync = NULL;
     if (io) {
         io->sync = NULL;
-        flush_go(io);
+        flush_advance(io);
     }
     client_io_wake(&in->writer->sync_waiting);
     client_write_lease_advance(in);
     client_inode_unref(in);
 }
 
-static bool may_try_again(const struct sync_call *s, int result)
+static bool may_retry_sync(const struct sync_call *s, int result)
 {
     return client_worker_error(result) && clock_ns() < s->sync->deadline_ns && s->sync->in->cv->state != CLIENT_CLOSING;
 }
 
-static void try_again(struct sync_call *s, uint32_t pause_ms)
+static void retry_sync(struct sync_call *s, uint32_t pause_ms)
 {
     struct curvine *cv = s->sync->in->cv;
     client_map_refresh(cv);
@@ -108,16 +108,16 @@ static void on_marked(struct client_inode *in, bool refused, void *user)
     struct client_sync *y = user;
     for (struct sync_call *s = y->calls; s < y->calls + y->count; s++) {
         s->result = refused ? s->result : 0;
-        if (!y->ahead && may_try_again(s, s->result)) {
+        if (!y->ahead && may_retry_sync(s, s->result)) {
             y->outstanding++;
-            try_again(s, 4 * SYNC_AGAIN_MS);
+            retry_sync(s, 4 * SYNC_AGAIN_MS);
         }
     }
     if (!y->outstanding)
         sync_finish(y);
 }
 
-/* Returns whether the master is asked. */
+/* Marks the workers whose sync failed as stale. Returns whether a request went to the master. */
 static bool mark_failed(struct client_sync *y)
 {
     struct client_inode *in = y->in;
@@ -159,16 +159,16 @@ static void sync_ended(struct client_sync *y)
         sync_finish(y);
 }
 
-/* The worker has less than we named. Returns whether it is asked again after the master. */
+/* The worker has less data than we named. Returns whether the sync is repeated with a fresh layout. */
 static bool doubts_refusal(struct sync_call *s)
 {
     struct client_inode *in = s->sync->in;
-    if (s->refused == s->named || !may_try_again(s, -CV_BUSY))
+    if (s->refused == s->named || !may_retry_sync(s, -CV_BUSY))
         return false;
     s->refused = s->named;
     in->layout.generation++;
     client_layout_expire(in);
-    try_again(s, 0);
+    retry_sync(s, 0);
     return true;
 }
 
@@ -177,17 +177,17 @@ static void on_sync(struct rpc_call *call, int result, const struct rpc_frame *f
     struct sync_call *s = container_of(call, struct sync_call, rpc);
     const struct client_sync *y = s->sync;
     loop_timer_stop(y->in->cv->loop, &s->timer);
-    result = result == -CV_CANCELLED ? -CV_UNREACHABLE : result; /* for its silence */
+    result = result == -CV_CANCELLED ? -CV_UNREACHABLE : result; /* on_sync_timer() cancelled it */
     if (result == -ENODATA && doubts_refusal(s))
         return;
     result = result == -ENODATA ? -CV_WRITES_LOST : result;
     if (result == 0 && f && s->more) {
         s->first = s->end;
-        return try_again(s, 0);
+        return retry_sync(s, 0);
     }
     bool patient = result == -CV_BUSY && clock_ns() < y->began_ns + CLIENT_WRITE_BUSY_MS * NS_PER_MS;
-    if (may_try_again(s, result) && (patient || !y->in->layout.marks))
-        return try_again(s, SYNC_AGAIN_MS);
+    if (may_retry_sync(s, result) && (patient || !y->in->layout.marks))
+        return retry_sync(s, SYNC_AGAIN_MS);
     s->result = result;
     sync_ended(s->sync);
 }
@@ -214,8 +214,8 @@ static bool is_excused(const struct sync_call *s, const struct client_worker *w)
     return !w->in || (s->why == UNSYNCED_PERHAPS && !w->up);
 }
 
-/* Returns their number. Errors: -ENOMEM. */
-static int name_blocks(struct sync_call *s, struct buf *list)
+/* Lists the blocks that this worker has to sync. Returns their number. Errors: -ENOMEM. */
+static int list_blocks_to_sync(struct sync_call *s, struct buf *list)
 {
     const struct client_inode *in = s->sync->in;
     const struct client_extent *e = client_extent_from(in, s->first);
@@ -244,12 +244,12 @@ static void sync_send(struct sync_call *s)
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
     if (!conn)
         return on_sync(&s->rpc, -CV_NO_WORKER, NULL);
-    if (s->refused && !client_layout_ready(in, s->end - 1) && may_try_again(s, -CV_BUSY)) {
+    if (s->refused && !client_layout_ready(in, s->end - 1) && may_retry_sync(s, -CV_BUSY)) {
         client_layout_want(in, s->end - 1, s->sync->deadline_ns);
-        return try_again(s, SYNC_AGAIN_MS);
+        return retry_sync(s, SYNC_AGAIN_MS);
     }
     struct buf blocks cleanup(buf_fini) = {0};
-    int count = name_blocks(s, &blocks);
+    int count = list_blocks_to_sync(s, &blocks);
     if (count < 0)
         return on_sync(&s->rpc, count, NULL);
     const struct msg_block_sync m = {in->inode, s->boot, in->layout.replicated, wire_list_of(&blocks, (uint32_t)count)};
@@ -263,7 +263,7 @@ static void sync_send(struct sync_call *s)
     rpc_client_call(conn, &s->rpc, MSG_block_sync, msg_block_sync_desc(), &m, until_ns);
 }
 
-static unsigned unsynced(const struct client_inode *in)
+static unsigned count_unsynced(const struct client_inode *in)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < in->writer->touched_count; i++)
@@ -271,7 +271,7 @@ static unsigned unsynced(const struct client_inode *in)
     return n;
 }
 
-/* Asking every worker costs less than fetching the whole layout of a large file. */
+/* Marks all workers as unsynced: that costs less than fetching the whole layout of a large file. */
 static int touch_unknown(struct client_inode *in)
 {
     const struct client_content *c = in->cv->content;
@@ -282,11 +282,11 @@ static int touch_unknown(struct client_inode *in)
     return r;
 }
 
-/* One at a time: a second one would find nothing to sync while the first is not done. NULL: no memory. */
+/* An inode has one sync at a time: a second would find nothing to sync, and end before the first. NULL: no memory. */
 static struct client_sync *sync_new(struct client_inode *in, uint64_t deadline_ns)
 {
     assert(!in->writer->sync);
-    struct client_sync *y = calloc(1, sizeof(*y) + unsynced(in) * sizeof(y->calls[0]));
+    struct client_sync *y = calloc(1, sizeof(*y) + count_unsynced(in) * sizeof(y->calls[0]));
     if (!y)
         return NULL;
     in->writer->sync = y;
@@ -326,7 +326,7 @@ static void sync_start(struct client_io *io)
     io->sync = touch_unknown(io->inode) < 0 ? NULL : sync_new(io->inode, io->deadline_ns);
     if (!io->sync) {
         io->error = -ENOMEM;
-        return flush_go(io);
+        return flush_advance(io);
     }
     io->sync->io = io;
     sync_send_all(io->sync);
@@ -334,14 +334,14 @@ static void sync_start(struct client_io *io)
 
 void client_sync_ahead(struct client_inode *in)
 {
-    struct client_sync *y = unsynced(in) ? sync_new(in, clock_ns() + in->cv->options.timeout_ms * NS_PER_MS) : NULL;
+    struct client_sync *y = count_unsynced(in) ? sync_new(in, clock_ns() + in->cv->options.timeout_ms * NS_PER_MS) : NULL;
     if (!y)
         return;
     y->ahead = true;
     sync_send_all(y);
 }
 
-/* Waits for a majority. */
+/* A request that waits until a majority of the masters has the file's changes. */
 struct client_durable {
     struct client_master_call call;
     struct client_io *io; /* as in struct client_sync */
@@ -371,12 +371,13 @@ static void on_durable(struct client_master_call *m, int result)
         if (!io->error)
             io->error = result;
         io->state = FLUSH_DURABLE + 1;
-        flush_go(io);
+        flush_advance(io);
     }
     client_inode_unref(in);
 }
 
-/* The master answers before a majority has what it did: wait until one has all of this file, its name included. */
+/* The master acknowledges changes before a majority has them. Waits until a majority has all of this file, its name
+ * included. */
 static void wait_durable(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -384,7 +385,7 @@ static void wait_durable(struct client_io *io)
     if (!d) {
         io->error = -ENOMEM;
         io->state = FLUSH_CLOSE;
-        flush_go(io);
+        flush_advance(io);
         return;
     }
     struct msg_sync q = {.inode = in->inode};
@@ -398,7 +399,7 @@ static void wait_durable(struct client_io *io)
     client_master_call(io->cv, &d->call, MSG_sync, false, false, msg_sync_desc(), &q, io->deadline_ns, on_durable);
 }
 
-/* What is under way to disks and masters continues without it. */
+/* Requests to workers and masters that are in flight continue without the FSYNC. */
 void client_flush_leave(struct client_io *io)
 {
     if (io->sync)
@@ -409,10 +410,10 @@ void client_flush_leave(struct client_io *io)
         return;
     io->sync = NULL;
     io->durable = NULL;
-    flush_go(io);
+    flush_advance(io);
 }
 
-/* At the end: one that nobody waits for may be pausing between two attempts. */
+/* Frees the sync when the client closes. A sync without a waiter may be pausing between two attempts. */
 void client_sync_forget(struct client_inode *in)
 {
     struct client_sync *y = take(in->writer->sync);
@@ -429,7 +430,7 @@ static void on_closed(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(m);
     io->state = FLUSH_CLOSE + 1;
-    flush_go(io);
+    flush_advance(io);
 }
 
 static bool close_handle(struct client_io *io)
@@ -444,7 +445,7 @@ static bool close_handle(struct client_io *io)
     }
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return false; /* it goes with the session */
+        return false; /* the handle ends with the session */
     struct msg_close q = {.inode = in->inode, .handle = handle};
     client_head(in, &q.head);
     m->user = io;
@@ -476,12 +477,12 @@ static void flush_end(struct client_io *io)
     if (changed && !result)
         client_files_note(in);
     client_io_finish(io, result);
-    if (changed && result) /* an error counts as told only when the kernel has it */
+    if (changed && result) /* an error counts as reported only when the kernel has it */
         client_files_note(in);
     client_inode_unref(in);
 }
 
-/* A commit confirms the provisional changes before it. A file that had none to make has to ask. */
+/* A commit confirms the provisional changes before it. A file that needed no commit has to send MSG_sync. */
 static bool awaits_majority(const struct client_io *io)
 {
     const struct curvine_request *q = io->request;
@@ -493,10 +494,10 @@ static bool awaits_majority(const struct client_io *io)
 
 static void on_unused(struct loop_job *job)
 {
-    flush_go(container_of(job, struct client_io, job));
+    flush_advance(container_of(job, struct client_io, job));
 }
 
-/* Also after its own deadline, because they still use the file. */
+/* RELEASE waits for the file's other operations even after its deadline, because they still use the file. */
 static bool awaits_users(struct client_io *io)
 {
     struct curvine_file *f = io->request->file;
@@ -506,12 +507,12 @@ static bool awaits_users(struct client_io *io)
     f->release_job = &io->job;
     if (--f->users >= 0)
         return true;
-    if (f->ahead_posted) /* by a read that has just ended */
+    if (f->ahead_posted) /* a read that has just ended posted a read-ahead job */
         loop_post(io->cv->loop, &io->job);
     return f->ahead_posted;
 }
 
-static void flush_go(struct client_io *io)
+static void flush_advance(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     enum curvine_op op = io->request->op;
@@ -519,24 +520,24 @@ static void flush_go(struct client_io *io)
     if (io->expired && !io->error)
         io->error = -CV_DEADLINE;
     if (io->sync)
-        return; /* its end comes here */
+        return; /* sync_finish() calls us again */
     if (io->error && io->state < FLUSH_CLOSE)
         io->state = FLUSH_CLOSE;
     for (;; io->state++) {
         switch (io->state) {
         case FLUSH_DRAIN:
             if (!client_write_idle(in, io->sequence)) {
-                client_io_wait(io, &in->writer->drain_waiting, flush_go);
+                client_io_wait(io, &in->writer->drain_waiting, flush_advance);
                 return;
             }
             continue;
         case FLUSH_SYNC:
-            if (op != CURVINE_FSYNC || (!in->writer->sync && !unsynced(in) && !in->writer->touched_unknown))
+            if (op != CURVINE_FSYNC || (!in->writer->sync && !count_unsynced(in) && !in->writer->touched_unknown))
                 continue;
             if (in->writer->sync)
-                return client_io_wait(io, &in->writer->sync_waiting, flush_go);
+                return client_io_wait(io, &in->writer->sync_waiting, flush_advance);
             if (!client_map_ready(io->cv))
-                return client_io_wait(io, &io->cv->content->map_waiting, flush_go);
+                return client_io_wait(io, &io->cv->content->map_waiting, flush_advance);
             io->state = FLUSH_COMMIT;
             sync_start(io);
             return;
@@ -546,7 +547,7 @@ static void flush_go(struct client_io *io)
             if (reader_closes || (!client_inode_dirty(in) && !client_finalize_is_due(f)))
                 continue;
             io->state = FLUSH_COMMITTED;
-            client_commit_wait(io, op == CURVINE_RELEASE ? f->handle : 0, flush_go);
+            client_commit_wait(io, op == CURVINE_RELEASE ? f->handle : 0, flush_advance);
             return;
         }
         case FLUSH_COMMITTED: continue;
@@ -560,8 +561,8 @@ static void flush_go(struct client_io *io)
                 return;
             if (op == CURVINE_RELEASE)
                 client_reopen_forget(f);
-            if (op == CURVINE_RELEASE && f->reopening) { /* its new handle is to be closed, and it is in use */
-                client_io_wait(io, &in->writer->drain_waiting, flush_go);
+            if (op == CURVINE_RELEASE && f->reopening) { /* wait for the new handle, to close that one */
+                client_io_wait(io, &in->writer->drain_waiting, flush_advance);
                 return;
             }
             f->closing = op == CURVINE_RELEASE;
@@ -578,10 +579,10 @@ void client_flush(struct client_io *io)
     io->request->file->released |= io->request->op == CURVINE_RELEASE;
     io->finalized_change = client_finalize_begin(io->request);
     client_gather_flush(io);
-    flush_go(io);
+    flush_advance(io);
 }
 
-/* Another writer's handle serves from here on. */
+/* If grants used the handle of f, they use another writer's handle from now on. */
 void client_file_free(struct curvine_file *f)
 {
     struct client_inode *in = f->inode;

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gathers writes at the end of a file. They are copied and answered at once, and go to the workers in buffers of 1 MiB: when one is full,
- * when anything else needs the file, or with the tick. So a stream does not wait for each write, and a small file travels in one piece.
- * A write stays in its buffer for up to 0.2 s, or up to 0.7 s with very many open files.
+ * Gathers writes at the end of a file. They are copied and acknowledged at once, and go to the workers in buffers of 1
+ * MiB: when a buffer is full, when anything else needs the file, or with the tick. So a stream does not wait for each
+ * write, and a small file travels in one piece. A write stays in its buffer for up to 0.2 s, or up to 0.7 s with very
+ * many open files.
  *
- * This risks nothing in a crash: bytes beyond the committed size are lost then, whether a worker has them or not. Several buffers are on
- * their way, but they count in order (client_stream.c), so the size that a commit tells never covers a gap.
- * One that fails stays and is tried again, and later writes and FLUSH get its
- * error meanwhile. Nothing is gathered when workers are nearly full, so that ENOSPC comes from the write that has no room.
- * Nearly full means less than 128 MiB, or than a fifth of a larger fuse.memory_bytes. Data that can be evicted counts as free.
+ * This risks nothing in a crash: bytes beyond the committed size are lost then, whether a worker has them or not.
+ * Several buffers are in flight, but they count in order (client_stream.c), so a committed size never covers a gap. A
+ * buffer that fails is kept and retried, and later writes and FLUSH get its error meanwhile. Nothing is gathered when
+ * workers are nearly full, so that ENOSPC comes from the write that does not fit. Nearly full means less than 128 MiB,
+ * or than a fifth of a larger fuse.memory_bytes. Data that can be evicted counts as free.
  *
- * Each buffer is a WRITE among the others of its inode. So whatever waits for earlier writes waits for it, too.
+ * Each buffer is a WRITE in its inode's list of writes. So whatever waits for earlier writes waits for buffers, too.
  *
- * The control loop only gives a large write its place in the buffers. Its caller copies and checksums it, or else a data loop.
+ * For a large write the control loop only reserves the place. The caller or a data loop copies and checksums the data.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -33,21 +34,22 @@
 #define AGAIN_NS     NS_PER_S
 
 struct buffer {
-    struct client_io io; /* position: what is not sent yet */
+    struct client_io io; /* io.position: the first byte that is not sent yet */
     struct list link;
-    uint8_t *data; /* in bytes, or in slot */
+    uint8_t *data; /* points into `bytes` or `slot` */
     struct client_bytes *bytes;
     struct client_shared_slot slot;
     uint64_t start, timeout_ns;
     uint32_t capacity;
-    unsigned fills; /* other threads copy into it */
+    unsigned fills; /* copies into it that other threads are making */
     bool closed, sending, dropped, cancelled;
 };
 
-/* The copy of one write. A buffer ends at a multiple of its size, so a write may reach into a second one. */
+/* The job of copying one write into buffers. A buffer ends at a multiple of its size, so a write may reach into a
+ * second one. */
 struct client_fill {
     struct client_task task;
-    struct client_io *io; /* that waits for it, or NULL */
+    struct client_io *io; /* the write that waits for the copy, or NULL */
     void (*taken)(struct client_io *io);
     const char *from;
     unsigned count;
@@ -59,12 +61,12 @@ struct client_fill {
     } stretches[2];
 };
 
-static struct buffer *first(const struct client_gather *g)
+static struct buffer *first_buffer(const struct client_gather *g)
 {
     return g->count ? list_entry(g->buffers.next, struct buffer, link) : NULL;
 }
 
-static struct buffer *last(const struct client_gather *g)
+static struct buffer *last_buffer(const struct client_gather *g)
 {
     return g->count ? list_entry(g->buffers.prev, struct buffer, link) : NULL;
 }
@@ -154,7 +156,8 @@ static bool truncates_gathered(const struct client_inode *in)
     return !list_empty(&in->writer->barriers);
 }
 
-/* The buffers stay, unless another host has taken the file, or they would hold up a release, a turn or their own truncation. */
+/* The buffers are kept for a retry, unless another host has taken the file, or they would hold up a release, the write
+ * lease, or a truncation that removes their bytes. */
 static void on_failed(struct client_inode *in, int error)
 {
     struct client_writer *w = in->writer;
@@ -207,7 +210,7 @@ static void on_deadline(struct loop_timer *timer)
     client_pieces_cancel(io);
 }
 
-/* The time of a buffer runs from when it is the first. */
+/* A buffer's timeout starts when it becomes the first. */
 static void start_deadline(struct client_inode *in)
 {
     struct client_gather *g = &in->writer->gather;
@@ -217,10 +220,11 @@ static void start_deadline(struct client_inode *in)
         b->io.deadline_ns = now + b->timeout_ns;
     }
     client_pieces_extend(in, 0);
-    loop_timer_start(in->cv->loop, &first(g)->io.timer, first(g)->io.deadline_ns);
+    loop_timer_start(in->cv->loop, &first_buffer(g)->io.timer, first_buffer(g)->io.deadline_ns);
 }
 
-/* Each is one piece. Without memory for it, it waits until it is the first. */
+/* Sends the buffers behind the first, each as one piece. If memory for a piece is lacking, its buffer waits until it is
+ * first. */
 static void send_followers(struct client_inode *in)
 {
     if (!in->layout.extent_count || client_block_bytes(in) < BUFFER_BYTES)
@@ -243,7 +247,7 @@ static void send_followers(struct client_inode *in)
 void client_gather_send(struct client_inode *in)
 {
     struct client_gather *g = &in->writer->gather;
-    struct buffer *b = first(g);
+    struct buffer *b = first_buffer(g);
     if (!b || !b->closed || b->fills || b->dropped || g->failed || (b->sending && b->io.error))
         return;
     struct client_io *io = &b->io;
@@ -269,14 +273,14 @@ void client_gather_push(struct client_inode *in)
     struct client_gather *g = &in->writer->gather;
     if (!g->count)
         return;
-    last(g)->closed = true;
+    last_buffer(g)->closed = true;
     g->failed = false;
     client_gather_send(in);
 }
 
 static void note_complete(struct client_gather *g)
 {
-    first(g)->io.whole = g->count == 1 && first(g)->start == 0;
+    first_buffer(g)->io.whole = g->count == 1 && first_buffer(g)->start == 0;
 }
 
 void client_gather_flush(struct client_io *io)
@@ -299,7 +303,7 @@ void client_gather_expect_close(struct client_inode *in)
 
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *))
 {
-    const struct buffer *b = first(&io->inode->writer->gather);
+    const struct buffer *b = first_buffer(&io->inode->writer->gather);
     if (!b || io->error || b->io.sequence >= io->sequence)
         return false;
     client_io_wait(io, where, resume);
@@ -315,8 +319,9 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns)
 
 /* ---- taking ---- */
 
-/* Nobody else writes here or waits for the bytes, and they follow what is there without a gap. */
-static bool may_take(const struct client_io *io)
+/* A write is gathered only if nobody else writes the file or waits for the bytes, and they follow the end without a
+ * gap. */
+static bool may_gather(const struct client_io *io)
 {
     const struct client_inode *in = io->inode;
     const struct client_gather *g = &in->writer->gather;
@@ -324,7 +329,7 @@ static bool may_take(const struct client_io *io)
     bool plain = !(q->file->flags & (O_APPEND | O_DSYNC | O_DIRECT)) && q->flags != CURVINE_WRITE_AT_END &&
                  q->value.n <= BUFFER_BYTES;
     bool alone = in->writer->lease.end == UINT64_MAX && !(in->layout.flags & LAYOUT_SHARED) && !in->had_locks;
-    bool next = io->order.prev == (g->count ? &last(g)->io.order : &in->pending.writes) &&
+    bool next = io->order.prev == (g->count ? &last_buffer(g)->io.order : &in->pending.writes) &&
                 io->order.next == &in->pending.writes && io->position == client_size(in);
     return in->cv->options.features & CURVINE_GATHER_WRITES && plain && alone && next && !in->layout.inline_data &&
            !g->failed && (!g->count || g->file == q->file) && client_space_is_ample(in->cv);
@@ -335,7 +340,7 @@ static bool has_memory(const struct client_content *c, uint32_t more)
     return c->gather_bytes + more <= client_write_memory(c->cv, client_gather_window(c->cv));
 }
 
-/* A file that has begun as a stream gets whole buffers. */
+/* Grows the buffer to reach `end`. Buffers after the start of the file get their full size at once. */
 static bool buffer_reserve(struct client_content *c, struct buffer *b, uint64_t end)
 {
     uint32_t capacity = b->start ? BUFFER_BYTES : max(b->capacity, FIRST_BYTES);
@@ -369,8 +374,8 @@ static struct client_worker *sharing_worker(struct client_inode *in, uint64_t st
     return w && w->shared ? w : NULL;
 }
 
-/* A stream to a worker of this host is gathered where that worker reads it, which saves a copy. A large write that finds no slot is not
- * gathered: it would only wait for one in other memory. */
+/* A stream to a worker of this host is gathered in memory shared with that worker, which saves a copy. A large write
+ * that finds no free slot is not gathered: it would only wait for a slot in other memory. */
 static bool find_memory(struct client_inode *in, struct buffer *b, uint64_t end)
 {
     struct client_content *c = in->cv->content;
@@ -396,7 +401,7 @@ static struct buffer *buffer_new(struct client_inode *in, uint64_t start, uint64
     return NULL;
 }
 
-/* It takes io's place in the order of writes. */
+/* The buffer takes io's place in the order of writes. */
 static void buffer_link(struct buffer *b, struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -433,12 +438,12 @@ static void add_stretch(struct client_fill *f, struct client_io *io, struct buff
     b->closed = end % BUFFER_BYTES == 0;
 }
 
-/* For all of the write, or for none. */
+/* Finds buffer space for the whole write, or for none of it. */
 static bool find_buffers(struct client_io *io, struct client_fill *f)
 {
     struct client_inode *in = io->inode;
     const uint64_t boundary = min(io->end, (io->position / BUFFER_BYTES + 1) * BUFFER_BYTES);
-    struct buffer *b = last(&in->writer->gather);
+    struct buffer *b = last_buffer(&in->writer->gather);
     if (b && !b->closed)
         b->closed = !buffer_reserve(in->cv->content, b, boundary);
     if ((!b || b->closed) && !(b = buffer_new(in, io->position, boundary)))
@@ -495,7 +500,7 @@ static void on_filled(struct client_task *t)
     fill_end(f);
     if (f->io) {
         f->io->outstanding--;
-        f->io->error = 0; /* it was too late to cancel it */
+        f->io->error = 0; /* it was too late to cancel the write */
         f->taken(f->io);
     } else {
         client_gather_send(in);
@@ -516,7 +521,7 @@ bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *i
 {
     struct client_inode *in = io->inode;
     struct client_fill fill = {.task = {run_fill, on_filled}, .taken = taken, .from = io->request->value.p};
-    if (!may_take(io) || !find_buffers(io, &fill))
+    if (!may_gather(io) || !find_buffers(io, &fill))
         return false;
     in->pending.gathered_end = io->end;
     client_chunks_make_space(in->cv, 0);
@@ -530,16 +535,16 @@ bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *i
         return true;
     }
     *f = fill;
-    /* A write may have to wait for the first buffer before it is answered, so that buffer must not wait for its caller. */
+    /* A write's response may wait for the first buffer, so that buffer must not wait for the write's caller. */
     if (io->caller_copies &&
-        (in->writer->gather.count <= client_gather_depth(in) || !first(&in->writer->gather)->fills)) {
+        (in->writer->gather.count <= client_gather_depth(in) || !first_buffer(&in->writer->gather)->fills)) {
         io->fill = f;
         client_task_leave(in->cv, &f->task);
         taken(io);
     } else {
         f->io = io;
         io->outstanding++;
-        list_remove(&io->order); /* the buffers have its place, and the next write may follow them */
+        list_remove(&io->order); /* the buffers have taken its place, so the next write may follow them */
         client_task_start(in->cv, &f->task);
     }
     return true;

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks the master for the right to write blocks, and takes its response into the layout. One grant of a file is on its way at a time. */
+/* Requests the right to write blocks (a grant) from the master, and applies the response to the layout. A file has one
+ * such request in flight at a time. */
 #include <stdlib.h>
 
 #include "client/write/client_piece.h"
 
 #define GRANT_AHEAD 4 /* blocks */
 
-/* The grant follows directly on the version that we know, so no copy came between. An fsync may name our writes by the new one. */
+/* If the grant directly follows the version that we know, no copy came between. An fsync may then name our writes by
+ * the new version. */
 static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 {
     if (!e || !r->before || r->before != e->epoch)
@@ -33,11 +35,11 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
         uint64_t min_epoch = written ? old->min_epoch : 0;
-        bool carried = ours && e.valid_length >= old->committed; /* else somebody cut it in between */
+        bool carried = ours && e.valid_length >= old->committed; /* else somebody truncated it in between */
         if (r == 0)
             r = client_extent_put(in, &e, true);
         struct client_extent *x = client_extent_find(in, e.block);
-        if (r == 0 && x) { /* what we wrote under our grant before is content under this one */
+        if (r == 0 && x) { /* what we wrote under our previous grant stays valid under this one */
             x->valid = max(x->valid, written);
             x->min_epoch = max(x->min_epoch, min_epoch);
             x->carried = carried;
@@ -52,7 +54,7 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
     return r;
 }
 
-/* One that new blocks should not get, though the master may not know yet. */
+/* Returns a worker that seems to be down although the master may not know it yet, or 0. New blocks should avoid it. */
 static uint64_t suspect_worker(const struct client_inode *in)
 {
     const struct client_content *c = in->cv->content;
@@ -62,7 +64,7 @@ static uint64_t suspect_worker(const struct client_inode *in)
     return 0;
 }
 
-static bool is_on_its_way(const struct client_inode *in, uint32_t block)
+static bool has_piece_in_flight(const struct client_inode *in, uint32_t block)
 {
     list_for_each (e, &in->writer->pieces) {
         const struct client_piece *p = list_entry(e, struct client_piece, link);
@@ -72,8 +74,8 @@ static bool is_on_its_way(const struct client_inode *in, uint32_t block)
     return false;
 }
 
-/* A writer that continues where the last grant ended gets more at a time, but no block that it is writing already: a new epoch would
- * start from the committed length. */
+/* A sequential writer requests more blocks at a time, but none that it is already writing: a new epoch would start from
+ * the committed length. */
 static uint32_t blocks_to_request(const struct client_inode *in, uint32_t block)
 {
     uint32_t most =
@@ -86,15 +88,15 @@ static uint32_t blocks_to_request(const struct client_inode *in, uint32_t block)
     return most;
 }
 
-/* A block moves only when its old worker can no longer
- * acknowledge anything. A grant may bring a new epoch, so one for overwriting or renewing waits likewise. */
+/* A block moves only when its old worker can no longer acknowledge anything, so the request waits for the block's
+ * pieces in flight. A grant for overwriting or renewing waits likewise, since it may bring a new epoch. */
 void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns,
                        void (*done)(struct client_master_call *m, int result))
 {
     const struct client_extent *e = client_extent_find(in, block);
     uint64_t avoid = e && !e->valid ? e->avoid : 0;
     if (in->pending.grant_call || in->pending.reopening || in->cv->state == CLIENT_CLOSING ||
-        ((avoid || (e && (e->overwrites || e->renews))) && is_on_its_way(in, block)))
+        ((avoid || (e && (e->overwrites || e->renews))) && has_piece_in_flight(in, block)))
         return;
     if (e && e->renews && e->valid > e->committed && client_inode_dirty(in)) {
         in->writer->dirty_since_ns = 0; /* the next tick commits */

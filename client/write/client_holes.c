@@ -31,8 +31,9 @@ static enum block_space space_of(const struct client_io *io)
                                                      : BLOCK_ALLOCATE;
 }
 
-/* The file ends after it, or later: when all of it is there. */
-static bool grows(const struct client_io *io)
+/* Returns whether the request extends the file to the end of its range. The size changes only when all of it is
+ * allocated. */
+static bool extends_file(const struct client_io *io)
 {
     return !(io->request->flags & CURVINE_KEEP_SIZE);
 }
@@ -41,13 +42,13 @@ static void allocate_inline(struct client_io *io, enum block_space how)
 {
     struct client_inode *in = io->inode;
     uint64_t from = how == BLOCK_ALLOCATE ? max(io->position, (uint64_t)in->layout.size) : io->position;
-    uint64_t to = grows(io) ? io->end : min(io->end, (uint64_t)in->layout.size);
+    uint64_t to = extends_file(io) ? io->end : min(io->end, (uint64_t)in->layout.size);
     if (from < to)
         io->error = client_write_inline(io, from, NULL, (uint32_t)(to - from));
     io->position = io->end;
 }
 
-/* Returns false when it waits. */
+/* Returns false if io has to wait. */
 static bool allocate_begin(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -67,11 +68,11 @@ static bool allocate_begin(struct client_io *io)
         io->error = -EFBIG;
     if (io->error)
         return true;
-    if (grows(io))
+    if (extends_file(io))
         in->pending.size_next = max(in->pending.size_next, io->end);
     if (how == BLOCK_PUNCH && !in->layout.extent_count && !in->layout.next_known)
-        io->end = min(io->end, (uint64_t)in->layout.size); /* nothing is allocated after it */
-    if (how == BLOCK_ALLOCATE)                             /* what the under file system has needs no room here */
+        io->end = min(io->end, (uint64_t)in->layout.size); /* nothing is allocated beyond the size */
+    if (how == BLOCK_ALLOCATE)                             /* bytes that the under file system has need no space in the cache */
         io->position = max(io->position, in->layout.base_bytes);
     if (io->end <= io->position)
         io->position = io->end;
@@ -86,13 +87,13 @@ static bool allocate_begin(struct client_io *io)
     return true;
 }
 
-/* The next piece. Returns false when it waits for the layout. */
+/* Makes the next piece. Returns false if io has to wait for the layout. */
 static bool allocate_next(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     enum block_space how = space_of(io);
     uint32_t n = 0, block = (uint32_t)(io->position >> in->layout.shift);
-    if (how == BLOCK_PUNCH && io->position >= in->layout.base_bytes) { /* only where something is */
+    if (how == BLOCK_PUNCH && io->position >= in->layout.base_bytes) { /* skip blocks that do not exist */
         if (in->layout.next_known && block >= in->layout.known_end) {
             client_layout_want(in, block, io->deadline_ns);
             client_io_wait(io, &in->layout.waiting, io->go);
@@ -112,7 +113,8 @@ static bool allocate_next(struct client_io *io)
     return true;
 }
 
-/* Behind its end the file had nothing that has to stay. */
+/* After running out of space, turns io into a punch of what it allocated beyond the file's end, where no data can be
+ * lost. */
 static bool allocate_undo(struct client_io *io)
 {
     uint64_t from = max(io->request->offset, (uint64_t)io->inode->layout.size);
@@ -133,8 +135,8 @@ static void allocate_end(struct client_io *io)
     if (io->error == -CV_UNKNOWN_MESSAGE) /* a worker of an older version */
         io->error = -EOPNOTSUPP;
     if (!io->error) {
-        in->writer->preallocated |= grows(io) && io->end > in->layout.size;
-        if (grows(io))
+        in->writer->preallocated |= extends_file(io) && io->end > in->layout.size;
+        if (extends_file(io))
             client_size_grow(io, io->end);
         client_times_written(io); /* also where there was nothing to do, as on other file systems */
         client_dirty(in);
@@ -142,7 +144,7 @@ static void allocate_end(struct client_io *io)
     client_write_ended(io);
 }
 
-static void allocate_go(struct client_io *io)
+static void allocate_advance(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     if (client_write_waits(io))
@@ -160,8 +162,8 @@ static void allocate_go(struct client_io *io)
     allocate_end(io);
 }
 
-/* More than all workers have room for together is refused before anything is evicted for it. But a file that is uploaded
- * may be larger than the cache. */
+/* An allocation that exceeds the capacity of all workers is refused before anything is evicted for it. But a file that
+ * is uploaded may be larger than the cache. */
 struct space_check {
     struct client_master_call call;
     struct client_io *io;
@@ -186,7 +188,7 @@ static void on_statfs(struct client_master_call *m, int result)
         result == 0 && io->request->size > a.free_bytes && a.free_bytes >= WRITEBACK_LARGE_BYTES && may_spill(io);
     if (result == 0 && a.total_bytes && io->request->size > a.total_bytes && !io->unreserved)
         io->error = -CV_NO_SPACE;
-    client_write_begin(io, allocate_go);
+    client_write_begin(io, allocate_advance);
 }
 
 void client_allocate(struct client_io *io)
@@ -209,7 +211,7 @@ void client_allocate(struct client_io *io)
             ? calloc(1, sizeof(*x))
             : NULL;
     if (!x) {
-        client_write_begin(io, allocate_go);
+        client_write_begin(io, allocate_advance);
         return;
     }
     struct msg_statfs m = {0}; /* no inode, so no quota */
@@ -232,7 +234,8 @@ static void seek_end(struct client_io *io, int result, uint64_t offset)
     client_state_finish(io, result);
 }
 
-/* [io->position, end) is data, or is none. True: that was asked for, and it is told. */
+/* [io->position, end) is data, or a hole. If the SEEK looks for that kind, ends it and returns true. Otherwise skips
+ * the range. */
 static bool seek_found(struct client_io *io, bool data, uint64_t end)
 {
     bool wanted = data == (io->request->flags == CURVINE_SEEK_DATA);
@@ -250,7 +253,7 @@ struct seek {
     uint32_t valid;
 };
 
-static void seek_go(struct client_io *io);
+static void seek_advance(struct client_io *io);
 
 static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
@@ -260,7 +263,7 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
     struct msg_block_holes_response a;
     if (result == 0)
         result = msg_block_holes_response_decode(f->body, f->header.body_len, &a);
-    if (result < 0) /* who cannot be asked may have data there */
+    if (result < 0) /* without a response, assume data */
         a = (struct msg_block_holes_response){.data = (uint32_t)(io->position - start), .hole = x->valid};
     free(x);
     io->requested = NULL;
@@ -271,10 +274,10 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
         return;
     else if (!io->error && a.data < a.hole && seek_found(io, true, start + a.hole))
         return;
-    seek_go(io);
+    seek_advance(io);
 }
 
-/* False: nobody can be asked. */
+/* Returns false if the block's worker cannot be reached. */
 static bool query_worker(struct client_io *io, const struct client_extent *e)
 {
     struct client_inode *in = io->inode;
@@ -294,7 +297,7 @@ static bool query_worker(struct client_io *io, const struct client_extent *e)
     return true;
 }
 
-/* What is at io->position. True: it was told, or its worker is asked. */
+/* Examines the range at io->position. True: the SEEK has ended, or waits for a worker. */
 static bool seek_probe(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -317,21 +320,21 @@ static bool seek_probe(struct client_io *io)
     return seek_found(io, false, max(next, e ? (uint64_t)e->block << in->layout.shift : known));
 }
 
-static void seek_go(struct client_io *io)
+static void seek_advance(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     if (io->expired && !io->error)
         io->error = -CV_DEADLINE;
-    /* A layout that has run out may not even know the size. */
+    /* An expired layout may have a wrong size. */
     while (!io->error && (io->position < in->layout.size || !in->layout.until_ns)) {
         uint32_t block = (uint32_t)(io->position >> in->layout.shift);
         if (!client_map_ready(io->cv)) {
-            client_io_wait(io, &io->cv->content->map_waiting, seek_go);
+            client_io_wait(io, &io->cv->content->map_waiting, seek_advance);
             return;
         }
         if (!client_layout_ready(in, block)) {
             client_layout_want(in, block, io->deadline_ns);
-            client_io_wait(io, &in->layout.waiting, seek_go);
+            client_io_wait(io, &in->layout.waiting, seek_advance);
             return;
         }
         if (seek_probe(io))
@@ -349,11 +352,11 @@ void client_seek(struct client_io *io)
     }
     io->position = q->offset;
     atomic_store_explicit(&io->inode->layout.used, true, memory_order_relaxed);
-    seek_go(io);
+    seek_advance(io);
 }
 
 void client_seek_cancel(struct client_io *io)
 {
     if (io->requested)
-        rpc_client_cancel(io->requested); /* its end comes then */
+        rpc_client_cancel(io->requested); /* on_holes() then ends the SEEK */
 }

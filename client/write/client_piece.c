@@ -1,28 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes are cut into pieces, which go to all replicas of their block under a grant:
+ * Splits writes into pieces, and sends each to all replicas of its block under a grant:
  *
- *      NEW --granted, fits, nothing overlapping before it--> SENT --all replicas have it--> gone
- *       ^                                                     | stale epoch: a new grant, once
- *       +-------------------------- PAUSED <------------------+ a worker does not answer: again, until the deadline
+ *       NEW --granted, fits, nothing overlapping before it--> SENT --all replicas have it--> gone
+ *        ^                                                     | stale epoch: a new grant, once
+ *        +-------------------------- PAUSED <------------------+ a worker does not respond: retry until the deadline
  *
- * Pieces that overlap are sent one after the other, so that replicas agree. Space that is allocated or given back is a
- * piece without data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves it.
+ * Pieces that overlap are sent one after the other, so that replicas agree. Allocating or punching is a piece without
+ * data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves the block.
  *
- * A piece tells the worker what was acknowledged when it set out, so the worker can tell a lost block from a new one. That is why the
- * first piece of a block goes alone: a slow one would begin the block anew after a volume has failed with the others. And the first
- * contact under a new epoch cuts off the rest, so a piece that is acknowledged only after we have that epoch goes again.
+ * A piece carries the length that was acknowledged when it was sent, so the worker can tell a lost block from a new
+ * one. That is why the first piece of a block goes alone: a delayed one would create the block anew after a volume has
+ * failed with the others. A worker truncates a block to that length at the first contact under a new epoch. So a piece
+ * that is acknowledged only after we have that epoch is sent again.
  *
- * A replica that fails while another has the piece is marked stale, and the piece is sent again to those that are left. Replicas differ
- * while a piece is on its way, and for good if we die then. That is invisible beyond the committed length. Below it the master has to
- * know first: a grant says that we overwrite, and a commit that it covers a piece that has not ended well.
+ * A replica that fails while another has the piece is marked stale, and the piece is sent again to the remaining ones.
+ * Replicas differ while a piece is in flight, and permanently if we die then. That is invisible beyond the committed
+ * length. Below it the master has to know first: a grant says that we overwrite, and a commit says that it covers a
+ * piece that has not succeeded.
  *
- * A write that got no response may still reach its worker, also after it was sent again. That does harm only if the same bytes change
- * later. So the next overwrite first commits the block's length, and then waits for a new epoch, under which workers refuse the old write.
- * An overwrite also needs our lease, and workers refuse it when that has ended (wire/write_clock.h).
+ * A write that got no response may still reach its worker, even after it was sent again. That does harm only if the
+ * same bytes change later. So the next overwrite first commits the block's length, and then waits for a new epoch,
+ * under which workers refuse the old write. An overwrite also needs our lease, and workers refuse it when that has
+ * ended (wire/write_clock.h).
  *
- * Inline content moves to block 0 as one piece, the conversion. The next commit deletes the master's copy. So if there is one, the piece
- * goes out a second time, as a block_sync.
+ * Inline content moves to block 0 as one piece, the conversion. The next commit deletes the master's copy. So if the
+ * master has one, the piece goes out a second time, as a block_sync.
  *
  * Workers acknowledge pieces in any order, and a reader would mistake a missing piece for a hole. So the size that the
  * client reports, commits or syncs always ends before the first unfinished piece.
@@ -36,19 +39,20 @@
 #include "client/write/client_piece.h"
 
 #define FULL_TRIES   2 /* other workers that a piece tries when one is full */
-#define MARK_TRIES   8 /* stale marks that one piece asks for */
+#define MARK_TRIES   8 /* stale marks that one piece may request */
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
-#define SLOW_MS      2000 /* after a piece has expired on its way, pieces go one at a time for so long */
+#define SLOW_MS      2000 /* after a piece has expired in flight, pieces go one at a time for this long */
 
 /* ---- grants ------------------------------------------------------------------------------------------------------------- */
 
 static void piece_end(struct client_piece *p, int result);
 
-/* What waits for the grant that failed. It had the deadline of one piece; others that have time left ask again. */
+/* Fails the pieces that waited for a failed grant. The request had the deadline of one piece; pieces with time left
+ * retry. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
-    bool has_converted = false; /* its end may begin the next conversion, which asks for a grant of its own */
+    bool has_converted = false; /* ending a conversion may start the next, which requests its own grant */
     for (bool again = true; again;) {
         again = false;
         list_for_each (e, &in->writer->pieces) {
@@ -66,7 +70,7 @@ static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t cou
     }
 }
 
-/* No worker takes data now: they are asked for again until their deadline. */
+/* No worker takes data now. The pieces pause, and request the grant again until their deadline. */
 static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int why)
 {
     list_for_each (e, &in->writer->pieces) {
@@ -84,12 +88,13 @@ static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t co
 static bool awaits_uploads(struct client_piece *p)
 {
     p->full_ns = p->full_ns ?: clock_ns();
-    bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH); /* an upload would take back what is allocated */
+    bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH); /* an upload would release the allocated space */
     return client_space_awaits_uploads(p->in, p->full_ns, may_spill) &&
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
 }
 
-/* No worker has room for a new block. Does a piece wait for that, or was it only asked for ahead? */
+/* No worker has space for a new block. Returns whether a piece waits for uploads; false for a grant requested in
+ * advance. */
 static bool grant_awaits_uploads(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->pieces) {
@@ -106,7 +111,8 @@ static void on_grant(struct client_master_call *m, int result)
     struct msg_write_grant_response a;
     if (result == 0)
         result = msg_write_grant_response_decode(m->response.p, m->response.n, &a);
-    /* Another host has written where gathered bytes belong. A new leader or session does not know that we had lost our turn. */
+    /* Another host has written where our gathered bytes belong. A new leader or session does not know that we had lost
+     * the write lease. */
     if (result == 0 && in->writer->gather.count && a.attr.size > in->layout.size)
         result = -CV_STALE_EPOCH;
     if (result == 0)
@@ -161,7 +167,7 @@ static void give_up_inline(struct client_inode *in)
     client_io_wake_error(&in->writer->commit_waiting, -CV_STALE_EPOCH);
 }
 
-static void converted(struct client_piece *p, int result)
+static void conversion_ended(struct client_piece *p, int result)
 {
     struct client_inode *in = p->in;
     in->pending.converting = false;
@@ -188,7 +194,7 @@ static uint64_t start_of(const struct client_piece *p)
     return ((uint64_t)p->block << p->in->layout.shift) + p->offset;
 }
 
-/* p is acknowledged. The size follows its write up to the first piece that is unfinished or has failed. */
+/* p is acknowledged. Raises the size up to the first piece of its write that is unfinished or has failed. */
 static void raise_size(const struct client_piece *p)
 {
     struct client_io *io = p->io;
@@ -240,13 +246,13 @@ static void piece_end(struct client_piece *p, int result)
         in->writer->full.since_ns = in->writer->full.spilling ? in->writer->full.since_ns : 0;
         if (e) {
             e->written = in->pending.dirty_generation;
-            e->recount |= p->recounts; /* a commit may have counted them while it was under way */
+            e->recount |= p->recounts; /* a commit may have counted the holes while p was in flight */
         }
     }
     list_remove(&p->link);
     loop_timer_stop(in->cv->loop, &p->timer);
     if (!io) {
-        converted(p, result);
+        conversion_ended(p, result);
         client_io_wake(&in->writer->write_waiting);
     } else {
         io->outstanding--;
@@ -258,12 +264,12 @@ static void piece_end(struct client_piece *p, int result)
     if (io && !io->outstanding && list_empty(&io->link))
         io->go(io);
     else if (io && !io->error && list_empty(&io->link))
-        io->go(io); /* the next pieces */
+        io->go(io); /* makes the next pieces */
     in->ops->advance(in);
     client_inode_unref(in);
 }
 
-/* Some replicas have the piece: give up on those that are silent. */
+/* Some replicas have the piece. Cancels the transfers to those that stay silent. */
 static void watch_piece(struct client_piece *p)
 {
     for (struct piece_send *s = p->sends; s < p->sends + p->send_count; s++)
@@ -287,7 +293,7 @@ static void on_piece_timer(struct loop_timer *timer)
     client_inode_unref(in);
 }
 
-/* That are on their way with it. */
+/* The bytes of data that the piece sends. */
 static uint32_t data_bytes(const struct client_piece *p)
 {
     return p->how ? 0 : p->n;
@@ -308,9 +314,9 @@ static void on_marked(struct client_inode *in, bool refused, void *user)
         e->granted = false;
 }
 
-/* Some replicas have the piece and others have failed. Returns whether it is to be sent again, once these are stale. An empty block
- * first tries to move, and a worker that is only busy gets some time. */
-static bool leaves_replicas(struct client_piece *p, const struct client_extent *e)
+/* Some replicas have the piece and others have failed. Marks the failed ones stale, and returns whether the piece is to
+ * be sent again. An empty block first tries to move, and a worker that is only busy gets some time. */
+static bool drops_failed_replicas(struct client_piece *p, const struct client_extent *e)
 {
     struct client_inode *in = p->in;
     uint64_t failed[CLIENT_REPLICAS_MAX];
@@ -337,8 +343,8 @@ static bool leaves_replicas(struct client_piece *p, const struct client_extent *
     return client_replicas_mark_block(in, p->block, stale) == 0;
 }
 
-/* Under the same grant, since a worker that fetches the old content does so for that one. The first -ETIME tells us the worker's clock.
- * Later ones mean that the queue on a slow line is longer than a lease. */
+/* Resends the piece under the same grant, because a worker that fetches the old content does so for that grant. The
+ * first -ETIME tells us the worker's clock. Later ones mean that the queue on a slow link is longer than a lease. */
 static void send_again(struct client_piece *p)
 {
     struct client_inode *in = p->in;
@@ -357,7 +363,7 @@ static void send_again(struct client_piece *p)
     client_inode_unref(in);
 }
 
-/* It ends, or goes again. */
+/* All replicas have responded or failed. Ends the piece, or sends it again. */
 static void piece_settle(struct client_piece *p)
 {
     struct client_inode *in = p->in;
@@ -369,14 +375,14 @@ static void piece_settle(struct client_piece *p)
     if (p->result == -ETIME || p->result == -CV_STORE_WORKS) {
         send_again(p);
     } else if (p->syncing || (p->result == 0 && p->early && !client_stream_is_current(p)) ||
-               (p->result < 0 && leaves_replicas(p, e))) {
+               (p->result < 0 && drops_failed_replicas(p, e))) {
         p->state = PIECE_NEW;
         client_pieces_send(in);
     } else if (p->result == -CV_STALE_EPOCH && p->refused != p->epoch && !client_stream_is_given_up(p)) {
         if (same)
             e->granted = false;
         p->result = 0;
-        if (p->refused) { /* others write there, too: each takes the grant of the other */
+        if (p->refused) { /* another client writes this block too, and each takes the other's grant */
             p->refused = p->epoch;
             pause_piece(p);
         } else {
@@ -386,7 +392,7 @@ static void piece_settle(struct client_piece *p)
         }
     } else if ((client_worker_error(p->result) || (p->result == -CV_NO_SPACE && p->avoid)) &&
                clock_ns() < p->deadline_ns && in->cv->state != CLIENT_CLOSING && !(p->io && p->io->error)) {
-        if (same) { /* perhaps others take its place */
+        if (same) { /* the next grant may name other workers */
             e->granted = false;
             e->avoid = p->avoid ?: e->avoid;
         }
@@ -406,7 +412,7 @@ static void settle_arrived(struct client_inode *in)
             return;
         p->state = PIECE_SENT;
         for (unsigned i = 0; i < p->send_count && client_stream_is_current(p);
-             i++) /* a sync since then has not named it */
+             i++) /* a sync since its arrival has not covered it */
             (void)client_touch(in, p->sends[i].replica, p->sends[i].boot, UNSYNCED_OURS);
         piece_settle(p);
     }
@@ -483,13 +489,14 @@ static void on_sent(struct client_transfer *transfer, int result)
     struct piece_send *s = container_of(transfer, struct piece_send, transfer);
     struct client_piece *p = s->piece;
     const struct msg_block_write_response m = transfer->response.write;
-    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY) /* those were never sent */
+    /* With those errors it was never sent. */
+    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY)
         note_late(s);
     result = result_of(p, result);
     if (result == -CV_STORE_WORKS)
         client_writes_extend(p->in, clock_ns());
     struct client_touched *t = result == -CV_WRITES_LOST ? client_touched_find(p->in, s->replica) : NULL;
-    if (t) { /* it goes again, with the length that is acknowledged by then */
+    if (t) { /* resend it, with the length that is acknowledged by then */
         t->last_boot = 0;
         result = -CV_BUSY;
     }
@@ -519,7 +526,7 @@ static void on_synced(struct client_transfer *transfer, int result)
     send_ended(s, result_of(s->piece, result));
 }
 
-/* Does it change bytes that an upload or a reader of one state relies on? */
+/* Returns whether the piece changes bytes that an upload or a CURVINE_ONE_STATE reader relies on. */
 static bool is_in_place(const struct client_piece *p)
 {
     const struct client_inode *in = p->in;
@@ -532,7 +539,7 @@ static bool needs_lease(const struct client_piece *p)
     return is_in_place(p) && p->in->cv->notices.offered;
 }
 
-/* To one replica: by memory shared with it, or behind the message. */
+/* Sends the piece to one replica. The data goes through shared memory, or follows the message. */
 static int send_to(struct client_piece *p, struct piece_send *s, struct client_worker *w, uint64_t deadline_ns)
 {
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
@@ -555,7 +562,7 @@ static int send_to(struct client_piece *p, struct piece_send *s, struct client_w
         client_transfer_call(&s->transfer, w, conn, MSG_block_sync, msg_block_sync_desc(), &sync, deadline_ns);
         return 0;
     }
-    if (p->how) { /* answered as a write is */
+    if (p->how) { /* the response is that of a write */
         const struct msg_block_space space = {
             .block = m.block, .offset = p->offset, .length = p->n, .how = p->how, .expires = m.expires};
         p->outstanding++;
@@ -608,7 +615,7 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     const struct client_extent *next = sequential ? client_extent_find(in, p->block + 1) : NULL;
     if (sequential && !(next && next->granted) && p->block + 1 == in->writer->grant_next)
         client_grant_want(in, p->block + 1, false, p->deadline_ns, on_grant);
-    if (--p->outstanding == 0) { /* nobody to send it to */
+    if (--p->outstanding == 0) { /* no replica could be reached */
         cv->content->write_bytes -= data_bytes(p);
         p->state = PIECE_PAUSED;
         client_stream_begin_round(in);
@@ -633,13 +640,13 @@ static bool waits_for_earlier(const struct client_piece *p, const struct client_
     return false;
 }
 
-/* Also bytes that are not committed: a worker that loses power can tell only that it has lost appended bytes. */
+/* Uncommitted bytes count too: a worker that loses power can detect only the loss of appended bytes. */
 static bool overwrites(const struct client_piece *p, const struct client_extent *x)
 {
     return !p->sent_ns && p->offset < (x ? max(x->valid, x->sent) : client_base_length(p->in, p->block));
 }
 
-/* Readers of one state have to hear of it first: client_state.c. */
+/* CURVINE_ONE_STATE readers have to learn of an overwrite before it happens: client_state.c. */
 static bool needs_announcing(const struct client_piece *p)
 {
     return is_in_place(p) && p->in->overwrites.ours != OVERWRITE_ALLOWED;
@@ -657,7 +664,8 @@ bool client_pieces_unsettle(const struct client_inode *in, const struct client_e
     return e->failed;
 }
 
-/* Others are on their way, and will give back memory. A large piece rather waits for a slot than goes through the socket. */
+/* A piece waits only while others are in flight, which will release memory. A large piece prefers waiting for a shared
+ * slot to going through the socket. */
 static bool waits_for_memory(const struct client_piece *p, const struct client_extent *x)
 {
     struct curvine *cv = p->in->cv;
@@ -809,7 +817,7 @@ void client_convert(struct client_inode *in, uint64_t deadline_ns)
     client_pieces_send(in);
 }
 
-/* It has an error: what is on its way is called back, what is not goes nowhere. */
+/* io has an error. Cancels its pieces in flight, and ends those that are not sent. */
 void client_pieces_cancel(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -827,7 +835,7 @@ void client_pieces_cancel(struct client_io *io)
         }
     }
     client_inode_ref(in);
-    io->outstanding++; /* it stays until the last piece is looked at */
+    io->outstanding++; /* keeps io alive until the loop has ended */
     for (struct list *e; (e = list_pop_front(&unsent));)
         piece_end(list_entry(e, struct client_piece, link), io->error);
     if (--io->outstanding == 0 && list_empty(&io->link))

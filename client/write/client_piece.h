@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A piece of a write, for client_piece.c and the two files below it. */
+/* A piece is the part of a write that one message carries to the replicas of one block. This header is shared by
+ * client_piece.c, client_grant.c and client_stream.c. */
 #pragma once
 
 #include "client/write/client_writer.h"
@@ -11,8 +12,8 @@ struct piece_send {
     struct client_transfer transfer;
     struct client_piece *piece;
     struct client_worker *worker;
-    struct client_shared_slot slot; /* where the worker reads it */
-    uint64_t boot;                  /* of the worker's host, when it took the data */
+    struct client_shared_slot slot; /* shared memory from which the worker reads the data */
+    uint64_t boot;                  /* boot id of the worker's host when it took the data */
     uint64_t replica;
     int result;
 };
@@ -20,22 +21,22 @@ struct piece_send {
 struct client_piece {
     struct list link; /* client_inode.pieces */
     struct client_inode *in;
-    struct client_io *io; /* NULL: the conversion */
+    struct client_io *io; /* NULL: the piece moves inline content to block 0 */
     struct client_bytes *bytes;
     const uint8_t *data;
-    uint8_t how; /* enum block_space: what is done instead of writing data; 0: nothing */
+    uint8_t how; /* enum block_space: the operation instead of writing data; 0: it writes data */
     uint32_t block, offset, n;
     enum piece_state state;
-    bool early;            /* it was sent while it followed another */
+    bool early;            /* sent before the previous piece of its stream had ended */
     uint32_t stream_round; /* client_gather.round when it was sent */
-    bool syncing;          /* the conversion's second round */
+    bool syncing;          /* the conversion's second round, which is a block_sync */
     bool recounts;         /* it may change the block's holes */
     unsigned outstanding, rounds, full_tries, mark_tries, expiries, send_count;
     uint64_t first_sent_ns, sent_ns; /* 0: never */
     int result;
     uint64_t deadline_ns, version, epoch;
-    uint64_t refused; /* epoch that the worker took for an old one */
-    uint64_t full_ns; /* when it first found no room; 0: never */
+    uint64_t refused; /* the epoch that a worker refused as stale */
+    uint64_t full_ns; /* when it first found no free space; 0: never */
     uint64_t avoid;   /* a worker that was gone or full in this round; 0: none */
     struct loop_timer timer;
     struct piece_send sends[CLIENT_REPLICAS_MAX];
@@ -43,17 +44,18 @@ struct client_piece {
 
 /* ---- client_grant.c ---- */
 
-/* Does nothing if it cannot be asked for now. In done(), m->user is the inode, with a reference, and m->q.offset the handle. */
+/* Requests a grant, or does nothing if that is not possible now. In done(), m->user is the inode, with a reference, and
+ * m->q.offset is the handle. */
 void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns,
                        void (*done)(struct client_master_call *m, int result));
 int client_grant_take(struct client_inode *in, const struct msg_write_grant_response *a);
 
 /* ---- client_stream.c ---- */
 
-bool client_stream_follows(const struct client_piece *p); /* it is of a stream, and not the first */
+bool client_stream_follows(const struct client_piece *p); /* p belongs to a stream and is not its first piece */
 bool client_stream_lets_go(const struct client_piece *p,
-                           const struct client_extent *x);   /* may such a piece be sent now? */
-bool client_stream_is_current(const struct client_piece *p); /* it was sent in this round */
+                           const struct client_extent *x);   /* may p, which follows another piece, be sent now? */
+bool client_stream_is_current(const struct client_piece *p); /* p was sent in the current round */
 bool client_stream_is_given_up(const struct client_piece *p);
 void client_stream_begin_round(struct client_inode *in);
-void client_stream_watch_boot(const struct piece_send *s); /* it has a response; before client_touch() */
+void client_stream_watch_boot(const struct piece_send *s); /* call after a response, before client_touch() */

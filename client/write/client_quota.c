@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files below a quota. Layouts and commits say how far a file may grow. A write beyond that waits: we commit what was written, so that
- * other writers see it, and ask the master. So EDQUOT comes from the write that does not fit, and never for bytes that were answered.
+ * Writes to files under a quota. Layouts and commits say how far a file may grow. A write beyond that waits: we commit
+ * what was written, so that other writers see it, and ask the master. So EDQUOT comes from the write that does not fit,
+ * and never for bytes that were already acknowledged.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -14,8 +15,8 @@ static bool is_allowed(const struct client_inode *in, uint64_t end)
     return !in->layout.size_limit || end < in->layout.size_limit || end <= max(client_size(in), in->pending.size_next);
 }
 
-/* Those who wait go on in their order. The response holds for them only. */
-static void wake(struct client_inode *in, uint64_t granted, uint64_t refused)
+/* Resumes the waiting writes in order. The response applies only to them. */
+static void wake_writes(struct client_inode *in, uint64_t granted, uint64_t refused)
 {
     struct client_quota *q = &in->writer->quota;
     client_inode_ref(in);
@@ -27,7 +28,7 @@ static void wake(struct client_inode *in, uint64_t granted, uint64_t refused)
     client_inode_unref(in);
 }
 
-/* With another error the write goes on, and meets that error itself. */
+/* After any error but EDQUOT the write proceeds, and meets that error itself. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
@@ -38,7 +39,7 @@ static void on_response(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(m);
     q->requesting = false;
-    wake(in, result == -EDQUOT ? 0 : q->wanted, result == -EDQUOT ? q->wanted : 0);
+    wake_writes(in, result == -EDQUOT ? 0 : q->wanted, result == -EDQUOT ? q->wanted : 0);
     client_inode_unref(in);
 }
 
@@ -48,10 +49,10 @@ void client_quota_advance(struct client_inode *in)
     if (!q->wanted || q->requesting || in->pending.commit_call || in->cv->state == CLIENT_CLOSING)
         return;
     if (list_empty(&q->waiting) || is_allowed(in, q->wanted))
-        return wake(in, 0, 0);
+        return wake_writes(in, 0, 0);
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return; /* the next tick */
+        return; /* the next tick retries */
     struct msg_quota_grow request = {.inode = in->inode, .size = q->wanted};
     client_head(in, &request.head);
     client_inode_ref(in);

@@ -45,7 +45,7 @@ static void on_old_closed(struct client_master_call *m, int result)
     free(m);
 }
 
-/* One file less: the last one lets grants and commits continue. */
+/* One file is reopened. After the inode's last one, grants and commits continue. */
 static void reopening_ended(struct client_inode *in)
 {
     if (--in->pending.reopening == 0)
@@ -56,7 +56,7 @@ static void close_old(struct client_inode *in, uint64_t handle)
 {
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return; /* it goes with the session */
+        return; /* the handle ends with the session */
     struct msg_close q = {.inode = in->inode, .handle = handle};
     client_head(in, &q.head);
     client_master_call(in->cv, m, MSG_close, false, false, msg_close_desc(), &q, UINT64_MAX, on_old_closed);
@@ -68,19 +68,19 @@ static void recall_ended(struct curvine_file *f)
     f->recalled = false;
 }
 
-/* The leader has taken the file. It checks the base only for a handle that writes. */
+/* The leader has accepted the file. It checks the base of the writes only for a handle that writes. */
 static void note_base_reported(const struct curvine_file *f)
 {
     f->inode->writer->base_unreported &= (f->flags & O_ACCMODE) == O_RDONLY;
 }
 
-/* It still counts in pending.reopening. refused: it needs a new handle. */
+/* Queues the file for another attempt. It still counts in pending.reopening. refused: it needs a new handle. */
 static void report_again(struct curvine_file *f, bool refused)
 {
     f->stale = true;
     f->refused = refused;
     f->cv->content->stale_files++;
-    f->inode->ops->advance(f->inode); /* who closes it need not wait for that, and may free it */
+    f->inode->ops->advance(f->inode); /* a RELEASE need not wait for that attempt, and may free f */
 }
 
 static void on_reopened(struct client_master_call *m, int result)
@@ -100,7 +100,7 @@ static void on_reopened(struct client_master_call *m, int result)
         f->handle = a.handle;
         note_base_reported(f);
         client_file_note(f);
-    } /* otherwise what needs the handle says that it is bad */
+    } /* after an error, the next use of the handle reports it as bad */
     client_master_call_fini(m);
     free(o);
     f->reopening = false;
@@ -114,7 +114,8 @@ static void on_reopened(struct client_master_call *m, int result)
     client_reopen_some(cv);
 }
 
-/* The end of a session gives its blocks new epochs, and lets an upload take them. A commit would then tell the size without the bytes. */
+/* Uncommitted data in blocks is lost with its session: the blocks get new epochs, and an upload may take them. A commit
+ * would then report the size without the bytes. */
 static struct rec_write_base base_of(const struct client_inode *in)
 {
     const struct client_writer *w = in->writer;
@@ -152,7 +153,7 @@ static void reopen(struct curvine_file *f)
 
 /* ---- many at once ------------------------------------------------------------------------------------------------------ */
 
-/* The master has taken this one, or (error) it is opened again by itself. */
+/* The master has accepted this handle. After an error the file is reasserted `again`, or else reopened singly. */
 static void reasserted(struct curvine_file *f, int error, bool again)
 {
     f->reopening = false;
@@ -196,7 +197,7 @@ static void reassert(struct reassertion *t)
                                     .inode = f->inode->inode,
                                     .flags = (uint32_t)(f->flags & ~once),
                                     .base = base_of(f->inode)};
-        (void)rec_held_handle_append(&list, &h); /* without memory: a bad message, and they are opened again */
+        (void)rec_held_handle_append(&list, &h); /* without memory the message is bad, and the files are reopened */
         f->stale = false;
         f->reopening = true;
         cv->content->stale_files--;
@@ -212,7 +213,8 @@ static void reassert(struct reassertion *t)
     buf_fini(&list);
 }
 
-/* Writes that still wait, as for the layout, have no base. So the leader cannot refuse them if another host has the turn by now. */
+/* Writes that still wait, for example for the layout, have no base. So the leader could not refuse them if another host
+ * holds the write lease by now. */
 static void make_waiting_writes_request_lease(struct client_inode *in)
 {
     if (!in->cv->notices.offered || client_writer_has_base(in))
@@ -224,7 +226,7 @@ static void make_waiting_writes_request_lease(struct client_inode *in)
     }
 }
 
-/* The file's turn, in *t with others or alone. Returns false when enough is under way. */
+/* Adds the file to the batch *t, or reopens it singly. Returns false if too many requests are in flight. */
 static bool reassert_or_reopen(struct curvine *cv, struct curvine_file *f, struct reassertion **t)
 {
     struct client_content *c = cv->content;
@@ -258,12 +260,13 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
 {
     struct curvine *cv = container_of(call, struct curvine, report_call);
     if (result == -CV_DEADLINE || result == -CV_BUSY || result == -CV_REPLAY_FIRST)
-        cv->content->report_done = true; /* with the next renewal */
+        cv->content->report_done = true; /* the next renewal retries */
     else
         report_done(cv);
 }
 
-/* The master may forget what has no name and is not among those. At once: what is sent next comes after it. */
+/* Tells the leader that all handles are reported, so it may delete the unlinked files that are not among them. The
+ * message bypasses the queue of calls, so that later requests follow it. */
 static void report_done(struct curvine *cv)
 {
     struct client_content *c = cv->content;
@@ -333,7 +336,7 @@ void client_reopen_tick(struct client_inode *in, uint64_t now)
             continue;
         if (in->cv->state != CLIENT_OPEN || in->cv->content->reopens >= REGISTERS_MAX)
             return;
-        f->register_ns = now + LEASE_TERM_MS * NS_PER_MS; /* if this fails */
+        f->register_ns = now + LEASE_TERM_MS * NS_PER_MS; /* the time of the retry, if this fails */
         in->pending.reopening++;
         reopen(f);
     }
@@ -349,9 +352,9 @@ static uint64_t oldest_write_handle(const struct client_inode *in)
     return 0;
 }
 
-static void mark(struct client_inode *in)
+static void mark_handles_stale(struct client_inode *in)
 {
-    if (!in->writer->base_unreported) /* a newer one may be of this leader, which then takes it without a check */
+    if (!in->writer->base_unreported) /* a newer handle may come from this leader, which would not check it */
         in->writer->base_handle = oldest_write_handle(in);
     list_for_each (e, &in->open_files)
         client_reopen_one(list_entry(e, struct curvine_file, link));
@@ -362,12 +365,12 @@ void client_reopen_all(struct curvine *cv)
 {
     struct client_content *c = cv->content;
     client_inode_for_each (in, cv)
-        mark(in);
+        mark_handles_stale(in);
     c->report_done = true;
     client_reopen_some(cv);
 }
 
-/* Its file was opened again, or closed. */
+/* Returns whether the handle's file was reopened or closed. */
 static bool is_replaced(const struct client_inode *in, uint64_t handle)
 {
     list_for_each (e, &in->open_files)
@@ -380,11 +383,11 @@ bool client_reopen_bad(struct client_inode *in, uint64_t handle)
 {
     if (in->pending.reopening || is_replaced(in, handle))
         return true;
-    /* The same master may lead again under another term, and know the handle no more, any number of times. */
+    /* The same master may lead again in another term, without the handle, any number of times. */
     if (in->writer->reopen_tries >= REOPEN_TRIES_MAX)
         return false;
     in->writer->reopen_tries++;
-    mark(in);
+    mark_handles_stale(in);
     client_reopen_some(in->cv);
     return in->pending.reopening > 0;
 }

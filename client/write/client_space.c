@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Room in the cache. After a refused write, files that we deleted may still give room back. We also ask the master to
- * take room from the trash. Uploads may make some, too: client_uploads.c.
+ * Tracks free space in the cache. After a refused write, files that we deleted may still release space. We also ask the
+ * master to purge the trash. Uploads may free space, too: client_uploads.c.
  */
 #include <stdlib.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 #include "client/write/client_writer.h"
 
 #define BELIEVED_NS      (10 * NS_PER_S)
-#define DELETED_MS       3000 /* until workers have heard of it and given the space back; they ask every second */
+#define DELETED_MS       3000 /* until workers have freed a deleted file's space; they poll every second */
 #define REQUEST_AGAIN_MS 1500
 #define FIRST_BYTES      (16ull << 20)
 #define GROWTH           4 /* the oldest entries may lie on other workers than the full one */

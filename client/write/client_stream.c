@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Of a stream (client_gather.c), only the first piece decides anything. Those that follow it in its block may be sent early. Such a piece
- * is ARRIVED when all replicas have it, and counts when it has become the first. So lengths, commits and syncs never cover a gap. Any
- * failure, or another boot of a worker, begins a new round: the first piece goes on alone, and all that were sent early go again.
+ * Pipelines the pieces of a stream of gathered writes (client_gather.c). Only the first piece changes any state. Those
+ * that follow it in its block may be sent early. Such a piece is ARRIVED when all replicas have it, and counts when it
+ * has become the first. So lengths, commits and syncs never cover a gap. Any failure, or a worker's reboot, begins a
+ * new round: the first piece continues alone, and all that were sent early are sent again.
  *
  * A stream has up to eight pieces in flight within a block.
  */
@@ -29,7 +30,7 @@ void client_stream_begin_round(struct client_inode *in)
     in->writer->gather.cautious = true;
 }
 
-/* A worker with another boot may have lost what has arrived early. */
+/* A worker that has rebooted may have lost the pieces that arrived early. */
 void client_stream_watch_boot(const struct piece_send *s)
 {
     const struct client_touched *t = client_touched_find(s->piece->in, s->replica);
@@ -37,7 +38,8 @@ void client_stream_watch_boot(const struct piece_send *s)
         client_stream_begin_round(s->piece->in);
 }
 
-/* Pieces leave in order and begin with a chunk: a worker keeps track of any number of absent chunks, but only of a few smaller gaps. */
+/* Pieces leave in order and start at a chunk boundary: a worker tracks any number of absent chunks, but only a few
+ * smaller gaps. */
 bool client_stream_lets_go(const struct client_piece *p, const struct client_extent *x)
 {
     const struct client_writer *w = p->in->writer;

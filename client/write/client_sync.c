@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fsync in clusters or attachments where a master answers changes before a majority of masters has them (ack modes local and
- * applied). fsync then sends MSG sync, which is answered when a majority has everything that was answered before.
- * Sessions and their renewals say for the length of a lease whether any master answers early; if none does, fsync need
- * not ask.
+ * fsync in clusters or attachments where a master acknowledges changes before a majority of masters has them (ack modes
+ * local and applied). fsync then sends MSG_sync, whose response comes when a majority has everything that was
+ * acknowledged before. Sessions and their renewals say for the length of a lease whether any master acknowledges early.
+ * If none does, fsync sends nothing.
  *
- * Changes that were answered early may be lost with their leader. The generation in later answers then differs, and the
- * next fsync reports the possible loss once: for each file that was written, and for directories.
+ * Changes that were acknowledged early may be lost with their leader. The generation in later responses then differs,
+ * and the next fsync reports the possible loss once: for each file that was written, and for directories.
  */
 #include "base/clock.h"
 #include "base/error.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open files in the state that outlives the process (client_resume.h). A file's row is marked dirty before a write is answered, and
- * until all is committed. A successor that finds the mark fails all use of a file that was open for writing: otherwise its program would
- * continue behind a hole.
+ * Records open files in the state that outlives the process (client_resume.h). A file's row is marked dirty before a
+ * write is acknowledged, and until everything is committed. A successor that finds the mark fails all use of a file
+ * that was open for writing. Otherwise the program would continue writing behind a hole.
  */
 #include "base/error.h"
 #include "client/session/client_resume.h"
@@ -13,7 +13,8 @@ bool client_inode_uncommitted(const struct client_inode *in)
     return client_inode_dirty(in) || in->writer->gather.count;
 }
 
-/* The workers' boots tell the next fsync whether a power cut took our writes. For further workers it cannot know, as after an open. */
+/* The workers' boots tell the next fsync whether a power cut lost our writes. For workers that do not fit into the row
+ * it cannot know, as after an open. */
 static void note_unsynced(const struct client_inode *in, struct resume_file *row)
 {
     unsigned n = 0;
@@ -45,7 +46,7 @@ void client_file_note(struct curvine_file *f)
     row->gather_error = f->gather_error;
     row->writes_lost = f->writes_lost;
     row->lock_lost = f->lock_lost;
-    if (!in->writer->sync) /* it has taken its workers off the list, and may fail */
+    if (!in->writer->sync) /* a running sync has cleared its workers' marks, and may still fail */
         note_unsynced(in, row);
     if (row->dirty != client_inode_uncommitted(in))
         row->dirty_changes++;
@@ -61,7 +62,8 @@ void client_files_note(struct client_inode *in)
         client_file_note(list_entry(e, struct curvine_file, link));
 }
 
-/* The loop may promote the file and get a handle meanwhile. It stores the handle and then looks for the row; we do the reverse. */
+/* The loop may promote the file and get a handle meanwhile. It stores the handle and then reads the row; we do the
+ * reverse. */
 static void track_light(struct curvine_file *f, const struct client_object *o, struct resume_file *row, uint64_t number)
 {
     *row = (struct resume_file){.number = number,

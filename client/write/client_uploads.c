@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A write has found no room. It waits while the master says that uploads will make some, and its deadline counts from their last
+ * Handles a write that finds no free space. It waits while the master says that uploads will free some, and its
+ * deadline counts from their last
  * progress. The piece keeps trying meanwhile (client_piece.c); the tick asks the master.
  *
- * If only the upload of this file can make room, the file *spills* (meta/writeback/task/writeback_space.c):
+ * If only the upload of this file can free space, the file *spills* (meta/writeback/task/writeback_space.c):
  *
  *      hold the pieces --> commit --> give up the grants --> ask until the blocks are cache --> send the pieces under new grants
  *
- * If another worker has room, the same steps move the block there (meta/step/meta_move.h).
+ * If another worker has space, the same steps move the block there (meta/step/meta_move.h).
  */
 #include <stdlib.h>
 
@@ -17,13 +18,13 @@
 
 #define REQUEST_INTERVAL_NS (200 * NS_PER_MS)
 #define REQUEST_NS          (10 * NS_PER_S)
-#define GRACE_NS            (5 * NS_PER_S)     /* from the end of an upload until all workers have heard of it */
-#define SETTLE_NS           (2500 * NS_PER_MS) /* and as a rule: a file does not spill sooner */
-#define NONE_NS             NS_PER_S           /* for so long "nothing is ever uploaded" holds for all files */
+#define GRACE_NS            (5 * NS_PER_S)     /* from the end of an upload until all workers know of it */
+#define SETTLE_NS           (2500 * NS_PER_MS) /* the usual time for that; a file does not spill sooner */
+#define NONE_NS             NS_PER_S           /* OUTLOOK_NONE holds for all files for this long */
 #define MOVE_NS             (10 * NS_PER_S)    /* a move that takes longer has failed */
 #define MOVE_AGAIN_NS       (30 * NS_PER_S)
-#define MOVES_IN_VAIN       3               /* workers can have room for a block, but not for its growth */
-#define PATIENCE_NS         (60 * NS_PER_S) /* the uploads of others may never make room on our worker */
+#define MOVES_IN_VAIN       3               /* a worker can have space for a block, but not for its growth */
+#define PATIENCE_NS         (60 * NS_PER_S) /* uploads of other files may never free space on our worker */
 
 struct question {
     struct client_master_call call;
@@ -37,7 +38,7 @@ static void end_spilling(struct client_inode *in)
     struct client_full *f = &in->writer->full;
     f->spilling = f->committing = f->moving = false;
     f->since_ns = f->since_ns ? clock_ns() : 0;
-    in->layout.generation++; /* the blocks may be cache now, whatever we were told */
+    in->layout.generation++; /* the blocks may be clean now, whatever the last layout said */
     client_layout_expire(in);
     client_pieces_send(in);
 }
@@ -69,7 +70,7 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
                                                   : space->progress_ns ? space->progress_ns + GRACE_NS
                                                                        : 0);
     if (a->outlook ==
-        OUTLOOK_SPILLED) { /* that room comes for certain, though a dead reader keeps it until its session ends */
+        OUTLOOK_SPILLED) { /* the space will be freed, though a dead reader holds it until its session ends */
         const uint64_t released_ns = now + in->cv->session_timeout_ms * NS_PER_MS + GRACE_NS;
         f->hope_ns = released_ns + in->cv->options.timeout_ms * NS_PER_MS;
         client_writes_extend(in, released_ns);
@@ -82,7 +83,7 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
     f->spilled |= a->outlook == OUTLOOK_SPILLED;
 }
 
-static bool is_willing(const struct client_full *f)
+static bool is_willing_to_spill(const struct client_full *f)
 {
     return f->may_spill && !f->spilled;
 }
@@ -94,7 +95,7 @@ static void on_response(struct client_master_call *m, int result)
     struct client_full *f = &in->writer->full;
     struct msg_writeback_room_response a = {0};
     uint64_t now = clock_ns();
-    if (result == 0) /* an older master does not know the question */
+    if (result == 0) /* an older master does not know the request */
         result = msg_writeback_room_response_decode(m->response.p, m->response.n, &a);
     f->requesting = false;
     take_outlook(in, &a, now);
@@ -107,7 +108,7 @@ static void on_response(struct client_master_call *m, int result)
         f->move_ns = f->moving ? now : 0;
     } else if (!x->idle) {
         f->spilling =
-            f->since_ns && is_willing(f) && ((a.outlook == OUTLOOK_THIS_FILE && now >= f->settled_ns) || impatient);
+            f->since_ns && is_willing_to_spill(f) && ((a.outlook == OUTLOOK_THIS_FILE && now >= f->settled_ns) || impatient);
     } else if (a.outlook != OUTLOOK_THIS_FILE && a.outlook != OUTLOOK_MOVE) {
         end_spilling(in);
     }
@@ -162,8 +163,9 @@ static void spill(struct client_inode *in, uint64_t now)
     request_outlook(in, REQUESTER_IDLE, now);
 }
 
-/* A grant waits for an upload that reads its block. Its deadline moves while that makes progress, and the writes follow. */
-static void follow_grant(struct client_inode *in, uint64_t now)
+/* A grant waits for an upload that reads its block. The grant's deadline moves while the upload makes progress, and the
+ * writes' deadlines follow. */
+static void follow_grant_deadline(struct client_inode *in, uint64_t now)
 {
     const uint64_t deadline_ns = in->pending.grant_call ? call_of(&in->pending.grant_call->q)->lead.deadline_ns : 0;
     if (deadline_ns <= in->writer->grant_deadline_ns)
@@ -175,7 +177,7 @@ static void follow_grant(struct client_inode *in, uint64_t now)
 void client_uploads_tick(struct client_inode *in, uint64_t now)
 {
     struct client_full *f = &in->writer->full;
-    follow_grant(in, now);
+    follow_grant_deadline(in, now);
     if (f->requesting)
         return;
     if (f->spilling && list_empty(&in->writer->pieces))
@@ -185,5 +187,5 @@ void client_uploads_tick(struct client_inode *in, uint64_t now)
     else if (list_empty(&in->writer->pieces))
         f->since_ns = 0;
     else if (f->since_ns)
-        request_outlook(in, is_willing(f) ? REQUESTER_WILLING : REQUESTER_WAITS, now);
+        request_outlook(in, is_willing_to_spill(f) ? REQUESTER_WILLING : REQUESTER_WAITS, now);
 }

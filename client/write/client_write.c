@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writing. A WRITE to a small inline file changes memory here, which goes to the master with FLUSH, FSYNC, RELEASE or
- * after a second. A mount gathers writes at the end of a file (client_gather.c). Every other WRITE is cut into pieces
+ * The WRITE operation. A WRITE to a small inline file changes memory here, which goes to the master with FLUSH, FSYNC, RELEASE or
+ * after a second. A mount gathers writes at the end of a file (client_gather.c). Every other WRITE is split into pieces
  * (client_piece.c). When a file outgrows its inline content, that content is first written to block 0, and other writes
  * wait.
  */
@@ -21,9 +21,10 @@ static bool appends(const struct curvine_request *q)
 static void write_end(struct client_io *io)
 {
     struct client_inode *in = io->inode;
-    if (io->request->op == CURVINE_WRITE && io->end) { /* it had its place */
+    if (io->request->op == CURVINE_WRITE && io->end) { /* place_write() has run */
         uint64_t from = io->end - io->request->value.n;
-        bool goes_on_later = io->error && appends(io->request); /* after what has arrived of it */
+        /* The next append continues after the part that arrived. */
+        bool goes_on_later = io->error && appends(io->request);
         client_note_written(in, goes_on_later ? max(from, (uint64_t)in->layout.size) : from, io->end, io->error);
     }
     list_remove(&io->order);
@@ -71,7 +72,7 @@ static bool waits_for_quota(struct client_io *io)
     return false;
 }
 
-/* Where it goes is decided once: behind what was written before when appending. */
+/* Decides the write's offset, once. An append goes behind all earlier writes. */
 static int place_write(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -94,7 +95,7 @@ bool client_write_waits(struct client_io *io)
         io->error = -CV_DEADLINE;
     if (!io->error)
         io->error = io->request->file->gather_error;
-    if (!io->error && !io->started && io->request->file->lock_lost) /* it has ended while the write waited */
+    if (!io->error && !io->started && io->request->file->lock_lost) /* the lock was lost while the write waited */
         io->error = -CV_LOCK_LOST;
     if (io->error)
         return false;
@@ -146,14 +147,15 @@ void client_write_ended(struct client_io *io)
     write_end(io);
 }
 
-/* Its bytes are taken, whatever has ended its wait. */
+/* The write succeeds whatever ended its wait, since its bytes are in a buffer. */
 static void complete_gathered(struct client_io *io)
 {
     io->error = 0;
     write_end(io);
 }
 
-/* The response comes first, so the writer goes on while we send. One that is far ahead gets it when a buffer has arrived. */
+/* Responds before sending, so that the writer continues meanwhile. A writer that is far ahead gets its response only
+ * when a buffer has arrived. */
 static void end_gathered(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -166,7 +168,8 @@ static void end_gathered(struct client_io *io)
     client_inode_unref(in);
 }
 
-/* If an append overtook the one before it, and that one failed, zeros would stand between the records. */
+/* Appends run one at a time. If one overtook an earlier append that then failed, zeros would stand between the
+ * records. */
 static bool waits_for_earlier_append(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -177,7 +180,7 @@ static bool waits_for_earlier_append(struct client_io *io)
     return true;
 }
 
-static void write_go(struct client_io *io)
+static void write_advance(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     if (client_write_waits(io) || waits_for_earlier_append(io) || waits_for_quota(io))
@@ -213,9 +216,10 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
 {
     struct client_inode *in = io->inode;
     io->go = go;
-    if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* we may have lost the turn unawares */
+    /* We may have lost the lease without a notice. */
+    if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns)
         client_write_lease_end(in);
-    if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used them up */
+    if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used up the tries */
         in->writer->reopen_tries = 0;
     io->sequence = in->writer->sequence++;
     list_push_back(&in->pending.writes, &io->order);
@@ -231,5 +235,5 @@ void client_write(struct client_io *io)
     }
     io->grows = true;
     io->whole = q->offset == 0 && q->value.n == q->file->original.size;
-    client_write_begin(io, write_go);
+    client_write_begin(io, write_advance);
 }

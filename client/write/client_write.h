@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writing, as the folders above see it. The state is private: client_writer.h. */
+/* The interface of the write path for the folders above. The state is private: client_writer.h. */
 #pragma once
 
 #include "client/read/client_read.h"
@@ -8,31 +8,31 @@
 
 int client_writer_new(struct client_inode *in); /* Errors: -ENOMEM */
 void client_writer_free(struct client_inode *in);
-/* Both before f joins the open files. overtaken: a notice came before the response to q. */
+/* Call either of these before f joins the inode's open files. overtaken: a notice came before the response to q. */
 void client_writer_open(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                         const struct rec_layout *layout, bool overtaken);
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row);
 void client_writer_advance(struct client_inode *in); /* see client_inode_ops */
 void client_writer_reopened(struct client_inode *in);
 void client_writer_tick(struct client_inode *in, uint64_t now);
-void client_writer_push(struct client_inode *in); /* send what is gathered, or else commit */
-/* True: writes were gathered before io, and resume() follows. */
+void client_writer_push(struct client_inode *in); /* sends the gathered writes, or else commits */
+/* Returns true if io has to wait for gathered writes that precede it. resume() is then called later. */
 bool client_writer_holds_reader(struct client_io *io, void (*resume)(struct client_io *));
 uint64_t client_writer_sequence(const struct client_inode *in); /* of the next write */
-int client_writer_error(const struct client_inode *in);         /* the newest loss, told or not; 0: none */
+int client_writer_error(const struct client_inode *in);         /* the newest loss, reported or not; 0: none */
 
 /* ---- client_writer.c ---- */
 
-/* What was written is lost. As with a local file, each open file is told once, by the next fsync, or flush of a writer;
- * who opens it later only if nobody was told yet. */
+/* Records that written data is lost. As with a local file, each open file gets the error once, from its next fsync or
+ * from a writer's flush. A file that is opened later gets the error only if nobody has got it yet. */
 void client_error(struct client_inode *in, int error);
 
 /* ---- client_flush.c ---- */
 
 void client_file_free(struct curvine_file *f);
 void client_flush(struct client_io *io);       /* FLUSH, FSYNC, RELEASE */
-void client_flush_leave(struct client_io *io); /* FSYNC: do not wait any longer. io may be gone */
-/* Sync what we wrote, unasked; none is under way. A failure is left for the next FSYNC to find. */
+void client_flush_leave(struct client_io *io); /* FSYNC stops waiting. io may be freed on return */
+/* Syncs our writes although no FSYNC has requested it. No sync may be running. A failure is left for the next FSYNC. */
 void client_sync_ahead(struct client_inode *in);
 void client_sync_forget(struct client_inode *in);
 
@@ -58,36 +58,38 @@ void client_pieces_cancel(struct client_io *io);
 
 /* ---- client_barrier.c ---- */
 
-bool client_barrier_hold(struct client_call *call); /* it waits, or is under way already */
+bool client_barrier_hold(struct client_call *call); /* true: the call is a barrier, and is now queued or sent */
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l);
 
 /* ---- client_gather.c ---- */
 
-void client_gather_collect(struct client_io *io); /* any thread: make the copy that io->fill leaves to its caller */
-/* The mtime is being set. tar and cp -p do that after their last write, so the worker can store while they set owner and mode. */
+void client_gather_collect(struct client_io *io); /* any thread: copies the data of io->fill for its caller */
+/* Call when the mtime is set. tar and cp -p do that after their last write, so the worker can store the data while they
+ * set owner and mode. */
 void client_gather_expect_close(struct client_inode *in); /* NULL is fine */
 
 /* ---- client_write_lease.c ---- */
 
-void client_write_lease_end(struct client_inode *in);                  /* later writes have to ask for it */
+void client_write_lease_end(struct client_inode *in);                  /* later writes have to request the lease again */
 void client_write_lease_called(struct client_inode *in, bool by_copy); /* NOTICE_WRITE_LEASE */
 
 /* ---- client_attr.c ---- */
 
-bool client_attr_serve(struct client_call *call); /* true: its results are set, and the master need not be asked */
+bool client_attr_serve(struct client_call *call); /* true: served locally, and the call's results are set */
 
 /* ---- client_reopen.c ---- */
 
-void client_reopen_all(struct curvine *cv); /* connected to a master again */
+void client_reopen_all(struct curvine *cv); /* call after reconnecting to a master */
 void client_reopen_some(struct curvine *cv);
-void client_reopen_one(struct curvine_file *f);       /* the next client_reopen_some() tells its handle */
-void client_reopen_recalled(struct client_inode *in); /* as the next one, at once: counts in notices.recalled */
-void client_reopen_tick(struct client_inode *in, uint64_t now); /* get handles for files from the catalog */
+void client_reopen_one(struct curvine_file *f);       /* the next client_reopen_some() reports its handle */
+void client_reopen_recalled(struct client_inode *in); /* gets handles at once; counts in notices.recalled */
+void client_reopen_tick(struct client_inode *in, uint64_t now); /* gets handles for files opened from the catalog */
 
 /* ---- client_sync.c ---- */
 
-bool client_acks_early(const struct curvine *cv); /* may be: then fsync has to ask */
-void client_changes_lost(struct curvine *cv);     /* the next fsync says so */
-/* A master told, by what was sent at sent_ns. */
+bool client_acks_early(const struct curvine *cv); /* true if a master may do so: fsync then sends MSG_sync */
+void client_changes_lost(struct curvine *cv);     /* the next fsync reports the loss */
+/* Records whether masters acknowledge early, from the response to a request that was sent at sent_ns. */
 void client_acks_update(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns);
-int client_sync_decode(struct client_call *call, const void *body, uint32_t n); /* of a directory */
+/* The response to a directory's fsync. */
+int client_sync_decode(struct client_call *call, const void *body, uint32_t n);

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sessions that write one file take turns (meta/op/meta_op_write_lease.c). Writes are numbered, and our turn covers those below turn_end.
+ * The write lease lets one session at a time write a file (meta/op/meta_op_write_lease.c). Writes are numbered, and our
+ * lease covers those below lease.end.
  *
- *      ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
- *        ^                                                                                                   |
- *        +---------------- granted: ask for the layout, which has the true size <-- a write waits -----------+
+ *       ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
+ *        ^                                                                                                    |
+ *        +---------------- granted: fetch the layout, which has the true size <-- a write waits --------------+
  *
- * A sole writer has the turn from its open on and sends nothing.
+ * A sole writer has the lease from its open on and sends nothing.
  *
- * Before we yield to a copy, we sync. If a worker has lost our writes with its power, the master can tell now whether another replica has
- * them. After the copy it cannot, and a later fsync would have to fail.
+ * Before we yield to a block copy, we sync. If a worker has lost our writes in a power cut, the master can still tell
+ * whether another replica has them. After the copy it cannot, and a later fsync would have to fail.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -50,7 +51,7 @@ static void on_lease_response(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(m);
     in->writer->lease.requesting = false;
-    if (!a.granted) /* the handle of an open in flight may have yielded too, and its response may outlive this inode */
+    if (!a.granted) /* an open in flight may have lost the lease too, and its response may outlive this inode */
         *client_noticed_ns(in->cv, in->inode) = clock_ns();
     if (a.granted || result == -CV_UNKNOWN_MESSAGE) /* an older master leads */
         take_write_lease(in, a.wanted);
@@ -71,13 +72,13 @@ void client_write_lease_advance(struct client_inode *in)
     if (lease->sync_due && !in->writer->sync) {
         lease->sync_due = false;
         in->ops->sync(in);
-        return client_write_lease_advance(in); /* it may have ended, and come here, already */
+        return client_write_lease_advance(in); /* the sync may have ended and called us already */
     }
     if (in->writer->sync && clock_ns() < lease->sync_until_ns)
-        return; /* its end, or a tick */
+        return; /* the sync's end or a tick calls us again */
     struct client_master_call *m = in->pending.grant_call ? NULL : calloc(1, sizeof(*m));
     if (!m)
-        return; /* the next tick */
+        return; /* the next tick retries */
     struct msg_write_turn q = {
         .head = {.uid = geteuid(), .gid = getegid()}, .inode = in->inode, .want = !list_empty(&lease->waiting)};
     client_inode_ref(in);

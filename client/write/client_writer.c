@@ -70,7 +70,7 @@ void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, in
         w->failure = COMMIT_MENDED;
         client_dirty(in);
     }
-    /* The writer has given it up itself, or another one has taken the file. */
+    /* No failure is recorded if the writer cancelled the write, or another writer has taken the file. */
     if (result == 0 || result == -CV_CANCELLED || cv_error_errno(result) == ESTALE || !in->layout.attachment)
         return;
     w->failed_from = has_failed ? min(w->failed_from, from) : from;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The writer of an inode from its beginning to its end, and what moves it on. */
+/* The life of an inode's writer: creating, opening, restoring and freeing it, its tick, and resuming what waits. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -43,12 +43,13 @@ static bool has_writer(const struct client_inode *in)
     return false;
 }
 
-/* Writes are uncommitted, and the leader may have given this handle without knowing one that has guarded them. */
+/* Returns whether writes are uncommitted, and the leader may have issued this handle without knowing an earlier handle
+ * that protected them. */
 static bool finds_unguarded_writes(const struct client_inode *in, const struct curvine_request *q)
 {
     if ((q->flags & O_ACCMODE) == O_RDONLY || !client_writer_has_base(in) || is_delegation_handle(q->handle, in->inode))
         return false;
-    if (in->cv->state != CLIENT_OPEN) /* a new leader has not heard of our handles yet */
+    if (in->cv->state != CLIENT_OPEN) /* a new leader does not know our handles yet */
         return true;
     list_for_each (e, &in->open_files) {
         const struct curvine_file *f = list_entry(e, struct curvine_file, link);
@@ -63,7 +64,7 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
 {
     client_touch_earlier(in, layout);
     if ((q->flags & O_ACCMODE) != O_RDONLY && !has_writer(in)) {
-        client_extents_end_grants(in); /* the master forgets them with the last writer */
+        client_extents_end_grants(in); /* the master drops grants when the last writer closes */
         in->writer->committed_size = in->layout.size;
         in->writer->preallocated = false;
     }
@@ -74,15 +75,15 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
     }
     if (overtaken || layout->flags & LAYOUT_SHARED)
         client_write_lease_end(in);
-    if (in->cv->resume.takes_over || call_of(q)->repeats_open) /* taking the session over ends this handle's turn */
+    if (in->cv->resume.takes_over || call_of(q)->repeats_open) /* taking the session over ends this handle's lease */
         in->writer->lease.end = min(in->writer->lease.end, in->writer->sequence);
-    if (in->writer->closed_handle == q->handle) /* own files use their numbers again */
+    if (in->writer->closed_handle == q->handle) /* files under a delegation reuse their handle numbers */
         in->writer->closed_handle = 0;
     f->errors_reported = f->errors_closed =
         in->writer->error_count - (in->writer->error_count && !in->writer->error_reported);
 }
 
-/* Its layout has run out, it has no turn to write, and any worker may have unsynced data. */
+/* A restored file has an expired layout and no write lease, and any worker may have unsynced data. */
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row)
 {
     struct client_writer *w = in->writer;
@@ -136,7 +137,7 @@ void client_writer_advance(struct client_inode *in)
 void client_writer_reopened(struct client_inode *in)
 {
     client_inode_ref(in);
-    client_overwrites_noticed(in); /* the leader could not tell us so far */
+    client_overwrites_noticed(in); /* the leader could not send us notices so far */
     in->overwrites.ours = OVERWRITE_NO;
     client_pieces_send(in);
     client_writer_advance(in);
