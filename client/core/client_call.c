@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests on their way to the leading master.
+ * Sends requests to the leading master, and retries them.
  *
- *      curvine_submit (any thread: encode) -> loop: slot -> sent -> answered -> done
+ *      curvine_submit (any thread: encode) -> loop: slot -> sent -> response -> done
  *                                                ^            |
  *                                                +-- waiting, or pausing: not the leader, connection lost, busy
  *
  * A change holds a slot from its first sending to its end. When it is sent again, it carries the same (session, slot,
- * sequence), so the master executes it once and answers both times alike. Reads need no slot and are simply repeated.
+ * sequence), so the master executes it once and responds alike both times. Reads need no slot and are simply repeated.
  *
- * A request that the master has refused for an ended session goes again under the next one, unless it is bound to its session.
+ * A request that the master has refused for an ended session is resent under the next one, unless it is bound to its
+ * session.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -70,7 +71,7 @@ static void slot_release(struct client_call *call)
     assert(slot < cv->slot_count && call->sequence == cv->slots[slot].sequence);
     cv->slots[slot].next_free = cv->free_slot;
     cv->free_slot = slot;
-    /* A waiter may end or pause without taking it. */
+    /* A waiter may end or pause without taking the slot. */
     while (cv->state == CLIENT_OPEN && cv->free_slot == slot && (call = first_waiter(cv, slot))) {
         list_remove(&call->lead.link);
         start(call);
@@ -79,7 +80,8 @@ static void slot_release(struct client_call *call)
 
 /* ---- the end ------------------------------------------------------------------------------------------------------------ */
 
-/* Before its slot is used again: the leader then forgets the change. */
+/* Records the result for a successor. This must precede the reuse of the slot, which makes the leader forget the
+ * change. */
 static void note_ended(const struct client_call *call)
 {
     const struct curvine_request *q = call->request;
@@ -133,7 +135,8 @@ static void pause_call(struct client_call *call)
     rpc_leader_call_pause(&call->lead, &call->cv->pausing, pause_ms);
 }
 
-/* The pauses grow slowly, so they add little to the store's time. The deadline counts from its last progress. */
+/* Retries a call that waits for a store. The pauses grow slowly, so they add little to the store's time. The deadline
+ * counts from the store's last progress. */
 static void wait_for_store(struct client_call *call, bool progress)
 {
     uint32_t timeout_ms = call->request->timeout_ms ? call->request->timeout_ms : call->cv->options.timeout_ms;
@@ -143,7 +146,7 @@ static void wait_for_store(struct client_call *call, bool progress)
     rpc_leader_call_pause(&call->lead, &call->cv->pausing, BUSY_MIN_MS + call->retries);
 }
 
-/* ---- answers -------------------------------------------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 void client_call_on_response(struct client_call *call, int result, const struct rpc_frame *f)
 {
@@ -223,7 +226,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     case -CV_SESSION_UNKNOWN:
         if (call->session == cv->session)
             cv->session_ops->lost_session(cv);
-        if (call->sent) { /* it may have been executed under the session that is gone: nobody can tell */
+        if (call->sent) { /* it may have been executed under the ended session; nobody can tell */
             client_call_finish(call, -CV_SESSION_ENDED);
             return;
         }
@@ -240,7 +243,8 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
 
 /* ---- sending ---------------------------------------------------------------------------------------------------------------- */
 
-/* These describe handles and uncommitted writes as they were in one session. They end with it, and their senders compose them anew. */
+/* These messages describe handles and uncommitted writes as they were in one session. They fail with that session, and
+ * their senders compose them anew. */
 static bool is_bound_to_session(const struct client_call *call)
 {
     const uint16_t type = call->lead.type;
@@ -254,7 +258,7 @@ static bool truncates_without_lock(const struct curvine_request *q)
     return q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->file && q->file->lock_lost;
 }
 
-/* On the loop, on no list: send, or wait for what is missing. */
+/* Sends the call, or queues it for whatever it lacks. On the loop; the call is on no list. */
 static void start(struct client_call *call)
 {
     struct curvine *cv = call->cv;
@@ -268,15 +272,15 @@ static void start(struct client_call *call)
         return client_call_finish(call, -CV_SESSION_ENDED);
     if (!call->sent && truncates_without_lock(call->request))
         return client_call_finish(call, -CV_LOCK_LOST);
-    /* It might put an incomplete copy in the place of a good file. */
+    /* After a lost provisional change, a rename might replace a good file with an incomplete copy. */
     if ((call->lead.type == MSG_rename || call->lead.type == MSG_publish) &&
         cv->provisional.use == PROVISIONAL_COPIES && cv->provisional.lost)
         return client_call_finish(call, -CV_REPLAY_FAILED);
-    /* Only who has an unnamed file open may link it, and a new leader learns that from us. */
+    /* Only a session that has an unnamed file open may link it, and a new leader learns that from us. */
     if ((call->request->op == CURVINE_LINK || call->request->op == CURVINE_PUBLISH) &&
         cv->session_ops->is_reopening(cv, call->request->inode2))
         return pause_call(call);
-    /* A new leader recognises an unanswered commit of ours by its mtime (handle_returns). */
+    /* A new leader recognises a commit of ours that got no response by its mtime (handle_returns). */
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME &&
         cv->session_ops->is_reopening(cv, call->request->inode))
         return pause_call(call);
@@ -297,7 +301,7 @@ static void start(struct client_call *call)
         call->sequence = cv->slots[call->slot].sequence = max(cv->slots[call->slot].sequence, cv->resume.base) + 1;
         note_sent(call);
     }
-    /* A slot has one mutation at a time: sent again, this one has the number it had. */
+    /* A slot has one mutation at a time, so a resent one still has the slot's sequence. */
     assert(!call->once || call->sequence == cv->slots[call->slot].sequence);
     if (!call->plain) {
         client_head_patch(&call->lead.body, cv->session, call->once ? call->slot : 0, call->sequence);
@@ -318,7 +322,7 @@ void client_call_go(struct rpc_leader_call *lead)
 
 void client_calls_send(struct curvine *cv)
 {
-    list_append_all(&cv->slot_waiting, &cv->calls.waiting); /* those that had their turn first */
+    list_append_all(&cv->slot_waiting, &cv->calls.waiting); /* calls that were started earlier go first */
     list_append_all(&cv->calls.waiting, &cv->slot_waiting);
     rpc_leader_calls_go(&cv->calls);
 }
@@ -390,7 +394,7 @@ void client_master_call(struct curvine *cv, struct client_master_call *m, uint16
     m->q.done = on_master_call;
     int r = wire_encode(desc, record, &body);
     client_submit_encoded(cv, &m->q, &m->op, &body, &m->response, plain, r);
-    if (is_bound_to_session(call_of(&m->q))) /* it starts in a later job of this loop */
+    if (is_bound_to_session(call_of(&m->q))) /* the call starts in a later job of this loop */
         call_of(&m->q)->session = cv->session;
 }
 
@@ -409,7 +413,7 @@ void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle)
 {
     struct client_master_call *m = cv->state != CLIENT_CLOSING ? calloc(1, sizeof(*m)) : NULL;
     if (!m)
-        return; /* it goes with the session */
+        return; /* the handle ends with the session */
     struct msg_close q = {
         .head = {.uid = geteuid(), .gid = getegid(), .pid = (uint32_t)getpid()}, .inode = inode, .handle = handle};
     client_master_call(cv, m, MSG_close, false, false, msg_close_desc(), &q,

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A cancellation travels to the control loop, and its request may end meanwhile. The program may then free or reuse the request. So a
- * running request points at its cancellation, and detaches it before done runs.
+ * Links a cancellation to its request. A cancellation travels to the control loop, and its request may end meanwhile.
+ * The program may then free or reuse the request. So a running request points at its cancellation, and detaches it
+ * before done() runs.
  */
 #pragma once
 
@@ -9,11 +10,11 @@
 
 struct client_cancellation {
     struct curvine *cv;
-    struct curvine_request *request; /* NULL: it has ended. Guarded by client_content.endings */
+    struct curvine_request *request; /* NULL: the request has ended. Guarded by client_content.endings */
     struct loop_job job;
 };
 
-/* Any other value is the address of a cancellation. The library's own requests stay idle. */
+/* The state of a request. Any other value is the address of a cancellation. The library's own requests stay idle. */
 enum { REQUEST_IDLE, REQUEST_RUNNING };
 
 static inline _Atomic uintptr_t *client_request_state(struct curvine_request *q)
@@ -21,7 +22,7 @@ static inline _Atomic uintptr_t *client_request_state(struct curvine_request *q)
     return (_Atomic uintptr_t *)(void *)&q->reserved[CLIENT_RESERVED / sizeof(uint64_t)];
 }
 
-/* True while done is a further step of the library: client_save.c. */
+/* True while the request's done() is a further step of the library, not the program's: client_save.c. */
 static inline bool *client_request_goes_on(struct curvine_request *q)
 {
     return (bool *)&q->reserved[CLIENT_RESERVED / sizeof(uint64_t) + 1];

@@ -18,17 +18,17 @@
 #include "wire/worker_map.h"
 
 #define CLIENT_OWNERS_MAX      8            /* workers tried for one block */
-#define CLIENT_CHUNK_BYTES     (256u << 10) /* of the cache of remote content, or CLIENT_IO_MAX */
-#define CLIENT_FILL_BYTES      (1u << 20)   /* a bit of "readable" */
+#define CLIENT_CHUNK_BYTES     (256u << 10) /* a chunk in the cache of remote content; large ones have CLIENT_IO_MAX */
+#define CLIENT_FILL_BYTES      (1u << 20)   /* what one bit of client_block.readable covers */
 #define CLIENT_IO_MAX          (1u << 20)   /* of one block_read or block_write */
-#define CLIENT_LARGE_WRITE     (256u << 10) /* it waits for memory that is shared with the worker */
+#define CLIENT_LARGE_WRITE     (256u << 10) /* such a write waits for memory that is shared with the worker */
 #define CLIENT_SHIFT_MIN       12           /* of the size of blocks */
 #define CLIENT_SHIFT_MAX       30
 #define CLIENT_TICK_MS         100
 #define CLIENT_WATCH_MS        100
 #define CLIENT_READ_SILENT_MS  700  /* then another replica is read */
 #define CLIENT_WRITE_SILENT_MS 1000 /* then the replica becomes stale */
-#define CLIENT_WRITE_BUSY_MS   2000 /* likewise, if it answers that it is busy */
+#define CLIENT_WRITE_BUSY_MS   2000 /* likewise, if it responds that it is busy */
 
 /* ---- client_inode.c ---- */
 
@@ -42,7 +42,7 @@ struct client_bytes *client_bytes_allocate(uint32_t n); /* undefined content; NU
 struct client_bytes *client_bytes_new(uint32_t n);      /* zeros; NULL: no memory */
 void client_bytes_unref(struct client_bytes *b);        /* NULL is fine */
 
-/* Where mappings were touched lately. Any thread. */
+/* The regions of mappings that were touched lately: read/client_pages.c. Any thread. */
 struct client_pages {
     uint32_t set_count, ways;
     struct client_page_set {
@@ -60,9 +60,9 @@ struct client_routes {
     pthread_rwlock_t lock; /* guards all but the last two */
     uint64_t until_ns;
     struct client_worker_map *map;
-    struct client_link **links; /* `width` for each entry of the map; NULL: the general path has to ask that worker */
+    struct client_link **links; /* `width` for each entry of the map; NULL: only the general path may use that worker */
     uint32_t width;
-    struct client_worker *home; /* it keeps host copies; NULL: none does */
+    struct client_worker *home; /* the worker that keeps host copies; NULL: none does */
     _Atomic uint64_t skipped_bytes;
     struct client_probes {
         _Atomic uint32_t refusals;
@@ -73,18 +73,19 @@ struct client_routes {
 struct client_content {
     struct client_lights *lights; /* content/client_light.c */
     struct client_routes routes;
-    /* Data loops hold it for reading while they end a read of a light file, done included. The control loop holds it for writing while it
-     * cancels a request or takes notices. So those never meet a request that is half ended. */
+    /* Data loops hold this lock for reading while they end a read of a light file, including done(). The control loop
+     * holds it for writing while it cancels a request or applies notices. So those never meet a request that is half
+     * ended. */
     pthread_rwlock_t endings;
-    _Atomic uint64_t memory_bytes;    /* the option, which may grow, for other threads */
+    _Atomic uint64_t memory_bytes;    /* a copy of the option, which may grow, for other threads */
     _Atomic uint64_t write_bytes_max; /* client_limit_memory() */
-    uint64_t slow_until_ns;           /* so long only one piece is on its way: client_piece.c */
+    uint64_t slow_until_ns;           /* until then only one piece is in flight: client_piece.c */
     struct client_pages pages;
     struct client_tasks {
         struct loop_group *loops; /* made with the first task */
         uint32_t chosen_loops;    /* 0: as many as the load needs */
-        unsigned count;           /* that are still to come back */
-        bool memory_grows;        /* with the loops */
+        unsigned count;           /* tasks that have not come back yet */
+        bool memory_grows;        /* memory_bytes grows with the number of loops */
         _Atomic bool loops_help;  /* a data loop may stand in for the control loop */
         struct rdma_budget rdma;
         void (*closed)(void *arg);
@@ -98,34 +99,34 @@ struct client_content {
         uint64_t second;
         uint32_t counts[2]; /* by the second in which they last read */
     } readers;              /* open files that are read ahead from other hosts: client_ahead.c */
-    uint32_t ahead_calls;   /* of all blocks */
+    uint32_t ahead_calls;   /* read-ahead calls in flight, for all blocks */
     struct client_space {
         bool requesting;
         uint64_t responded_ns, bytes;
-        uint64_t ample_until_ns, tight_until_ns; /* by what workers said lately */
-        uint64_t no_uploads_until_ns;            /* by what the master said lately */
-        uint64_t progress, progress_ns;          /* of the uploads, and when it was new to us */
+        uint64_t ample_until_ns, tight_until_ns; /* from the free space that workers reported lately */
+        uint64_t no_uploads_until_ns;            /* from the master's last OUTLOOK_NONE */
+        uint64_t progress, progress_ns;          /* the uploads' progress, and when we saw it change */
     } space;                                     /* client_space.c */
     struct curvine *cv;
     const struct client_inode_ops *ops;
     struct client_worker **workers;
     struct link_table workers_by_id; /* also those that have left the cluster */
     unsigned worker_count;
-    pthread_mutex_t map_lock;             /* guards the next pointer against other threads */
+    pthread_mutex_t map_lock;             /* guards worker_map against other threads */
     struct client_worker_map *worker_map; /* NULL: none yet */
     struct client_retries {
         uint32_t spent;
         uint64_t refilled_ns;
     } retries; /* client_fetch.c */
     uint64_t map_version, map_requested_ns;
-    uint64_t map_of_ns; /* when the map that we have was asked for; 0: none */
+    uint64_t map_of_ns; /* when the current map was requested; 0: none */
     uint8_t map_digests[WORKER_MAP_DIGEST_BYTES];
     bool map_known, map_stale, map_has_digests;
     struct client_master_call *map_call;
     struct list map_waiting; /* client_io */
     char boot[UUID_STRING];  /* this boot of this host */
 
-    pthread_rwlock_t inodes_lock; /* for changes of the next, and for client_inode_exists() */
+    pthread_rwlock_t inodes_lock; /* guards changes of `inodes`, and client_inode_exists() */
     struct link_table inodes;     /* client_inode.link */
     struct list all_inodes;       /* client_inode.of_all */
     struct list blocks;           /* client_block.lru of all inodes, least recently opened first */
@@ -138,8 +139,9 @@ struct client_content {
 
     uint64_t gather_bytes; /* memory of all buffers */
 
-    unsigned stale_files, reopens, reassertions; /* handles a new leader does not know; being opened again; messages */
-    bool as_self;                                /* the master lets us speak for ourselves only */
+    /* Handles that the leader does not know; reopens in flight; reassert messages in flight. */
+    unsigned stale_files, reopens, reassertions;
+    bool as_self;                                /* the master lets us act only as our own user */
     bool report_done; /* once all handles are reasserted, tell the new leader that no more follow */
 
     uint64_t
@@ -167,7 +169,7 @@ static inline void client_inode_ref(struct client_inode *in)
 
 void client_inode_unref(struct client_inode *in);
 
-/* It holds each inode in turn, so the body may end any of them. The body must not leave the loop. */
+/* Holds a reference to the current inode, so the body may release any inode. The body must not break or return. */
 #define client_inode_for_each(in, cv)                                                                                  \
     for (struct client_inode *in = client_inode_next(cv, NULL); in; in = client_inode_next(cv, in))
 struct client_inode *client_inode_next(struct curvine *cv, struct client_inode *held);
@@ -189,7 +191,7 @@ static inline uint64_t client_window(const struct curvine *cv, uint64_t least, u
     return min(max(cv->options.memory_bytes / 4, least), most);
 }
 
-/* What writes may take of memory_bytes, within a window of their own. */
+/* The memory that writes may use: half of memory_bytes, at most `window` and write_bytes_max. */
 static inline uint64_t client_write_memory(const struct curvine *cv, uint64_t window)
 {
     return min(min(cv->options.memory_bytes / 2, (uint64_t)cv->content->write_bytes_max), window);
@@ -198,7 +200,7 @@ static inline uint64_t client_write_memory(const struct curvine *cv, uint64_t wi
 /* The size as writers see it. Any thread. */
 static inline uint64_t client_size(const struct client_inode *in)
 {
-    uint64_t gathered = in->pending.gathered_end; /* first: the size has grown before this falls */
+    uint64_t gathered = in->pending.gathered_end; /* read first: the size grows before this falls */
     return max(gathered, (uint64_t)in->layout.size);
 }
 
@@ -209,24 +211,24 @@ void client_tick_start(struct curvine *cv);
 struct client_io {
     struct loop_job job;
     struct loop_timer timer; /* the deadline */
-    struct list link;        /* where it waits, or nowhere */
-    struct list order;       /* WRITE: client_inode.writes */
+    struct list link;        /* in the list where it waits, or in none */
+    struct list order;       /* WRITE: in client_inode.pending.writes */
     struct list subs;        /* client_fetch in flight for it, to be cancelled at the deadline */
     struct curvine *cv;
     struct curvine_request *request;
     struct client_inode *inode;
-    void (*resume)(struct client_io *io); /* what it waited for happened */
-    void (*go)(struct client_io *io);     /* WRITE, ALLOCATE: a piece of it has ended */
+    void (*resume)(struct client_io *io); /* called when its wait has ended */
+    void (*go)(struct client_io *io);     /* WRITE, ALLOCATE: called when a piece has ended */
     uint64_t began_ns, deadline_ns;
-    uint64_t position, end; /* READ: next byte to look at, end of what is read; WRITE: of what is written */
-    uint64_t sequence;      /* order of writes and those that wait for them */
+    uint64_t position, end; /* the next byte to handle, and the end of the range that is read or written */
+    uint64_t sequence;      /* orders writes and the operations that wait for them */
     uint64_t ordered_size;  /* WRITE: the file's size without the writes that were submitted after it */
     uint64_t read_ns;       /* READ, SEEK: when it had its result */
     union {
         uint64_t reached;          /* WRITE: the highest end of its acknowledged pieces */
         uint64_t finalized_change; /* FLUSH...: client_finalize_begin() */
     };
-    uint64_t generation;     /* FLUSH...: committed when the inode's is there */
+    uint64_t generation;     /* FLUSH...: done when committed_generation reaches this */
     uint32_t outstanding;    /* parts in flight */
     uint32_t crc, crc_bytes; /* gathered: of all its data */
     uint16_t attempts;
@@ -238,21 +240,21 @@ struct client_io {
     bool unreserved;    /* ALLOCATE: the file will not fit into the cache, so only its size changes */
     bool gathered;      /* WRITE: its writer has the response already, and request is NULL */
     bool whole;         /* WRITE: it is probably all of the file */
-    bool caller_copies; /* READ, WRITE: its large copies are left to whoever gets the result */
-    bool doubted;       /* READ: it has met damage, and has asked for the layout again */
+    bool caller_copies; /* READ, WRITE: the thread that gets the result makes the large copies */
+    bool doubted;       /* READ: it has met damage, and has fetched the layout again */
     bool rewound;       /* READ: position went back, behind parts that may be in flight */
-    bool exact;         /* READ: nothing with it that was not asked for: some of that is damaged */
+    bool exact;         /* READ: fetch only the requested bytes, since neighbours are damaged */
     bool jumped;        /* READ: BLOCK_RANDOM */
     bool by_message;    /* READ: the worker of this host has advised that */
     int error;
-    int undoing;                            /* ALLOCATE: why what was allocated is given back */
-    struct client_shared_slot *slot;        /* gathered: its data lies there; NULL: elsewhere */
+    int undoing;                            /* ALLOCATE: the error because of which the allocation is undone */
+    struct client_shared_slot *slot;        /* gathered: the shared slot that holds its data; NULL: none */
     struct client_delivery *delivery;       /* READ: bytes that are not in its buffer yet */
-    struct client_light_fetch *light_fetch; /* READ: data loops have it, and the control loop has not begun */
+    struct client_light_fetch *light_fetch; /* READ: it runs on data loops, and the control loop has not begun it */
     struct client_fill *fill;               /* WRITE: its bytes are not gathered yet */
-    struct rpc_call *requested;             /* SEEK waits for it */
-    struct client_sync *sync;               /* FSYNC waits for it */
-    struct client_durable *durable;         /* or for this */
+    struct rpc_call *requested;             /* the call that a SEEK waits for */
+    struct client_sync *sync;               /* the sync that an FSYNC waits for */
+    struct client_durable *durable;         /* or the request for a majority */
 };
 
 static_assert(sizeof(struct client_io) <= CLIENT_RESERVED, "reserved is too small");
@@ -263,20 +265,20 @@ static inline struct client_io *io_of(struct curvine_request *q)
 }
 
 void client_io_wait(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
-void client_io_wake(struct list *where);                  /* all that wait there resume */
-void client_io_wake_error(struct list *where, int error); /* some may have time left to try again */
-/* What they wait for has advanced, so their time begins again. Both return the latest deadline; 0: there is none. */
+void client_io_wake(struct list *where);                  /* resumes all that wait there */
+void client_io_wake_error(struct list *where, int error); /* waiters with time left may retry */
+/* Restart the timeout of operations whose wait has made progress. Both return the latest deadline; 0: there is none. */
 uint64_t client_io_extend(struct client_io *io, uint64_t from_ns);
 uint64_t client_io_extend_all(struct list *where, uint64_t from_ns);
 void client_io_finish(struct client_io *io, int result);
-/* Any thread. RELEASE waits for an operation between these two calls. The second one runs done. */
+/* Any thread. RELEASE waits for an operation between these two calls. client_io_end() runs the request's done(). */
 void client_io_begin(struct client_io *io);
 void client_io_end(struct client_io *io);
-bool client_worker_error(int r); /* try another, or later */
+bool client_worker_error(int r); /* true: retry at another worker, or later */
 
 /* ---- client_bytes.c ---- */
 
 /* With undefined content. NULL: no memory. */
 struct client_bytes *client_bytes_take(struct curvine *cv, uint32_t n);
 void client_bytes_give_back(struct curvine *cv, struct client_bytes *b); /* drops a reference; NULL is fine */
-bool client_bytes_tick(struct curvine *cv, uint64_t now_ns);             /* true: there are spare ones still */
+bool client_bytes_tick(struct curvine *cv, uint64_t now_ns);             /* true: spare buffers remain */

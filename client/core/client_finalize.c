@@ -5,7 +5,7 @@
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
-#define HOLD_MS 5000 /* at most: the RELEASE may wait for the room that a held removal makes */
+#define HOLD_MS 5000 /* at most: the RELEASE may wait for space that a held removal would free */
 
 void client_finalize_change(struct curvine_file *f, bool writes)
 {
@@ -67,7 +67,8 @@ struct curvine_file *client_finalize_next(const struct client_inode *in)
     return NULL;
 }
 
-/* Times and holes may be committed after the seal. No close would follow such a commit, so it seals again. */
+/* Times and holes may be committed after the finalization. No close would follow such a commit, so it finalizes
+ * again. */
 uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f)
 {
     if (f)
@@ -82,7 +83,7 @@ uint8_t client_finalize_of_commit(const struct client_inode *in, const struct cu
 
 /* ---- later changes ---- */
 
-static void let_go(struct client_finalize_order *o)
+static void send_held_calls(struct client_finalize_order *o)
 {
     for (struct list *e; !o->holders && !o->posted && (e = list_pop_front(&o->held));) {
         struct rpc_leader_call *call = list_entry(e, struct rpc_leader_call, link);
@@ -95,15 +96,15 @@ static void on_sent(struct loop_job *job)
 {
     struct client_finalize_order *o = container_of(job, struct client_finalize_order, job);
     o->posted = false;
-    let_go(o);
+    send_held_calls(o);
 }
 
-/* A submitted commit starts in a job of the loop. Ours follows it. */
+/* A submitted commit starts in a job of the loop. Our job is posted after it, so the held calls follow the commit. */
 void client_finalize_sent(struct curvine_file *f)
 {
     struct client_finalize_order *o = &f->cv->content->finalize_order;
     if (!f->finalization.holds || f->finalization.finished < f->finalization.changes ||
-        o->posted) /* then the end of the RELEASE lets go */
+        o->posted) /* then the end of the RELEASE sends them */
         return;
     o->posted = true;
     o->job.run = on_sent;
@@ -116,7 +117,7 @@ void client_finalize_forget(struct curvine_file *f)
     struct client_finalize_order *o = &f->cv->content->finalize_order;
     o->holders -= f->finalization.holds;
     f->finalization.holds = false;
-    let_go(o);
+    send_held_calls(o);
 }
 
 bool client_finalize_holds(struct client_call *call)

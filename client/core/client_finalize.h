@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A *seal* tells the master that a file's content is a finished version, which a store may get. It travels with a commit. These
- * seal what an open file has changed before them:
+ * To *finalize* a file tells the master that its content is a finished version, which a store may get. That travels
+ * with a commit. These operations finalize what an open file has changed before them:
  *
  *      FLUSH     by the process that opened it, if it was written. Shells close a copy of the descriptor before they write.
  *                With --rw also by the last writer, and by an SDK, since that promises the bucket.
- *                With --rw, the opener's last descriptor also seals a file that was only created or truncated.
+ *                With --rw, the opener's last descriptor also finalizes a file that was only created or truncated.
  *      FSYNC     of a mapping that has outlived its descriptor, and with --fsync bucket
  *      RELEASE   also if it was only created or truncated
  *
@@ -17,16 +17,17 @@
 
 struct client_inode;
 
-/* Of an open file. Its changes are numbered from 1: told <= finished <= changes. */
+/* The state of one open file. Its changes are numbered from 1: reported <= finished <= changes. */
 struct client_finalization {
     bool wanted; /* it is open for writing, and may be in an attachment */
     uint64_t changes, last_write;
-    uint64_t finished; /* the next commit seals these */
+    uint64_t finished; /* the next commit finalizes the changes up to this one */
     uint64_t reported;
-    bool holds; /* later changes of the mount wait until its seal is sent */
+    bool holds; /* the mount's later changes wait until this finalization is sent */
 };
 
-/* Of a client. Nobody waits for a mount's RELEASE, so the program's next change could overtake its seal. */
+/* Keeps a client's changes behind its finalizations. Nobody waits for a mount's RELEASE, so the program's next change
+ * could overtake it. */
 struct client_finalize_order {
     unsigned holders;
     struct list held; /* client_call */
@@ -35,11 +36,12 @@ struct client_finalize_order {
 };
 
 void client_finalize_change(struct curvine_file *f, bool writes);
-/* Would this FLUSH, FSYNC or RELEASE seal a written file? */
+/* Would this FLUSH, FSYNC or RELEASE finalize a written file? */
 bool client_finalize_is_requested(const struct curvine_request *q);
-/* Is this a FLUSH that also seals a file which was only created or truncated? */
+/* Is this a FLUSH that also finalizes a file which was only created or truncated? */
 bool client_finalize_is_last_close(const struct curvine_request *q);
-/* The last change that it seals; 0: none. Give that to client_finalize_finish() when the workers have all earlier writes. */
+/* Returns the last change that q finalizes, or 0. Pass it to client_finalize_finish() when the workers have all earlier
+ * writes. */
 uint64_t client_finalize_begin(const struct curvine_request *q);
 void client_finalize_finish(struct curvine_file *f, uint64_t change);
 
@@ -50,5 +52,5 @@ uint8_t client_finalize_of_commit(const struct client_inode *in, const struct cu
 void client_finalize_sent(struct curvine_file *f); /* after its commit was submitted */
 void client_finalize_forget(struct curvine_file *f);
 
-/* True: the change waits for earlier seals, and then goes. */
+/* True: the call is held until earlier finalizations are sent, and is then sent itself. */
 bool client_finalize_holds(struct client_call *call);

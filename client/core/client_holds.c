@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker of version 0.1 does not return the number of a block_open in its response. The client then sends releases
- * only while no block_open is in flight.
+ * Tracks the files of a local worker that are open here: see client_holds.h. A worker of version 0.1 does not return
+ * the number of a block_open in its response. The client then sends releases only while no block_open is in flight.
  */
 #include "client/core/client_holds.h"
 
@@ -74,7 +74,7 @@ static void drop(struct client_holds *h, struct client_backing *b)
 
 void client_backing_unref(struct client_backing *b)
 {
-    atomic_fetch_sub(&b->refs, 1); /* the table's is the last: client_holds_sweep() */
+    atomic_fetch_sub(&b->refs, 1); /* the table keeps the last reference, until client_holds_sweep() */
 }
 
 void client_holds_init(struct client_holds *h)
@@ -125,7 +125,7 @@ int client_opening_begin(struct client_holds *h, struct client_opening *o, struc
     }
     if (have)
         atomic_fetch_add(&have->refs, 1);
-    descriptors_add(DESCRIPTORS_PASSED_FILES, !have); /* for the one that is to come */
+    descriptors_add(DESCRIPTORS_PASSED_FILES, !have); /* reserves the descriptor that will come */
     o->have = have;
     o->order = ++h->order;
     list_push_back(&h->openings, &o->link);
@@ -151,7 +151,7 @@ struct client_backing *client_opening_given(struct client_holds *h, struct clien
     h->ordered = ordered;
     if (b) {
         b->order = max(b->order, o->order);
-        b->reporting = false; /* what is being said of it is older than this call */
+        b->reporting = false; /* the release in flight is older than this call */
         if (b->fd < 0 && *fd >= 0) {
             struct statfs fs;
             b->on_tmpfs = fstatfs(*fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
@@ -167,7 +167,7 @@ struct client_backing *client_opening_given(struct client_holds *h, struct clien
     return open ? b : NULL;
 }
 
-/* ---- telling the worker --------------------------------------------------------------------------------------------------- */
+/* ---- reporting to the worker ---- */
 
 static bool put_id(struct client_holds *h, size_t limit, uint64_t file)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which files of one worker on this host are open here, and how the worker is told of closed ones. A worker that took
+ * Tracks which files of one worker on this host are open here, and reports the closed ones. A worker that took
  * an open file for closed would punch holes into it, and readers would see zeros. But messages of both sides cross,
- * connections break, and answers get lost. So the client numbers its calls of block_open:
+ * connections break, and responses get lost. So the client numbers its calls of block_open:
  *
  *      block_open order=7  ──►                          the worker notes for each file the newest call that gave it
  *                          ◄──  file 12, a descriptor
@@ -31,16 +31,16 @@
 /* A file of a local worker. */
 struct client_backing {
     _Atomic uint32_t refs; /* one is the table's */
-    int fd;                /* -1: closed, and the worker was not told yet */
+    int fd;                /* -1: closed, and not yet reported to the worker */
     bool reporting;        /* closed: the release in flight names it */
-    bool on_tmpfs;         /* where a hole becomes a page of zeros if it is touched in a mapping */
+    bool on_tmpfs;         /* there, touching a hole in a mapping allocates a page of zeros */
     uint64_t file;         /* its id at the worker */
-    uint64_t order;        /* of the newest call that gave it */
+    uint64_t order;        /* of the newest call that returned this file */
     struct client_holds *holds;
     struct list link;
 };
 
-/* A call of block_open in flight; embedded in what it serves. */
+/* A call of block_open in flight. Its caller embeds this. */
 struct client_opening {
     struct list link;
     uint64_t order;
@@ -49,36 +49,37 @@ struct client_opening {
 
 struct client_holds {
     struct list *files;          /* client_backing by hash of file; NULL: there was none yet */
-    unsigned open_count, closed; /* closed: the worker is to be told */
+    unsigned open_count, closed; /* closed: files whose closing is not reported yet */
     struct list openings;        /* client_opening, by order */
     uint64_t order;              /* of the newest call */
-    uint64_t lost;  /* of the newest call that ended without a response; 0: none since the worker was told */
-    bool ordered;   /* the worker looks at the order; those of version 0.1 do not */
+    uint64_t lost;  /* the order of the newest call that ended without a response; 0: none is unreported */
+    bool ordered;   /* the worker respects the order; those of version 0.1 do not */
     bool reporting; /* a release is in flight */
     uint64_t reporting_lost;
-    struct buf text; /* of the release */
+    struct buf text; /* the ids in that release */
 };
 
 void client_holds_init(struct client_holds *h);
 void client_holds_fini(struct client_holds *h); /* closes everything */
 
-/* have: a file to name, or NULL. Errors: -ENOMEM. */
+/* have: an open file to name in the call, or NULL. Errors: -ENOMEM. */
 int client_opening_begin(struct client_holds *h, struct client_opening *o, struct client_backing *have);
-/* It ended: without a response (lost), or with one that gives no file. */
+/* The call has ended without a response (lost), or with one that returns no file. */
 void client_opening_end(struct client_holds *h, struct client_opening *o, bool lost);
-/* Its response gives a file; *fd is the descriptor that came with it (taken) or -1. ordered: the response repeats the order. Returns
- * the file, to be given to client_backing_unref(); NULL: there is no descriptor of it, and the worker will be told so. */
+/* The call's response returns a file. *fd is the descriptor that came with it, which is taken, or -1. ordered: the
+ * response repeats the order. Returns a reference for client_backing_unref(). NULL: we have no descriptor of the file,
+ * and will report it as closed. */
 struct client_backing *client_opening_given(struct client_holds *h, struct client_opening *o, uint64_t file, int *fd,
                                             bool ordered);
 
 void client_backing_unref(struct client_backing *b); /* any thread */
 
-/* Close what nobody uses. */
+/* Closes the files that nobody uses. */
 void client_holds_sweep(struct client_holds *h);
 /* The session has ended: the worker takes back everything by itself. */
 void client_holds_forget(struct client_holds *h);
 
-/* A predecessor of this process may have been given files, by calls below this order. They are all closed. */
+/* A predecessor of this process may have got files by calls below this order. They are all closed now. */
 static inline void client_holds_inherit(struct client_holds *h, uint64_t order)
 {
     h->order = h->lost = order;
@@ -89,7 +90,8 @@ static inline bool client_holds_unreported(const struct client_holds *h)
 {
     return h->closed || h->lost;
 }
-/* What to say now; false: nothing, or not now. ret borrows from h until client_holds_release_done(). */
+/* Composes the next block_release. False: there is nothing to report, or not now. ret borrows from h until
+ * client_holds_release_done(). */
 bool client_holds_next_release(struct client_holds *h, struct msg_block_release *ret);
-/* The release was answered; error: perhaps it never arrived. */
+/* The release has ended. After an error it may never have arrived. */
 void client_holds_release_done(struct client_holds *h, int error);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What all open files of one inode share. It belongs to the loop. Readers on other threads look at size, extents, blocks and cached
- * chunks: the loop changes those under the lock held for writing, and readers hold it for reading. Nobody takes another lock under it.
+ * The state that all open files of one inode share. It belongs to the loop. Readers on other threads read the size,
+ * extents, blocks and cached chunks. The loop changes those under the write lock, and readers hold the read lock.
+ * Nobody takes another lock under it.
  */
 #pragma once
 
@@ -21,26 +22,26 @@
 
 struct client_extent {
     uint32_t block;
-    uint32_t valid, committed; /* length as acknowledged here, as the master knows it */
+    uint32_t valid, committed; /* the length that workers have acknowledged; the length that the master knows */
     uint8_t replica_count;
-    bool granted;    /* to us, now */
-    bool ours;       /* nobody else had a grant since it was granted to us */
-    bool carried;    /* the grant before was ours, too: what was written under it is content under this one */
-    bool recount;    /* it may have more holes than `holes`, or fewer: its worker is to be asked */
-    bool counted;    /* `holes` is to be told with the next commit */
+    bool granted;    /* we hold a grant for the block now */
+    bool ours;       /* no other client has had a grant since ours */
+    bool carried;    /* the previous grant was ours too, so its data stays valid under this one */
+    bool recount;    /* `holes` may be wrong: the worker has to count them */
+    bool counted;    /* the next commit reports `holes` */
     bool unsettled;  /* the master knows that its replicas may differ */
-    bool overwrites; /* the next grant is to say that they will */
-    bool renews; /* the next grant is to bring a new epoch, since `late` may have a write of the bytes that come next */
-    bool failed; /* a piece of ours has ended with an error, and the master does not know that they may */
-    uint32_t holes, sent;   /* bytes below valid that are not allocated; what was sent ends there */
-    uint32_t synced_length; /* what follows it was added since the last fsync */
+    bool overwrites; /* the next grant must tell the master that the replicas will differ */
+    bool renews; /* the next grant must bring a new epoch, since a write to the same bytes may still reach `late` */
+    bool failed; /* a piece has failed, and the master does not know that the replicas may differ */
+    uint32_t holes, sent;   /* unallocated bytes below `valid`; the end of the data that was sent */
+    uint32_t synced_length; /* bytes beyond this length were added since the last fsync */
     uint64_t version, epoch;
     uint64_t min_epoch; /* the version of the last write that is known to have been acknowledged */
     uint64_t unsynced,
-        syncing;      /* the version of our first write since the last fsync began; of those before it; 0: none */
-    uint64_t session; /* that it was granted to */
+        syncing;      /* the version of our first write since the last fsync began; of the writes before it; 0: none */
+    uint64_t session; /* the session that got the grant */
     uint64_t avoid;   /* a replica that did not take a piece under this grant; 0: none */
-    uint64_t late;    /* a replica that has not answered a piece under this epoch; UINT64_MAX: several; 0: none */
+    uint64_t late;    /* a replica that has not responded to a piece under this epoch; UINT64_MAX: several; 0: none */
     uint64_t written; /* client_inode.dirty_generation of the last write to it */
     uint64_t replicas[CLIENT_REPLICAS_MAX];
 };
@@ -50,15 +51,15 @@ struct client_local_call {
     struct rpc_call rpc;
     struct client_worker *worker;
     struct client_opening opening;
-    uint64_t version, epoch; /* that were asked for */
-    uint32_t valid;          /* block_open: the length that it named */
+    uint64_t version, epoch; /* as in the request */
+    uint32_t valid;          /* block_open: the length in the request */
 };
 
-/* What the worker of this host says of a clean block of another host: client_copy.c. */
+/* Whether the worker of this host keeps a copy of a clean block that another host owns: client_copy.c. */
 struct client_copy {
-    struct client_worker *worker; /* NULL: it was not asked */
+    struct client_worker *worker; /* NULL: no worker was asked */
     uint64_t version;
-    uint64_t fetched; /* bytes from other hosts since then */
+    uint64_t fetched; /* bytes read from other hosts since the verdict */
     uint8_t verdict;  /* enum block_keep */
     bool requesting;
 };
@@ -72,30 +73,30 @@ struct client_block {
     uint64_t version, epoch, worker;
     struct client_map *map;
     uint64_t fd_offset, readable;
-    uint32_t length, valid; /* of the mapping; of the block, as the worker has heard it */
+    uint32_t length, valid; /* of the mapping; of the block, as we told the worker */
     _Atomic uint64_t file_end;
     struct client_trust {
         const _Atomic uint32_t *word; /* in the worker's table of generations; NULL: it has none */
-        uint32_t generation;          /* readable holds while the word has this value */
+        uint32_t generation;          /* `readable` is valid while the word has this value */
         uint32_t end;                 /* of the bytes that the worker has */
-        bool shows_pages;             /* the kernel tells us which pages of the file it has */
+        bool shows_pages;             /* the kernel tells us which pages of the file are in memory */
         uint64_t watch;               /* chunks that are verified only while they stay in the page cache */
-        uint64_t gone;                /* of them, found to have left: the worker is to be told */
-        _Atomic uint32_t seen[64];    /* of each chunk: client_trust.c */
+        uint64_t gone;                /* watched chunks that have left it: to be reported to the worker */
+        _Atomic uint32_t seen[64];    /* when each chunk was last checked: client_trust.c */
     } trust;
     struct client_copy copy;
-    uint64_t remote_until_ns; /* read like a block of another host */
-    uint64_t verify_until_ns; /* its file did not have what it should: workers look at it before they answer */
+    uint64_t remote_until_ns; /* until then it is read like a block of another host */
+    uint64_t verify_until_ns; /* its file lacked data: until then workers verify it before they respond */
 
-    /* filling and opening, one call at a time; and some for what is ahead of readers */
-    uint64_t need;   /* chunks somebody waits for */
-    uint64_t filled; /* those that the worker was asked to fetch */
+    /* filling and opening: one call at a time, plus calls for read-ahead */
+    uint64_t need;   /* chunks that readers wait for */
+    uint64_t filled; /* chunks that the worker was asked to fetch */
     struct list waiting;
     bool busy;
     int error;
     struct client_local_call call;
     uint64_t began_ns, deadline_ns;
-    uint64_t ahead_chunks; /* asked for by ahead_calls */
+    uint64_t ahead_chunks; /* the chunks that ahead_calls have requested */
     unsigned ahead_calls;
 };
 
@@ -112,72 +113,73 @@ struct client_chunk {
     struct client_fetch *fetch;
 };
 
-/* Size and blocks, as the master said them and as our writes have changed them: client_layout.c, client_extent.c. */
+/* The size and blocks of a file, as the master reported them and our writes have changed them: client_layout.c,
+ * client_extent.c. */
 struct client_layout {
-    _Atomic uint64_t size, until_ns; /* until_ns: when the layout must be asked for again */
+    _Atomic uint64_t size, until_ns; /* until_ns: when the layout must be fetched again */
     _Atomic bool used;               /* read since the last tick */
     struct client_times {
-        uint64_t mtime_ns, ctime_ns; /* as they are */
-        uint64_t atime_ns;           /* set here and not committed; 0: not so */
+        uint64_t mtime_ns, ctime_ns; /* the current times, with our writes */
+        uint64_t atime_ns;           /* set here and not committed yet; 0: none */
         uint64_t reported_mtime_ns;  /* as the master knows it */
     } times;
     uint64_t version, base_version, base_bytes;
-    /* What it takes of the cache: as the master said; written since; of that, in the commit on its way. */
+    /* Space in the cache: as the master reported it; written since; the part of that in the commit in flight. */
     uint64_t allocated_bytes, fresh_bytes, reported_bytes;
-    uint64_t size_limit; /* by its quota; 0: none */
+    uint64_t size_limit; /* how far its quota lets it grow; 0: no limit */
     uint32_t attachment, lease_ms;
-    _Atomic uint32_t flags; /* readers look at it without the lock */
+    _Atomic uint32_t flags; /* readers read it without the lock */
     uint8_t shift;
-    bool marks;       /* the master takes stale marks */
+    bool marks;       /* the master accepts stale marks */
     bool replicated;  /* and some block has had several replicas */
-    unsigned marking; /* such marks are on their way */
+    unsigned marking; /* stale marks in flight */
     bool next_known;  /* extents after known_end are not known */
     uint32_t known_end;
-    struct client_extent *extents; /* by block */
+    struct client_extent *extents; /* sorted by block */
     uint32_t extent_count, extent_capacity;
     struct client_bytes *inline_data; /* the content is this, followed by zeros. NULL: it is in blocks */
-    uint64_t generation;              /* of the layout: answers to what was asked earlier are not applied */
-    uint64_t index;                   /* log index of what we know */
+    uint64_t generation;              /* responses to requests of an earlier generation are not applied */
+    uint64_t index;                   /* the log index that this layout reflects */
     struct client_master_call *call;
     uint64_t requested_generation;
     uint64_t noticed_ns; /* when a notice last said that it has changed */
-    bool missed;         /* notices were missed: the listener hears if it has changed */
+    bool missed;         /* notices were missed: the listener is notified if the file has changed */
     struct list waiting;
 };
 
-/* client_state.c. Any thread reads the atomic fields. */
+/* Counts of overwrites, for CURVINE_ONE_STATE readers: client_state.c. Any thread reads the atomic fields. */
 struct client_overwrites {
     _Atomic uint64_t reported; /* the highest rec_layout.overwrites */
-    _Atomic uint64_t here;     /* those of this client that the master counts only afterwards */
-    _Atomic uint64_t until_ns; /* so long a notice comes before `told` is outdated */
-    uint64_t requested_ns;     /* `told` was true at this time or later */
+    _Atomic uint64_t here;     /* overwrites by this client that the master counts only afterwards */
+    _Atomic uint64_t until_ns; /* until then a notice arrives before `reported` becomes outdated */
+    uint64_t requested_ns;     /* `reported` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
-    bool finalized; /* in an own directory, whose layouts have no count: we announce overwrites all the same */
+    bool finalized; /* under a delegation, whose layouts have no count: we still announce overwrites */
     bool inlined;   /* we have overwritten inline content, and not committed it */
 };
 
-/* What this client has written and the master does not know yet, as far as layouts and readers have to respect it. */
+/* This client's uncommitted writes, as far as layouts and readers have to respect them. */
 struct client_pending {
     uint64_t dirty_generation, committed_generation;
     struct list writes;            /* client_io: WRITE, in order */
-    uint64_t size_next;            /* the size when they have ended */
+    uint64_t size_next;            /* the size after these writes */
     _Atomic uint64_t gathered_end; /* the size with the gathered writes; 0: there are none. Any thread */
     struct client_master_call *grant_call, *commit_call;
     uint32_t grant_first, grant_count; /* the blocks of grant_call */
     bool inline_dirty;
     bool inline_reported; /* the master may have inline content, and somebody may have fsynced it */
-    bool converting;      /* the inline content is on its way to block 0 */
-    unsigned reopening;   /* files whose handle is not good now */
+    bool converting;      /* the inline content is moving to block 0 */
+    unsigned reopening;   /* open files whose handle is not valid now */
 };
 
-/* How lower files reach upper ones. client_content.c fills it in. */
+/* Callbacks from lower files to upper ones. client_content.c fills them in. */
 struct client_inode_ops {
-    int (*init)(struct client_inode *in);             /* it is new. Errors: -ENOMEM */
-    void (*adopt)(struct client_inode *in);           /* and it is in the table now */
-    void (*advance)(struct client_inode *in);         /* a write, conversion or commit has ended: what waited goes on */
+    int (*init)(struct client_inode *in);             /* for a new inode. Errors: -ENOMEM */
+    void (*adopt)(struct client_inode *in);           /* after it has entered the table */
+    void (*advance)(struct client_inode *in);         /* a write, conversion or commit has ended: resume the waiters */
     void (*reopened)(struct client_inode *in);        /* the leader knows all its handles again */
-    void (*marked)(struct client_inode *in);          /* no stale mark is on its way any more */
+    void (*marked)(struct client_inode *in);          /* no stale mark is in flight any more */
     void (*sync)(struct client_inode *in);            /* client_sync_ahead() */
     void (*lost)(struct client_inode *in, int error); /* client_error() */
     void (*release)(struct client_inode *in);         /* its last reference is gone */
@@ -189,10 +191,10 @@ struct client_ahead {
     _Atomic bool footer_first;    /* the file's end was read before any stretch of data */
     _Atomic uint64_t extra_bytes; /* by which windows are wider, because readers have waited for the store */
     uint32_t misses;              /* reads that have had to wait */
-    uint32_t guess_calls;         /* on their way */
+    uint32_t guess_calls;         /* in flight */
     bool guess_refused;
-    uint64_t rest_earned;            /* bytes of the rest that may be guessed */
-    uint64_t rest_first, rest_bytes; /* that were guessed: from there, around the end */
+    uint64_t rest_earned;            /* how many bytes of the rest of the file may be prefetched */
+    uint64_t rest_first, rest_bytes; /* the prefetched rest: from rest_first, wrapping at the end */
 };
 
 struct client_inode {
@@ -207,9 +209,10 @@ struct client_inode {
     struct list open_files;
     pthread_rwlock_t lock; /* see the top */
 
-    uint32_t uid, gid; /* who opened it */
+    uint32_t uid, gid; /* the user who opened it */
     _Atomic bool had_locks;
-    uint64_t coherent_version; /* up to it, no cache of this host lacks what others wrote: see lock/client_lock.c */
+    /* Up to this version, this host's caches have all writes of others: lock/client_lock.c. */
+    uint64_t coherent_version;
 
     struct client_layout layout;
     struct client_ahead ahead;
@@ -225,80 +228,82 @@ struct client_inode {
 
 struct curvine_file {
     struct curvine *cv;
-    struct client_inode *inode; /* NULL while it is light */
-    struct client_light *light; /* NULL: it never was. Any thread, like the next */
+    struct client_inode *inode; /* NULL while the file is light */
+    struct client_light *light; /* NULL: it was never light. Any thread, like is_light */
     _Atomic bool is_light;
-    _Atomic uint64_t handle; /* 0: the leader does not know that it is open, */
-    uint64_t register_ns;    /* and is to be told then; 0: never */
-    struct buf unsent_open;  /* the message for that; may be empty */
+    _Atomic uint64_t handle; /* 0: the leader does not know that the file is open */
+    uint64_t register_ns;    /* when to register such a file with the leader; 0: never */
+    struct buf unsent_open;  /* the open message for that; may be empty */
     int flags;
     uint32_t attachment; /* for cv cost; 0: not known */
     struct list link;    /* inode.open_files */
-    /* read-ahead: where a sequential reader began, its next byte; how far; asked for up to */
+    /* read-ahead: where a sequential reader began; its next byte; the window's size; the end of what was requested */
     _Atomic uint64_t began, next, window, ahead;
-    _Atomic uint64_t earned; /* bytes that it has read since then, less half of the chunks that it has skipped */
+    _Atomic uint64_t earned; /* bytes read since `began`, less half of the chunks that were skipped */
     _Atomic uint64_t ahead_of_owners; /* up to here the owners were asked to fetch */
     _Atomic uint64_t ahead_due;       /* its share of the cache is full until it has read up to here */
-    uint64_t reader_second;           /* in which it is counted: client_readers; 0: in none */
+    uint64_t reader_second;           /* the second in which it counts in client_readers; 0: none */
     struct served_runs runs;
     _Atomic bool ahead_posted; /* apart from the loop's flags, which gcc reads as one word */
     _Atomic bool random;       /* by advice: no read-ahead */
     _Atomic uint64_t jumps;
     _Atomic uint64_t first_bytes; /* of the first read after the last jump */
-    _Atomic uint64_t split_bytes; /* such a read of this size was only the start of a longer one; 0: not known */
+    _Atomic uint64_t split_bytes; /* a first read of this size was only the start of a longer one; 0: not known */
     struct strides strides;
-    uint64_t strides_end, strides_bytes;      /* they were guessed up to there; so much in all */
-    uint8_t small_reads;                      /* that went by message: client_read.c */
+    uint64_t strides_end, strides_bytes;      /* the end of the strides that were prefetched; their total size */
+    uint8_t small_reads;                      /* how many reads went by message: client_read.c */
     bool stale, reopening, refused, recalled; /* client_reopen.c */
-    bool locked, lock_lost;                   /* a lock was taken through it; and ended with the session */
-    bool append_only;                         /* the inode was, when it was opened */
+    bool locked, lock_lost;                   /* a lock was taken through it; that lock ended with the session */
+    bool append_only;                         /* the inode was append-only at the open */
     bool released;                            /* its RELEASE has begun */
-    bool closing;                    /* its handle is being closed: not opened again, the file may be freed any time */
+    bool closing;                    /* its handle is being closed: it is not reopened, and may be freed at any time */
     bool closes_later;               /* RELEASE does not wait until the master has closed its handle */
-    uint32_t errors_reported;        /* of inode.error_count */
+    uint32_t errors_reported;        /* client_writer.error_count when it last got the error */
     uint32_t errors_closed;          /* the same, with those that only a close on a mount has reported */
-    int gather_error;                /* why gathered writes were lost: later ones would leave zeros in their place */
-    struct client_original original; /* of a copy; zeros: it is none */
+    int gather_error;                /* why gathered writes were lost; later writes fail, or zeros would take their place */
+    struct client_original original; /* the source, if this file is a copy; else zeros */
     struct client_saves saves;
     struct client_finalization finalization;
     struct client_opened {
         bool checked; /* CURVINE_ONE_STATE, of a file that can change */
         uint64_t reported, here, size;
-    } state;                      /* at the open */
-    _Atomic int users;            /* operations in flight, but for RELEASE. That subtracts 1, and goes on at -1 */
-    struct loop_job *release_job; /* NULL: it has not subtracted yet */
+    } state;                      /* the counts and size at the open */
+    _Atomic int users;            /* operations in flight, except RELEASE. RELEASE subtracts 1, and continues at -1 */
+    struct loop_job *release_job; /* NULL: RELEASE has not subtracted yet */
     struct loop_job ahead_job;
     struct resume_file *_Atomic row; /* for a successor; may be NULL */
-    bool writes_lost;                /* with the predecessor. Set before any request has the file */
+    bool writes_lost;                /* the predecessor died with unsaved writes. Set before any request has the file */
 };
 
-/* What an open without the leader knows of an unchanged object. */
+/* The description of an unchanged object, for an open without the leader. */
 struct client_object {
     struct curvine_attr attr;
     struct rec_layout layout;
     uint32_t flags, uid, gid; /* of the open */
     uint64_t opened_ns;
-    bool registers; /* the leader is told if it stays open; false: it was opened by a ticket */
+    bool registers; /* it is registered with the leader if it stays open; false: opened by a ticket */
 };
 
 enum client_light_copy { COPY_UNREQUESTED, COPY_REQUESTING, COPY_KEPT, COPY_REFUSED };
 
 /*
- * A light file is a small object that is open for reading, without a client_inode. Any thread opens, reads and closes it. For all else
+ * A light file is a small object that is open for reading, without a client_inode. Any thread opens, reads and closes
+ * it. For anything else
  * the loop promotes it, in place, to an ordinary open file: content/client_light.c.
  */
 struct client_light {
-    struct curvine_file file;    /* first: they are freed as one */
+    struct curvine_file file;    /* must be first: both are freed as one */
     struct client_object object; /* never changes */
     struct link link;            /* key: the inode */
     struct list by_age;
-    struct client_bytes *content;        /* all of it; NULL: not here */
-    _Atomic enum client_light_copy copy; /* what the worker of this host has said */
-    _Atomic bool had_locks, had_setattr; /* such a request is on its way to promote it */
+    struct client_bytes *content;        /* the whole content; NULL: not fetched */
+    _Atomic enum client_light_copy copy; /* whether this host's worker keeps a copy */
+    _Atomic bool had_locks, had_setattr; /* such a request was submitted, and will promote the file */
     char inline_data[];                  /* the object's layout points here */
 };
 
-/* NULL: look at f->inode. A file that was promoted while another thread works on it is still its object to that thread. */
+/* Returns the object of a light file, or NULL: then use f->inode. A thread other than the loop still gets the object
+ * after a promotion. */
 static inline const struct client_object *client_object_of(const struct curvine_file *f)
 {
     return f->light && (f->is_light || !loop_is_here(f->cv->loop)) ? &f->light->object : NULL;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside libcurvine: the control loop owns everything but what is marked "any thread".
+ * The internal state of libcurvine. The control loop owns everything that is not marked "any thread".
  *
  * Each folder includes only those below it, and has a header that lists its files:
  *
@@ -25,7 +25,7 @@
  *      client_io.c           waiting and ending of operations    client_inode.c   open inodes
  *      client_open_cache.c   opens from leases                   client_save.c    waiting for the bucket
  *      client_call.c         calls: slots, sending, retrying     client_holds.c   descriptors that we hold
- *      client_provisional.c  changes that were answered early    client_report.c  what is counted for cv top
+ *      client_provisional.c  changes that were acknowledged early    client_report.c  what is counted for cv top
  *      client_bytes.c        buffers of content                  client_cancel.h  a cancellation and its request
  */
 #pragma once
@@ -53,10 +53,10 @@
 #define CLIENT_READ_MAX   (1u << 30) /* of one request */
 #define CLIENT_RESTART_MS 5000       /* a worker that is away for longer is not being restarted */
 
-/* Where the handle stands. */
+/* The state of the handle's connection to the leader. */
 enum client_state {
-    CLIENT_IDLE,    /* nothing wanted yet */
-    CLIENT_FINDING, /* looking for who leads */
+    CLIENT_IDLE,    /* no request has needed a session yet */
+    CLIENT_FINDING, /* looking for the leader */
     CLIENT_OPENING, /* connected, the session is being opened */
     CLIENT_OPEN,    /* connected, with a session: requests go out */
     CLIENT_CLOSING, /* curvine_close() */
@@ -68,9 +68,9 @@ struct client_slot {
     uint32_t next_free;
 };
 
-#define CLIENT_CALL_AGAIN INT32_MAX /* from client_call.on_response: send its message once more */
+#define CLIENT_CALL_AGAIN INT32_MAX /* returned by client_call.on_response: resend the message */
 
-/* The part of a request that is ours: struct curvine_request.reserved. */
+/* The library's state of a request to the master. It lives in curvine_request.reserved. */
 struct client_call {
     struct rpc_leader_call lead;
     struct loop_job job;
@@ -78,25 +78,26 @@ struct client_call {
     struct curvine *cv;
     const struct client_op *op;
     uint64_t session, sequence, began_ns, sent_ns;
-    uint64_t changes;  /* FSYNC: of the handle, when it was sent */
+    uint64_t changes;  /* FSYNC: curvine.changes when the call was sent */
     uint32_t slot;     /* UINT32_MAX: none */
     bool once;         /* a mutation: needs a slot */
-    bool sent;         /* at least once, with an outcome we do not know */
+    bool sent;         /* sent at least once, with an unknown outcome */
     bool plain;        /* the message does not begin with an op_head */
     bool opens;        /* its response holds a handle, which must be closed even if nobody waits any more */
     bool repeats_open; /* it counts in client_resume.opens */
-    bool provisional;  /* it asks for a provisional answer, and counts in client_provisional.asking */
-    bool passed;       /* no own directory answers it, */
-    uint64_t after;    /* and it is sent when this change of their log is committed */
+    bool provisional;  /* it requests a provisional response, and counts in client_provisional.requesting */
+    bool passed;       /* no delegation can serve it locally */
+    uint64_t after;    /* it is sent when this change of the delegations' log is committed */
     uint32_t retries : 24, yields : 8;
     uint32_t uid, gid;       /* of its caller */
     uint64_t groups;         /* a hash of the supplementary ones */
-    struct lease_mark lease; /* of its response */
-    int result;              /* ends with this before anything is sent */
+    struct lease_mark lease; /* the lease that came with its response */
+    int result;              /* an error with which it ends before anything is sent */
     struct buf *response;    /* client_query: where the response's body goes */
-    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* or who decodes it */
+    /* Or the function that decodes the response. */
+    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f);
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
-    struct resume_change *record;             /* how far it has come, for a successor; may be NULL */
+    struct resume_change *record;             /* its progress, for a successor; may be NULL */
 };
 /* Two words follow for client_cancel.h. The rest is kept for fields to come: see curvine.h. */
 #define CLIENT_RESERVED (56 * sizeof(uint64_t))
@@ -122,54 +123,55 @@ static inline struct client_call *call_of(struct curvine_request *q)
     return (struct client_call *)(void *)q->reserved;
 }
 
-/* What calls tell the session. On the loop. */
+/* Callbacks from calls to the session. They run on the loop. */
 struct client_session_ops {
     void (*want)(struct curvine *cv); /* a call waits to be sent */
     void (*lost_leader)(struct curvine *cv, int error);
     void (*lost_session)(struct curvine *cv);                 /* the master has ended it */
-    bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader does not know yet that it is open here */
+    /* True: the leader does not know yet that it is open here. */
+    bool (*is_reopening)(struct curvine *cv, uint64_t inode);
     void (*resumed)(struct curvine *cv, int result);          /* client_resume_continue() has ended */
-    void (*reassert)(struct curvine *cv);                     /* what is left to be told of open files */
+    void (*reassert)(struct curvine *cv);                     /* reports the open files that the leader still lacks */
     void (*replay)(struct curvine *cv);                       /* the leader asks for the provisional changes */
 };
 
-/* What own directories hear of. On the loop. */
+/* Callbacks from calls and the session to the delegations. They run on the loop. */
 struct client_delegation_ops {
-    bool (*offer)(struct client_call *call);       /* before it is sent. True: it was answered, or waits */
-    void (*on_response)(struct client_call *call); /* with success, and decoded */
+    bool (*offer)(struct client_call *call);       /* before sending. True: the call was served locally, or waits */
+    void (*on_response)(struct client_call *call); /* after a success was decoded */
     void (*called)(struct curvine *cv, uint64_t root);
-    void (*session)(struct curvine *cv);    /* has begun or ended */
-    void (*reasserted)(struct curvine *cv); /* the leader has taken the open files */
+    void (*session)(struct curvine *cv);    /* a session has begun or ended */
+    void (*reasserted)(struct curvine *cv); /* the leader has accepted the open files */
 };
 
 /* Notices that are not acknowledged yet. */
 struct client_unacked_notices {
-    uint64_t stamp;               /* of the last; 0: there are none */
+    uint64_t stamp;               /* of the last notice; 0: there are none */
     uint64_t since_ns;            /* when the first came */
-    uint64_t work[LISTEN_QUEUES]; /* what the listener has to finish */
-    uint64_t names_expire_ns;     /* its work for names is needless from then on */
+    uint64_t work[LISTEN_QUEUES]; /* the work that the listener has to finish first */
+    uint64_t names_expire_ns;     /* the listener's work on names is needless from then on */
 };
 
 /* client_notices.c */
-/* What our key makes of callers: enum auth_squash, and the user that it squashes them to. Any thread. */
+/* How our key maps callers: enum auth_squash, and the user to whom it squashes them. Any thread. */
 struct client_key_user {
     _Atomic uint32_t squash, uid, gid;
 };
 
 struct client_notices {
-    bool offered;                /* the leader sends them */
-    bool catalogs;               /* and gives pages of catalogs */
-    bool missed;                 /* we were another holder before */
-    uint64_t holder;             /* 0: we hear none now */
-    _Atomic uint64_t until_ns;   /* changes wait for us until then. Any thread */
+    bool offered;                /* the leader sends notices */
+    bool catalogs;               /* and it serves pages of catalogs */
+    bool missed;                 /* we had another holder id before, so notices were missed */
+    uint64_t holder;             /* our id as a holder of leases; 0: we receive no notices now */
+    _Atomic uint64_t until_ns;   /* changes wait for our acknowledgement until then. Any thread */
     uint64_t leased_until_ns;    /* the same, but it stays when the connection is lost */
     uint64_t untracked_until_ns; /* the kernel may have names that no notice reaches */
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint32_t recalled;    /* open files that need a handle before we acknowledge */
-    uint64_t checks_work; /* what the listener has to finish for those that had changed */
+    uint64_t checks_work; /* the listener's work for checked files that had changed */
     struct client_unacked_notices older, newer;
-    _Atomic uint64_t last_notice_ns; /* when the last came, or some were lost. Any thread */
+    _Atomic uint64_t last_notice_ns; /* when the last notice came, or some were lost. Any thread */
     struct loop_timer timer;
 };
 
@@ -184,24 +186,24 @@ struct client_path_lease {
 struct client_resume {
     struct resume_session *state; /* NULL: nobody will continue the session */
     struct change_log *log;
-    uint64_t base;           /* where this process begins to count whatever it numbers; 0: it has no predecessor */
+    uint64_t base;           /* where this process starts all its counters; 0: it has no predecessor */
     _Atomic bool takes_over; /* no leader knows of this process yet. Any thread */
     bool refused;
     uint16_t requested;
-    uint32_t opens; /* of the predecessor, not repeated yet: the leader must keep their handles */
+    uint32_t opens; /* the predecessor's opens that are not repeated yet: the leader must keep their handles */
     uint64_t shown_until_ns;
 };
 
 /* client_provisional.c */
 struct client_provisional {
     struct change_log *log,
-        *change_log; /* NULL: the handle has no provisional changes; the same, if it is the library's */
+        *change_log; /* log NULL: no provisional changes. change_log: the same log, if the library owns it */
     enum provisional_use use;
-    uint64_t newest, done;   /* numbers of changes: the highest that was answered; a majority has all up to this one */
+    uint64_t newest, done;   /* change numbers: the highest acknowledged; a majority has all up to `done` */
     uint64_t newest_of[256]; /* by inode */
-    uint64_t requesting, requesting_bytes; /* calls that the log has to have space for */
-    bool replaying, syncing;               /* such a message is on its way */
-    bool lost;                             /* some change may be */
+    uint64_t requesting, requesting_bytes; /* calls in flight for which the log must keep space */
+    bool replaying, syncing;               /* a replay or a sync is in flight */
+    bool lost;                             /* a provisional change may be lost */
     struct loop_timer quiet;
     struct buf record;
 };
@@ -214,45 +216,45 @@ struct curvine {
     uint32_t pid;
     uint32_t fork_generation; /* of the process that opened it */
     struct rpc_leader *leader;
-    char sockets[108]; /* directory of the masters' unix sockets, where what was heard of incarnations is kept; "" */
+    char sockets[108]; /* directory of the masters' unix sockets, where the known incarnations are kept; or "" */
     enum client_state state;
-    _Atomic int last_error; /* why we are not open; any thread */
+    _Atomic int last_error; /* why no session is open; any thread */
     _Atomic int refusal;    /* a master has refused our key since we were last open; any thread */
-    uint64_t refusal_ns;    /* when the first did */
+    uint64_t refusal_ns;    /* when the first refusal came */
     bool one_master;
-    struct auth_ring *ring; /* its own, unless it is that of the process */
+    struct auth_ring *ring; /* the handle's own keys, or those of the process */
 
     uint64_t session; /* 0: none */
     uint32_t lease_ms;
     struct rpc_call session_call, renew_call, report_call;
     uint64_t session_sent_ns, renew_sent_ns;
-    uint32_t session_timeout_ms; /* silence after which the master ends it; 0: not known */
-    uint32_t own_dir_ms;         /* the same while it has own directories; 0: the master knows none */
-    uint64_t session_contact_ns; /* the master has heard of it after this time */
+    uint32_t session_timeout_ms; /* the master ends the session after this much silence; 0: not known */
+    uint32_t own_dir_ms;         /* the same while it has delegations; 0: the master supports none */
+    uint64_t session_contact_ns; /* the master's last contact with the session was after this time */
 
-    const struct client_delegation_ops *delegation_ops; /* NULL: it has no own directories */
+    const struct client_delegation_ops *delegation_ops; /* NULL: the handle uses no delegations */
     struct client_delegation *delegation;
-    struct change_log *change_log; /* if it is the library's */
-    _Atomic bool has_delegations;  /* the leader may count a directory as ours; any thread */
-    bool has_log;                  /* of changes that no majority has yet */
+    struct change_log *change_log; /* the delegations' log, if the library owns it */
+    _Atomic bool has_delegations;  /* the leader may count a directory as delegated to us; any thread */
+    bool has_log;                  /* the log has changes that no majority has yet */
 
-    /* client_sync.c: what is answered may not be replicated yet */
+    /* client_sync.c: acknowledged changes may not be replicated yet */
     _Atomic bool may_cite_kernel;
     bool acks_early;
-    _Atomic uint64_t losses_reported; /* by a directory's fsync */
-    uint64_t acks_known_until_ns;     /* until then acks_early false is true */
-    uint64_t generation;              /* of the master's early answers, 0: not known */
-    uint64_t changes, synced;         /* answered so far; of these known to be there to stay */
-    bool lost;                        /* some of them may be lost, and nobody was told */
+    _Atomic uint64_t losses_reported; /* losses that a directory's fsync has reported */
+    uint64_t acks_known_until_ns;     /* acks_early == false is reliable until then */
+    uint64_t generation;              /* of the master's early acknowledgements; 0: not known */
+    uint64_t changes, synced;         /* changes acknowledged so far; of these, the ones known to be durable */
+    bool lost;                        /* some changes may be lost, and no fsync has reported that */
 
     struct client_provisional provisional;
     struct client_resume resume;
     struct client_notices notices;
     struct client_key_user key_user;
-    pthread_mutex_t path_lock; /* for changes of the next, and for other threads */
+    pthread_mutex_t path_lock; /* guards changes of path_leases, and reads by other threads */
     struct client_path_lease path_leases[16];
-    _Atomic uint64_t ticket_seed; /* client_ticket.c; 0: only the loop can tell */
-    uint64_t early_renewal_ns;    /* when a ticket that was still valid last called for a fill */
+    _Atomic uint64_t ticket_seed; /* client_ticket.c; 0: only the loop can determine it */
+    uint64_t early_renewal_ns;    /* when a ticket that was still valid last caused a fill */
     struct client_view *view;     /* NULL: it caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 
@@ -262,16 +264,16 @@ struct curvine {
 
     uint32_t head_flags; /* of every request: enum op_flag */
 
-    struct rpc_leader_calls calls; /* for the session, or their response */
-    struct list slot_waiting;      /* calls: for a free slot */
-    struct list pausing;           /* calls: for their timer */
+    struct rpc_leader_calls calls; /* calls that wait for the session or for their response */
+    struct list slot_waiting;      /* calls that wait for a free slot */
+    struct list pausing;           /* calls that wait for their retry timer */
     unsigned open_clients;         /* while closing */
 
     sem_t opened; /* posted once, when the first session is open */
     bool opened_posted;
     uint64_t index_seen;                   /* highest log index a response depended on */
-    uint64_t deleted_ns;                   /* when a file was last deleted or cut through us; 0: never */
-    uint64_t refused_since_ns, refused_ns; /* the first and the latest of grants in a row that no worker could take */
+    uint64_t deleted_ns;                   /* when a file was last deleted or truncated through us; 0: never */
+    uint64_t refused_since_ns, refused_ns; /* the first and the latest of consecutive grants that found no worker */
 
     struct client_content *content;       /* client_files.h */
     struct client_locks *locks;           /* lock/client_locks.h */
@@ -287,26 +289,28 @@ static inline uint64_t client_locks_until_ns(const struct curvine *cv)
     return cv->session_timeout_ms ? cv->session_contact_ns + cv->session_timeout_ms * NS_PER_MS : UINT64_MAX;
 }
 
-/* And it does not end the session before then. */
+/* The master does not end the session before then. */
 static inline uint64_t client_session_until_ns(const struct curvine *cv)
 {
     return min(client_locks_until_ns(cv),
                cv->has_delegations ? cv->session_contact_ns + cv->own_dir_ms * NS_PER_MS : UINT64_MAX);
 }
 
-/* In a forked child. Then nothing else of the handle may be touched: its threads are gone, and may have held locks. Any thread. */
+/* True in a forked child. Then nothing else of the handle may be touched: its threads are gone, and may have held
+ * locks. Any thread. */
 static inline bool client_is_inherited(const struct curvine *cv)
 {
     return cv->fork_generation != fork_generation();
 }
 
-/* client_provisional.c, on the loop. ask: before a call with an op_head is sent. answered: with success. ended: in any way. */
+/* client_provisional.c, on the loop. prepare: before a call with an op_head is sent. on_response: after a success.
+ * ended: after any result. */
 void client_provisional_prepare(struct client_call *call);
 void client_provisional_on_response(struct client_call *call, const struct rpc_frame *f);
 void client_provisional_ended(struct client_call *call);
 void client_provisional_confirm(struct curvine *cv, uint64_t done);
 int client_provisional_reserve(struct client_provisional *p); /* Errors: -ENOMEM */
-/* Closing the file has to wait until a majority has some change of it. */
+/* Returns whether closing the file has to wait until a majority has a provisional change of it. */
 bool client_provisional_holds_close(const struct curvine *cv, uint64_t inode);
 
 /* Any thread. */
@@ -320,12 +324,13 @@ static inline struct client_view *client_view_of(const struct curvine *cv)
     return cv->view;
 }
 
-/* client_call.c, on the loop: of struct rpc_leader_calls. */
+/* client_call.c, on the loop: the callbacks of struct rpc_leader_calls. */
 void client_call_go(struct rpc_leader_call *lead);
 void client_call_ended(struct rpc_leader_call *lead, int result, const struct rpc_frame *f);
 
-/* client_call.c, any thread: like curvine_submit() for a message that is encoded already; the response's body is appended to
- * answer. plain: the message does not begin with an op_head. error: end with it (a negative code) without sending. */
+/* client_call.c, any thread: like curvine_submit(), for a message that is already encoded. The response's body is
+ * appended to `response`. plain: the message does not begin with an op_head. error: if negative, the request ends with
+ * it unsent. */
 void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
                            struct buf *response, bool plain, int error);
 
@@ -334,15 +339,16 @@ struct client_call *client_call_init(struct curvine *cv, struct curvine_request 
                                      const struct client_op *op); /* any thread */
 void client_call_on_response(struct client_call *call, int result, const struct rpc_frame *f);
 void client_call_finish(struct client_call *call, int result);
-/* The master has no worker for what is written. Is it time to say so? One may be coming back, or the master has just begun to lead. */
+/* Notes that the master has no worker for a write. Returns whether that has lasted long enough to report it: a worker
+ * may be restarting, or the master may just have begun to lead. */
 bool client_nobody_takes(struct curvine *cv);
-/* A worker has taken data, or another master leads: that wait starts anew. */
+/* Resets the wait of client_nobody_takes(), because a worker has taken data or another master leads. */
 void client_refusals_ended(struct curvine *cv);
-void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle); /* close it; nobody waits */
-void client_calls_send(struct curvine *cv);                                   /* the session is open: send what waits */
-void client_calls_fail(struct curvine *cv, int result);                       /* closing */
+void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle); /* closes it in the background */
+void client_calls_send(struct curvine *cv);                                   /* sends the waiting calls, once the session is open */
+void client_calls_fail(struct curvine *cv, int result);                       /* ends the waiting calls when the handle closes */
 
-/* ---- a message to the master, from inside (client_call.c) ---- */
+/* ---- the library's own requests to the master (client_call.c) ---- */
 
 struct client_master_call {
     struct curvine_request q;
@@ -352,7 +358,7 @@ struct client_master_call {
     void *user;
 };
 
-/* record begins with an op_head (unless plain). mutation: exactly once. */
+/* record begins with an op_head, unless plain. mutation: the master executes it exactly once. */
 void client_master_call(struct curvine *cv, struct client_master_call *m, uint16_t type, bool mutation, bool plain,
                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns,
                         void (*done)(struct client_master_call *m, int result));

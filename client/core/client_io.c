@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An operation on content waits in lists and ends here. */
+/* How an operation on content (struct client_io) waits in lists, resumes and ends. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/core/client_files.h"
@@ -38,14 +38,15 @@ void client_io_wake(struct list *where)
     }
 }
 
-/* What they waited for was asked for by the first of them, with its deadline or a shorter one: an error that may pass is an
- * error only of those whose own time is over. The others look again. */
+/* The request that failed had the deadline of the first waiter, or a shorter one. So a temporary error fails only the
+ * waiters whose own deadline has passed. The others retry. */
 void client_io_wake_error(struct list *where, int error)
 {
     uint64_t now = clock_ns();
     list_for_each (e, where) {
         struct client_io *io = list_entry(e, struct client_io, link);
-        bool later = client_worker_error(error) && error != -CV_NO_WORKER; /* that one has been waited for */
+        /* The call has already waited for a worker. */
+        bool later = client_worker_error(error) && error != -CV_NO_WORKER;
         if (!later || now >= io->deadline_ns || io->cv->state == CLIENT_CLOSING)
             io->error = error;
     }

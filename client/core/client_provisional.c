@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Asks for provisional answers, and keeps those changes until a majority has them. client_replay.c sends them again.
+ * Requests provisional responses, and keeps those changes until a majority has them. client_replay.c sends them again.
  *
- * The first change of a session waits for the journal, and so does the first after a failover. In `cv fs put` the commit is provisional
- * too, and the rename that names the file waits. A shell's `>` closes a copy of the descriptor first, so it waits twice. Overwriting
+ * The first change of a session waits for the journal, and so does the first after a failover. In `cv fs put` the
+ * commit is provisional
+ * too, and the rename that names the file waits. A shell's `>` closes a copy of the descriptor first, so it waits
+ * twice. Overwriting
  * with O_TRUNC waits three times, because a late replay of the truncation or the grant would destroy another host's data.
  */
 #include <fcntl.h>
@@ -70,7 +72,7 @@ void client_provisional_confirm(struct curvine *cv, uint64_t done)
     change_log_drop(p->log, p->done);
 }
 
-static void keep(struct client_call *call, const struct rec_provision *provision)
+static void log_change(struct client_call *call, const struct rec_provision *provision)
 {
     struct curvine *cv = call->cv;
     struct client_provisional *p = &cv->provisional;
@@ -78,7 +80,7 @@ static void keep(struct client_call *call, const struct rec_provision *provision
         provision->number, call->lead.type, {(const char *)call->lead.body.p, (uint32_t)call->lead.body.n}, *provision};
     p->record.n = 0;
     int r = rec_provisional_append(&p->record, &change);
-    assert(r == 0 && p->record.n <= record_bytes(call)); /* client_provisional_reserve() */
+    assert(r == 0 && p->record.n <= record_bytes(call)); /* client_provisional_reserve() has made the space */
     change_log_add(p->log, &p->record);
     p->newest = max(p->newest, provision->number);
     if (call->lead.type != MSG_unlink)
@@ -98,7 +100,7 @@ void client_provisional_on_response(struct client_call *call, const struct rpc_f
         return;
     client_provisional_confirm(cv, provision.done);
     if (call->provisional && provision.number > p->done && provision.replicas.n <= RECORD_BYTES / 3)
-        keep(call, &provision);
+        log_change(call, &provision);
 }
 
 int client_provisional_reserve(struct client_provisional *p)

@@ -11,7 +11,7 @@
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 
-/* It stands in the request's done and user until the end. */
+/* A request's wait for the bucket. It replaces the request's `done` and `user` until the end. */
 struct saving {
     struct client_master_call call;
     struct curvine *cv;
@@ -34,7 +34,7 @@ static void finish(struct saving *s, int result)
     *client_request_goes_on(q) = false;
     q->done = s->done;
     q->user = s->user;
-    /* Such a change has happened in both places. The wait only let write-back tidy up. */
+    /* Such a change has happened in both the store and the cluster. The wait only lets write-back tidy up. */
     q->result = s->requesting && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
     free(s);
     client_request_end(q);
@@ -94,7 +94,7 @@ static void on_response(struct client_master_call *call, int result)
     request_wait(s, 0);
 }
 
-static void changed(struct curvine_request *q)
+static void on_change_done(struct curvine_request *q)
 {
     struct saving *s = q->user;
     if (q->result < 0)
@@ -124,7 +124,7 @@ int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t in
     *s = (struct saving){.cv = cv, .request = q, .done = q->done, .user = q->user, .inode = inode};
     s->handle = changes_name(q) ? 0 : q->file->handle;
     *client_request_goes_on(q) = true;
-    q->done = changed;
+    q->done = on_change_done;
     q->user = s;
     return 0;
 }
@@ -136,7 +136,7 @@ int client_save_name(struct curvine *cv, struct curvine_request *q)
 
 bool client_save_cancel(struct curvine_request *q)
 {
-    struct saving *s = q->done == changed ? q->user : NULL;
+    struct saving *s = q->done == on_change_done ? q->user : NULL;
     if (s)
         s->cancelled = true;
     return s && s->requesting;

@@ -2,17 +2,17 @@
 /*
  * Splits writes into pieces, and sends each to all replicas of its block under a grant:
  *
- *       NEW --granted, fits, nothing overlapping before it--> SENT --all replicas have it--> gone
- *        ^                                                     | stale epoch: a new grant, once
- *        +-------------------------- PAUSED <------------------+ a worker does not respond: retry until the deadline
+ *      NEW --granted, fits, nothing overlapping before it--> SENT --all replicas have it--> gone
+ *       ^                                                     | stale epoch: a new grant, once
+ *       +-------------------------- PAUSED <------------------+ a worker does not respond: retry until the deadline
  *
  * Pieces that overlap are sent one after the other, so that replicas agree. Allocating or punching is a piece without
  * data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves the block.
  *
  * A piece carries the length that was acknowledged when it was sent, so the worker can tell a lost block from a new
  * one. That is why the first piece of a block goes alone: a delayed one would create the block anew after a volume has
- * failed with the others. A worker truncates a block to that length at the first contact under a new epoch. So a piece
- * that is acknowledged only after we have that epoch is sent again.
+ * failed with the others. A worker discards what lies beyond that length at the first contact under a new epoch. So a
+ * piece that is acknowledged only after we have that epoch is sent again.
  *
  * A replica that fails while another has the piece is marked stale, and the piece is sent again to the remaining ones.
  * Replicas differ while a piece is in flight, and permanently if we die then. That is invisible beyond the committed

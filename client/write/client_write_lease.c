@@ -3,9 +3,9 @@
  * The write lease lets one session at a time write a file (meta/op/meta_op_write_lease.c). Writes are numbered, and our
  * lease covers those below lease.end.
  *
- *       ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
- *        ^                                                                                                    |
- *        +---------------- granted: fetch the layout, which has the true size <-- a write waits --------------+
+ *      ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
+ *       ^                                                                                                    |
+ *       +---------------- granted: fetch the layout, which has the true size <-- a write waits --------------+
  *
  * A sole writer has the lease from its open on and sends nothing.
  *

@@ -2,22 +2,22 @@
 /*
  * The private state of the write path: only this folder includes this header. Each file calls only those below it.
  *
- *       client_writer_life.c  creating and freeing a writer, its tick, and resuming what waits
- *    one state machine for each kind of request:
- *       client_flush.c        FLUSH, FSYNC, RELEASE              client_holes.c   ALLOCATE, SEEK
- *       client_barrier.c      truncation, setting privileges     client_write.c   WRITE
- *       client_attr.c         attributes of files being written
- *    what they share:
- *       client_uploads.c      waiting for uploads to free space  client_quota.c   how far a file may grow
- *       client_write_lease.c  one writing session at a time      client_gather.c  buffering writes at the end of a file
- *       client_commit.c       reporting our writes to the master
- *       client_piece.c        sending data to the replicas
- *       client_grant.c        the right to write blocks          client_stream.c  pipelining the pieces of a stream
- *       client_count.c        counting holes                     client_reopen.c  handles for a new leader
- *       client_space.c        free space in the cache            client_sync.c    masters that acknowledge early
- *    state:
- *       client_writer.c       what we wrote                      client_size.c    how writes raise the size
- *       client_track.c        open files, for a successor
+ *      client_writer_life.c  creating and freeing a writer, its tick, and resuming what waits
+ *   one state machine for each kind of request:
+ *      client_flush.c        FLUSH, FSYNC, RELEASE              client_holes.c   ALLOCATE, SEEK
+ *      client_barrier.c      truncation, setting privileges     client_write.c   WRITE
+ *      client_attr.c         attributes of files being written
+ *   what they share:
+ *      client_uploads.c      waiting for uploads to free space  client_quota.c   how far a file may grow
+ *      client_write_lease.c  one writing session at a time      client_gather.c  buffering writes at the end of a file
+ *      client_commit.c       reporting our writes to the master
+ *      client_piece.c        sending data to the replicas
+ *      client_grant.c        the right to write blocks          client_stream.c  pipelining the pieces of a stream
+ *      client_count.c        counting holes                     client_reopen.c  handles for a new leader
+ *      client_space.c        free space in the cache            client_sync.c    masters that acknowledge early
+ *   state:
+ *      client_writer.c       what we wrote                      client_size.c    how writes raise the size
+ *      client_track.c        open files, for a successor
  */
 #pragma once
 
