@@ -22,7 +22,7 @@ struct client_chunk *client_chunk_find(const struct client_inode *in, uint32_t b
     return NULL;
 }
 
-/* Chunks do not overlap. */
+/* A large chunk must not overlap an existing one. */
 static bool may_be_large(const struct client_inode *in, uint32_t block, uint32_t offset)
 {
     const uint64_t end = ((uint64_t)block << in->layout.shift) + offset + CLIENT_IO_MAX;
@@ -30,7 +30,7 @@ static bool may_be_large(const struct client_inode *in, uint32_t block, uint32_t
            bound(client_chunk_bytes) > CLIENT_IO_MAX && !link_table_find(&in->chunk_table, key_of(block, offset));
 }
 
-/* A small object gets no more than it needs. If the file grows, its block gets another version. */
+/* A small object gets a chunk of its own size. If the file grows, its block gets another version. */
 static uint32_t chunk_bytes(const struct client_inode *in, uint32_t block, uint32_t offset, bool large)
 {
     const uint64_t base_bytes = in->layout.base_bytes;

@@ -9,7 +9,7 @@
 #include "base/search.h"
 #include "client/layout/client_layout.h"
 
-/* The first with at least this block. */
+/* Returns the index of the first extent at or after this block. */
 static uint32_t extent_place(const struct client_inode *in, uint32_t block)
 {
     return search_first(i, in->layout.extent_count, in->layout.extents[i].block >= block);
@@ -73,7 +73,7 @@ void client_extent_narrow(struct client_extent *e, const struct rec_extent *r)
     e->unsettled = n > 1 && (e->unsettled || r->unsettled);
 }
 
-/* It names a worker that we did not write to. */
+/* Returns whether r names a worker that we did not write to. */
 static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
 {
     for (uint32_t k = 0; k < CLIENT_REPLICAS_MAX && 8 * (k + 1) <= r->replicas.n; k++)
@@ -82,8 +82,9 @@ static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
     return false;
 }
 
-/* Others were granted a block of ours since, so its worker has cut it to what the master knew. A response without `before` does not say;
- * nor does one after our session ended, which gives rows new epochs as well. Other workers have no more than the master knew either. */
+/* Returns whether another client has been granted our block since, so that its worker has truncated it to the length
+ * that the master knew. A grant without `before` does not tell. Nor does a response after our session ended, since that
+ * brings new epochs too. A worker that we did not write to has only what the master knew, so a move counts as well. */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted)
 {
@@ -91,7 +92,7 @@ bool client_extent_taken(const struct client_inode *in, const struct client_exte
            (has_moved(e, r) || (e->session == in->cv->session && (!granted || (r->before && r->before != e->epoch))));
 }
 
-/* Under the lock. The same grant keeps what was written under it here. */
+/* Under the lock. If the grant is the same as before, our uncommitted length is kept. */
 int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool granted)
 {
     uint32_t i = extent_place(in, r->block);
@@ -111,7 +112,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     }
     struct client_extent *e = &in->layout.extents[i];
     bool same = there && e->version == r->version && e->epoch == r->epoch;
-    /* What was acknowledged is gone. (Where the file was truncated meanwhile, perhaps as it should be.) */
+    /* Acknowledged data is gone. If the file was truncated meanwhile, that may be correct. */
     bool truncated = there && r->valid_length < e->committed;
     bool lost = there && (truncated ? e->written > in->pending.committed_generation : e->valid > e->committed);
     if (lost && (!in->pending.commit_call || e->valid > r->valid_length) && client_extent_taken(in, e, r, granted))
@@ -145,10 +146,10 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     return 0;
 }
 
-/* Those of [first, end) that the response does not name are gone. */
+/* Drops the extents in [first, end) that the response does not name. */
 void client_extents_drop(struct client_inode *in, const struct rec_layout *l, uint32_t first, uint32_t end)
 {
-    struct wire_list rest = l->extents; /* by block, as ours are */
+    struct wire_list rest = l->extents; /* sorted by block, like ours */
     struct rec_extent r;
     bool more = wire_list_next(rec_extent_desc(), &rest, &r);
     uint32_t to = extent_place(in, first);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What all open files of one inode share: its layout and size, as the master told them and as writes of this process
- * have changed them. A layout is used for lease_ms from when it was asked for. While somebody reads, it is renewed
- * before that (the handle's tick), so readers do not wait.
+ * Fetches and applies the layout and size that all open files of one inode share, and merges them with the writes of
+ * this process. A layout is valid for lease_ms from when it was requested. While somebody reads, the tick renews it
+ * earlier, so readers do not wait.
  *
- * A response may be older than what we know, when it was asked for before a grant, commit or truncation of ours was
- * answered. "generation" counts those: a layout that was asked for under another generation is ignored and asked for
+ * A response may be older than what we know, if it was requested before a grant, commit or truncation of ours got its
+ * response. "generation" counts those: a layout that was requested under another generation is ignored and requested
  * again.
  */
 #include <errno.h>
@@ -18,7 +18,7 @@
 
 #define LEASE_MIN_MS   200
 #define LAYOUT_TIME_MS 3000
-#define ALONE_MS       5000 /* the layout of a read-only file is used on when no master answers */
+#define ALONE_MS       5000 /* a read-only file's layout stays valid for this long when no master responds */
 
 /* ---- layouts ------------------------------------------------------------------------------------------------------------- */
 
@@ -39,7 +39,8 @@ static int set_inline(struct client_inode *in, struct text data)
     return 0;
 }
 
-/* The later epoch is that of a grant whose response is on its way to us: only that says whether what we wrote is content still. */
+/* Returns whether r's later epoch comes from our grant in flight. Only that grant's response says whether our writes
+ * are still valid. */
 static bool awaits_grant_response(const struct client_inode *in, const struct rec_extent *r)
 {
     const struct client_extent *e = client_extent_find(in, r->block);
@@ -61,7 +62,8 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     in->layout.flags = l->flags;
     in->layout.marks = l->marks;
     in->layout.size_limit = l->size_limit;
-    /* The content goes or went to block 0 here. Until our commit, the master names the inline content alone. */
+    /* We are moving the content to block 0, or have moved it. Until our commit, the master names only the inline
+     * content. */
     bool converted = l->inline_data.n && in->layout.extent_count &&
                      (in->pending.converting || (!in->layout.inline_data && client_inode_dirty(in)));
     uint32_t end = l->next_block ? l->next_block : UINT32_MAX;
@@ -90,7 +92,7 @@ static uint64_t end_of_writes(struct client_inode *in)
         if (io->gathered || io->request->op == CURVINE_WRITE)
             end = max(end, io->end);
     }
-    return min(end, in->pending.size_next); /* a write that has failed no longer counts there */
+    return min(end, in->pending.size_next); /* size_next no longer counts a failed write */
 }
 
 void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr, uint32_t lease_ms, uint64_t sent_ns)
@@ -132,7 +134,7 @@ bool client_layout_ready(struct client_inode *in, uint32_t block)
     return clock_ns() < in->layout.until_ns && (!in->layout.next_known || block < in->layout.known_end);
 }
 
-/* The listener hears of a change whose notice was missed, or has overtaken an earlier answer. */
+/* Notifies the listener of a change whose notice was missed, or has overtaken an earlier response. */
 static void check_version(struct client_inode *in, const struct curvine_attr *attr, uint64_t sent_ns)
 {
     struct client_notices *s = &in->cv->notices;
@@ -172,7 +174,8 @@ static void on_layout(struct client_master_call *m, int result)
     in->layout.call = NULL;
     if (result < 0 && !client_worker_error(result))
         client_layout_set_missed(in, false);
-    /* Readers of a file that others can change wait, and the tick asks again: perhaps only we are cut off. */
+    /* Readers of a file that others can change keep waiting, and the tick retries: perhaps only we have lost the
+     * masters. */
     bool alone = result < 0 && client_worker_error(result) && in->cv->state != CLIENT_CLOSING;
     if (alone && in->layout.until_ns && in->layout.flags & LAYOUT_READ_ONLY)
         in->layout.until_ns = clock_ns() + ALONE_MS * NS_PER_MS;
@@ -180,7 +183,7 @@ static void on_layout(struct client_master_call *m, int result)
         client_io_wake_error(&in->layout.waiting, result);
     else if (!alone || client_layout_ready(in, 0))
         client_io_wake(&in->layout.waiting);
-    if (in->layout.noticed_ns >= sent_ns) /* good for those who waited, so that a busy writer cannot starve them */
+    if (in->layout.noticed_ns >= sent_ns) /* the waiters have used it, so a busy writer cannot starve them */
         client_layout_expire(in);
     if (result == 0 && in->layout.missed)
         client_layout_want(in, 0, UINT64_MAX);
@@ -193,7 +196,7 @@ void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadli
         return;
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return; /* the next tick or the deadline */
+        return; /* the next tick retries, or the deadline ends the wait */
     m->user = in;
     in->layout.call = m;
     client_inode_ref(in);
@@ -206,9 +209,9 @@ void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadli
                        min(deadline_ns, clock_ns() + LAYOUT_TIME_MS * NS_PER_MS), on_layout);
 }
 
-/* ---- attributes in answers ---------------------------------------------------------------------------------------------------- */
+/* ---- attributes in responses ---- */
 
-/* While it is written a gap may still count as data: its worker is asked before the commit. */
+/* Estimates st_blocks. During writing a gap may still count as data: its worker counts the holes before the commit. */
 static uint64_t client_blocks(const struct client_inode *in)
 {
     uint64_t bytes = in->layout.allocated_bytes + in->layout.fresh_bytes;
@@ -219,7 +222,8 @@ static uint64_t client_blocks(const struct client_inode *in)
     return (bytes + client_size(in) - in->layout.size + 511) / 512;
 }
 
-/* Of an inode that is written here: the master does not know everything yet, or the response is older than our commit. */
+/* Corrects the attributes of an inode that is written here, if the master lacks our writes or the response is older
+ * than our commit. */
 void client_attr_patch(struct curvine *cv, struct curvine_attr *attr, uint64_t index)
 {
     struct client_inode *in = attr->inode && cv->content->inodes.count ? client_inode_find(cv, attr->inode) : NULL;

@@ -16,7 +16,7 @@
 struct mark {
     struct client_master_call call;
     struct client_inode *in;
-    uint64_t worker; /* the first */
+    uint64_t worker; /* the first of the marked workers, for the log */
     void (*done)(struct client_inode *in, bool refused, void *user);
     void *user;
 };

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file that was opened with CURVINE_ONE_STATE delivers bytes only if nobody has overwritten or cut it since. The master counts such
- * changes (meta/lease/meta_overwrite.h), and lets them begin only after we have seen its notice, or our lease has ended. So under a lease the
- * check after each read costs no message. Without one, the read waits for a layout that was asked for after it.
+ * A file that was opened with CURVINE_ONE_STATE delivers bytes only if nobody has overwritten or truncated it since.
+ * The master counts such changes (meta/lease/meta_overwrite.h), and lets them begin only after we have received its
+ * notice, or our lease has ended. So under a lease the check after each read costs no message. Without one, the read
+ * waits for a layout that was requested after it.
  *
- * A writer pays one grant for the first overwrite of its turn.
+ * A writer pays one grant for the first overwrite under each write lease.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -30,13 +31,14 @@ int client_state_check(const struct curvine_file *f)
         return 0;
     const struct client_overwrites *o = &f->inode->overwrites;
     const uint64_t now = clock_ns();
-    const bool leased = now < f->cv->notices.until_ns && now < o->until_ns; /* first: a new lease follows its count */
+    /* Read first: the count is stored before its lease. */
+    const bool leased = now < f->cv->notices.until_ns && now < o->until_ns;
     if (o->reported != f->state.reported || o->here != f->state.here)
         return -CV_FILE_CHANGED;
     return leased ? 0 : -EAGAIN;
 }
 
-static void confirm(struct client_io *io)
+static void confirm_unchanged(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     const int result = io->error ?: io->request->result, r = client_state_check(io->request->file);
@@ -45,7 +47,7 @@ static void confirm(struct client_io *io)
     if (r == 0 || io->error || in->overwrites.requested_ns > io->read_ns)
         return client_io_finish(io, result);
     client_layout_want(in, 0, io->deadline_ns);
-    client_io_wait(io, &in->layout.waiting, confirm);
+    client_io_wait(io, &in->layout.waiting, confirm_unchanged);
 }
 
 void client_state_finish(struct client_io *io, int result)
@@ -57,6 +59,6 @@ void client_state_finish(struct client_io *io, int result)
     if (io->expired || result == -CV_CANCELLED)
         io->error = result < 0 ? result : -CV_DEADLINE;
     else
-        io->error = 0; /* a truncation may explain it */
-    confirm(io);
+        io->error = 0; /* a truncation may explain the error */
+    confirm_unchanged(io);
 }

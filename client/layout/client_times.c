@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Modification times of files that are written here. A write sets mtime and ctime to now, but the master hears of it
+ * Modification times of files that are written here. A write sets mtime and ctime to now, but the master learns of it
  * with the next commit, up to a second later. Until then this file keeps the times, for stat and for the commit.
  *
  * Somebody may set mtime between the write and its commit, as tar, cp -p and rsync do. A mount keeps that for the commit
