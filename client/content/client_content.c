@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The top of the content half. An operation may begin on any thread; the loop carries it out, and it ends with its result or at
- * its deadline. This file dispatches operations, moves inodes on when something has ended, and runs the tick.
+ * Dispatches operations on open files to the read and write paths, applies notices to them, and runs the tick. An
+ * operation may begin on any thread. The loop carries it out, and it ends with its result or at its deadline.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -13,10 +13,10 @@
 #include "client/rpc/client_query.h"
 
 #define DEFAULT_MEMORY  (128ull << 20)
-#define TICK_INODES     10000u      /* each so many lengthen the pause between ticks */
+#define TICK_INODES     10000u      /* each this many inodes lengthen the pause between ticks */
 #define TICK_PAUSES_MAX UINT64_C(6) /* of CLIENT_TICK_MS; leases must be renewed in time */
 
-/* Soon: what is in flight for it is called back, and ends it when the last of it has. */
+/* Fails the operation. Its calls in flight are cancelled, and it ends when the last of them has. */
 static void io_give_up(struct client_io *io, int error)
 {
     if (!io->error)
@@ -57,7 +57,8 @@ static bool writes_without_lock(const struct curvine_request *q)
            (f->lock_lost || clock_ns() > client_locks_until_ns(f->cv));
 }
 
-/* The master has asked for O_APPEND at the open, but fcntl(2), mmap(2) and fallocate(2) get around that. */
+/* The master has required O_APPEND at the open of an append-only file, but fcntl(2), mmap(2) and fallocate(2) get
+ * around that. */
 static bool overwrites(const struct curvine_request *q)
 {
     return (q->op == CURVINE_WRITE && q->flags == CURVINE_WRITE_AT_OFFSET) ||
@@ -69,7 +70,7 @@ static bool uses_content(const struct curvine_request *q)
     return q->op == CURVINE_READ || q->op == CURVINE_WRITE || q->op == CURVINE_ALLOCATE || q->op == CURVINE_SEEK;
 }
 
-/* READ and SEEK must find what was gathered. */
+/* READ and SEEK must see gathered writes. */
 static void read_or_seek(struct client_io *io)
 {
     const struct curvine_request *q = io->request;
@@ -91,7 +92,7 @@ static void advise(struct client_io *io)
     }
 }
 
-/* False: the file is promoted. */
+/* Serves a request on a light file. Returns false if the file was promoted instead. */
 static bool ends_light(struct client_io *io)
 {
     if (!io->error && client_light_serve(io))
@@ -107,7 +108,7 @@ static void on_io(struct loop_job *job)
     if (f->is_light && ends_light(io))
         return client_io_end(io);
     io->inode = f->inode;
-    if (io->request->op == CURVINE_RELEASE && f->ahead_posted) { /* its job is behind us in the queue */
+    if (io->request->op == CURVINE_RELEASE && f->ahead_posted) { /* the read-ahead job is behind us in the queue */
         loop_post(io->cv->loop, job);
         return;
     }
@@ -218,7 +219,7 @@ static void missed_notices(struct curvine *cv)
         if (in->layout.missed)
             client_layout_want(in, 0, UINT64_MAX);
         client_write_lease_end(in);
-        if (!(in->layout.flags & LAYOUT_READ_ONLY)) /* a recall may be among them */
+        if (!(in->layout.flags & LAYOUT_READ_ONLY)) /* a recall may be among the missed notices */
             client_reopen_recalled(in);
     }
 }
@@ -235,17 +236,18 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
         client_overwrites_noticed(in);
-        if (in->layout.call && cv->notices.listener) /* its response may be older, and fill the kernel's pages again */
+        /* The pending layout may be older, and refill the kernel's pages. */
+        if (in->layout.call && cv->notices.listener)
             client_layout_set_missed(in, true);
         client_layout_expire(in);
     } else if (n->kind == NOTICE_WRITE_LEASE &&
-               (in = client_inode_get(cv, n->inode))) { /* also of a handle whose response we lack */
+               (in = client_inode_get(cv, n->inode))) { /* also for an open still in flight */
         client_write_lease_called(in, n->version == 1);
         client_inode_unref(in);
     }
 }
 
-/* Changes no longer wait for us, so nothing that we have cached of a writable file may be read. */
+/* Our lease has ended, so changes no longer wait for us. Nothing that we have cached of a writable file may be read. */
 static void forget_unleased(struct client_inode *in, uint64_t now)
 {
     struct client_notices *s = &in->cv->notices;
@@ -258,7 +260,8 @@ static void forget_unleased(struct client_inode *in, uint64_t now)
         s->listener->changed(s->listener, &n);
 }
 
-/* A writer may need the room of this file's blocks. Without a layout we would not hear of that. */
+/* Returns whether a writer may need the space of this file's blocks. Without a valid layout we would not learn of
+ * that. */
 static bool may_spill(const struct client_inode *in, uint64_t now)
 {
     const bool idle = now >= in->layout.until_ns && !in->layout.used && !in->layout.call;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Open files. The responses of OPEN and CREATE make them, RELEASE frees them. */
+/* Creates open files from the responses to OPEN and CREATE, from cached objects, and from a predecessor's state.
+ * RELEASE frees them. */
 #include "client/content/client_content.h"
 #include "client/rpc/client_query.h"
 
@@ -15,7 +16,8 @@
 
 /* ---- files ---------------------------------------------------------------------------------------------------------- */
 
-/* O_TRUNC: what was written before is gone. Otherwise the response is as old or as new as that of MSG layout. */
+/* Applies the layout of an open. With O_TRUNC, earlier writes are gone. Otherwise it counts like a response to MSG
+ * layout. */
 static int take_layout(struct client_inode *in, struct curvine_request *q, const struct rec_layout *l, uint64_t sent_ns)
 {
     bool first = list_empty(&in->open_files) && !in->layout.version;
@@ -45,7 +47,7 @@ void client_file_describe(struct curvine_file *f, struct curvine *cv, const stru
 }
 
 /* The file takes over a reference of the inode. */
-static void join(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
+static void add_to_inode(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                  const struct rec_layout *layout, bool overtaken)
 {
     if (overtaken)
@@ -88,7 +90,7 @@ static struct curvine_file *file_new(struct curvine *cv, struct curvine_request 
         return NULL;
     }
     client_file_describe(f, cv, o);
-    join(in, f, q, &o->layout, overtaken);
+    add_to_inode(in, f, q, &o->layout, overtaken);
     if ((o->flags & O_ACCMODE) == O_RDONLY)
         client_report_opened(cv, o->layout.attachment, o->attr.size);
     return f;
@@ -102,7 +104,7 @@ int client_file_new(struct curvine *cv, struct curvine_request *q, const struct 
     return r;
 }
 
-/* As if the leader had answered. */
+/* Fills in an OPEN request as if the leader had responded. */
 static void fill_open_result(const struct curvine *cv, const struct client_object *o, struct curvine_request *ret)
 {
     *ret = (struct curvine_request){.op = CURVINE_OPEN, .flags = o->flags, .lease_ms = cv->lease_ms, .attr = o->attr};
@@ -123,16 +125,16 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
     return f;
 }
 
-/* A ticket's layout may be older than that of another file. */
+/* A ticket's layout may be older than that of another open file. */
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o)
 {
     struct curvine_request q;
     fill_open_result(in->cv, o, &q);
     const bool overtaken = is_overtaken(in, &o->layout, o->opened_ns);
     if ((o->registers || list_empty(&in->open_files)) && take_layout(in, &q, &o->layout, o->opened_ns) < 0)
-        client_layout_expire(in); /* the leader will tell it */
+        client_layout_expire(in); /* fetch it from the leader */
     client_inode_ref(in);
-    join(in, f, &q, &o->layout, overtaken);
+    add_to_inode(in, f, &q, &o->layout, overtaken);
 }
 
 struct curvine_file *client_file_restore(struct curvine *cv, const struct resume_file *row)
@@ -182,7 +184,7 @@ bool client_file_needs_store(const struct curvine_file *f)
     return from_store && !at_hand;
 }
 
-/* ---- answers --------------------------------------------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 static void set_size(struct client_call *call, const void *body, uint32_t n)
 {
@@ -192,7 +194,7 @@ static void set_size(struct client_call *call, const void *body, uint32_t n)
     if (in && msg_setattr_response_decode(body, n, &a) == 0) {
         client_truncated(in, &q->attr, &a.layout);
         in->layout.index = max(in->layout.index, q->index);
-        if (in->layout.noticed_ns >= call->sent_ns) /* a later change may have overtaken this answer */
+        if (in->layout.noticed_ns >= call->sent_ns) /* a later change may have overtaken this response */
             client_layout_expire(in);
     }
 }
@@ -224,7 +226,7 @@ int client_on_response(struct client_call *call, const void *body, uint32_t n)
     return 0;
 }
 
-/* ---- handles nobody has --------------------------------------------------------------------------------------------------------- */
+/* ---- handles that nobody waits for ---- */
 
 void client_on_late_response(const struct rpc_frame *f, void *user)
 {
@@ -257,5 +259,5 @@ uint64_t curvine_file_size(const struct curvine_file *file)
     if (file->is_light)
         return file->light->object.attr.size;
     return max(client_size(file->inode),
-               file->state.checked ? file->state.size : 0); /* a cut is an error, not the end */
+               file->state.checked ? file->state.size : 0); /* a truncation is an error, not EOF */
 }

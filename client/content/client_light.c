@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of light files (core/client_inode.h), and their promotion. An inode has light files or full state, never both: a file does
- * not enter beside full state, and new full state adopts all that are there. So to promote a file is to get its inode.
+ * The table of light files (core/client_inode.h), and their promotion to ordinary files. An inode has light files or a
+ * client_inode, never both: no light file is added beside a client_inode, and a new client_inode adopts all that exist.
+ * So client_inode_get() promotes a file.
  *
  * An opener reads its shard's stamp before it looks at the catalog. The loop changes the catalog first, and the stamp after that.
  * So either the opener sees the change, or the loop finds its file.
@@ -27,12 +28,12 @@
 struct client_lights {
     struct curvine *cv;
     struct shard {
-        _Alignas(64) pthread_mutex_t lock; /* guards the shard, and of its files `content` and changes of is_light */
+        _Alignas(64) pthread_mutex_t lock; /* guards the shard, and its files' `content` and changes of is_light */
         struct link_table files;
         struct list by_age;
         _Atomic uint64_t stamp;
     } shards[SHARDS];
-    _Atomic uint64_t bytes; /* of contents */
+    _Atomic uint64_t bytes; /* of all contents */
     _Atomic bool is_watched, is_posted;
     struct loop_job watch_job;
     _Atomic uint64_t opens, promotions;
@@ -62,7 +63,8 @@ void client_light_content_free(struct curvine *cv, struct client_bytes *b)
     client_bytes_unref(b);
 }
 
-/* A change of a writable file waits for our recall, and that promotes it. But it waits only while the lease lasts. */
+/* A change of a writable file waits for our recall, which promotes the file. But it waits only while the lease
+ * lasts. */
 static bool is_leased(const struct client_light *l, uint64_t now_ns)
 {
     return l->object.layout.flags & LAYOUT_READ_ONLY || now_ns < l->file.cv->notices.until_ns;
@@ -230,10 +232,10 @@ void client_lights_changed(struct curvine *cv, uint64_t inode)
     const bool has_some = link_table_find(&s->files, inode);
     pthread_mutex_unlock(&s->lock);
     if (has_some)
-        (void)promote(cv, inode); /* or the tick does */
+        (void)promote(cv, inode); /* after an error the tick retries */
 }
 
-/* Returns whether younger ones are left. */
+/* Promotes the files that were opened before before_ns. Returns whether light files remain. */
 static bool promote_older(struct curvine *cv, struct shard *s, uint64_t before_ns)
 {
     for (;;) {
@@ -267,7 +269,7 @@ bool client_lights_tick(struct curvine *cv, uint64_t now_ns)
     const bool has_expired = cv->notices.offered && now_ns >= cv->notices.until_ns;
     const uint64_t before_ns = has_expired ? now_ns : now_ns - min(now_ns, CATALOG_REGISTER_MS * NS_PER_MS);
     bool some = false;
-    if (has_expired) /* reads that still saw the lease end first */
+    if (has_expired) /* reads that still saw the lease must end first */
         client_lights_await_endings(cv);
     all->is_watched = false;
     for (struct shard *s = all->shards; s < all->shards + SHARDS; s++)

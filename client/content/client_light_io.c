@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a light file does by itself: READ, RELEASE, and what means nothing to it. Any thread. */
+/* The operations that a light file serves without the control loop: READ, RELEASE, and some advice. Any thread. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,7 +10,7 @@
 struct light_read {
     struct client_light_fetch fetch;
     struct client_io *io;
-    struct client_bytes *content; /* NULL: it goes straight into the request's buffer */
+    struct client_bytes *content; /* NULL: the data goes straight into the request's buffer */
 };
 
 static uint32_t length_of(const struct curvine_request *q)
@@ -27,7 +27,7 @@ static void set_result(struct client_io *io, uint64_t inode, int result)
 
 /* ---- at once ---- */
 
-/* Errors: -EAGAIN it has no content. */
+/* Errors: -EAGAIN the content is not in memory. */
 static int use_content(struct curvine_request *q)
 {
     struct client_bytes *content = client_light_content(q->file);
@@ -76,7 +76,8 @@ bool client_light_serve(struct client_io *io)
 
 /* ---- by a worker ---- */
 
-/* Only a replaced object is final. For all other errors the general path knows more: other workers, a newer layout, pauses. */
+/* Only the error of a replaced object is final. Other errors go to the general path, which can try other workers, a
+ * newer layout and pauses. */
 static void end_read(struct light_read *r, int result)
 {
     struct client_io *io = r->io;
@@ -117,7 +118,7 @@ static struct rec_block block_of(const struct client_object *o)
                               .attachment = o->layout.attachment};
 }
 
-/* Without memory for all of it, the first read takes only its own bytes. */
+/* The first read fetches the whole object, or only its own bytes if memory is lacking. */
 bool client_light_read(struct client_io *io)
 {
     struct curvine_request *q = io->request;
