@@ -10,23 +10,26 @@
  *                   |<------- window ---------->|
  *
  * A worker is asked by block_fill with BLOCK_AHEAD. Each call becomes one range request to the under file system, of a
- * sixteenth of the window and 1 to 4 MiB, or 8 MiB in the widest windows. So a reader has at least 16 ranges on their way from its
- * first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are on their way, the next ones
+ * sixteenth of the window and 1 to 4 MiB, or 8 MiB in the widest windows. So a reader has at least 16 ranges in flight from its
+ * first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are in flight, the next ones
  * are a quarter of their window.
  *
  * The limit of a file's windows and guesses follows the store and the readers. If a reader has waited while a range was fetched,
- * the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and lowers the limit. The worker's
+ * the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and lowers the
+ * limit. The worker's
  * queue decides how many of the ranges run at once, as it does for cv load.
  *
  * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count together here,
- * because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps gets the *rest* of the file:
+ * because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps gets the
+ * *rest* of the file:
  *
  *      32 times all that was read   if the longest stretch without a gap is a quarter of that, and a 256th of the file
  *      8 times that stretch         otherwise, if the stretch is a 64th of the file
  *
  * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip).
  *
- * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much as it has read.
+ * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much
+ * as it has read.
  *
  * Both guesses need a file of 16 MiB or more. A pattern is followed up to 32 ranges ahead.
  *
@@ -46,14 +49,14 @@
 
 #define AHEAD_FIRST  (512u << 10)
 #define AHEAD_RATIO  4
-#define RANGES       16 /* of a window */
+#define RANGES       16 /* ranges in a window */
 #define CROWD_CALLS  32u
 #define CROWD_RANGES 4
 #define RANGE_BYTES  (4u << 20)
 #define RANGE_WIDE   (8u << 20)
 #define WIDE_BYTES   (512u << 20) /* a window of this size has wide ranges */
-#define EXTRA_RATIO  7u           /* extra_bytes is at most so many times the first limit */
-#define CACHE_PART   8u           /* of a worker's cache may be one window */
+#define EXTRA_RATIO  7u           /* extra_bytes is at most this many times the first limit */
+#define CACHE_PART   8u           /* a window takes at most this fraction of a worker's cache */
 #define QUEUED_NS    (2 * NS_PER_S)
 #define JUMP_BYTES   (4u << 20)
 #define FOOTER_BYTES (64u << 10)
@@ -62,12 +65,12 @@
 #define REST_RATIO   8u
 #define DENSE_PART   256u
 #define DENSE_RATIO  32u
-#define GUESS_CALLS  48u          /* without extra_bytes */
-#define SPLIT_LEAST  (128u << 10) /* of the kernel's requests: the size depends on its version and settings */
+#define GUESS_CALLS  48u          /* guesses in flight, without extra_bytes */
+#define SPLIT_LEAST  (128u << 10) /* the size of the kernel's requests depends on its version and settings */
 #define SPLIT_MOST   (1u << 20)
 #define SPLIT_NONE   1u
 #define SPLIT_READS  3u
-#define STRIDE_BYTES (32u << 10) /* smaller reads are not followed */
+#define STRIDE_BYTES (32u << 10) /* smaller reads do not count for a pattern */
 #define FILL_MS      30000
 #define OPEN_MS      5000
 #define REFILL_BYTES (4u << 20) /* a full share is topped up in such steps, not after each read */
@@ -90,7 +93,7 @@ static uint64_t range_bytes(uint64_t window)
                                 : min(max(window / RANGES, (uint64_t)CLIENT_FILL_BYTES), (uint64_t)RANGE_BYTES);
 }
 
-/* How many bytes of the rest this reader may ask for. */
+/* Returns how many bytes of the rest of the file this reader may prefetch. */
 static uint64_t rest_earned(const struct curvine_file *f)
 {
     const struct client_ahead *a = &f->inode->ahead;
@@ -120,7 +123,8 @@ static void note_coverage(struct curvine_file *f, uint64_t offset, uint64_t end,
         client_ahead_post(f);
 }
 
-/* A read of so many bytes has jumped. A stretch that has reached the file's end says nothing about the size of reads. */
+/* Notes a jump, and whether the previous jump's first read was continued. A run that reached the file's end says
+ * nothing about that. */
 static void note_split(struct curvine_file *f, uint64_t bytes)
 {
     const uint64_t first = get(&f->first_bytes);
@@ -130,7 +134,8 @@ static void note_split(struct curvine_file *f, uint64_t bytes)
     set(&f->first_bytes, bytes);
 }
 
-/* Several threads may read one file: then began and next may belong to different ones. So only bytes that were read widen the window. */
+/* Several threads may read one file, and `began` and `next` may then belong to different ones. So only bytes that were
+ * read widen the window. */
 bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
 {
     uint64_t next = get(&f->next), window = get(&f->window), began = get(&f->began);
@@ -174,7 +179,7 @@ struct ahead_call {
     struct client_local_call call;
     struct client_block *block;
     uint64_t chunks, began_ns;
-    uint32_t misses; /* of the inode, when the call began */
+    uint32_t misses; /* client_ahead.misses when the call began */
     bool guess;
 };
 
@@ -194,7 +199,7 @@ static void call_end(struct ahead_call *a)
     client_inode_unref(in);
 }
 
-/* Is what we have open of the block still what its layout says? */
+/* Does the open block still have the version and epoch of the layout? */
 static bool is_current(const struct client_block *b)
 {
     const struct client_extent *e = client_extent_find(b->inode, b->index);
@@ -218,7 +223,7 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
     call_end(a);
 }
 
-/* The worker's weight is the size of its cache in GiB. */
+/* Adapts extra_bytes to how a fill went. The worker's weight is the size of its cache in GiB. */
 static void adapt_limit(const struct ahead_call *a, int result, const struct rpc_frame *f)
 {
     struct client_ahead *ahead = &a->block->inode->ahead;
@@ -234,7 +239,7 @@ static void adapt_limit(const struct ahead_call *a, int result, const struct rpc
     set(&ahead->extra_bytes, min(extra, min(first * EXTRA_RATIO, part - min(part, first))));
 }
 
-/* A block that a reader has open already is looked at again, so that it reads on without asking. */
+/* A block that is already open is opened again after the fill, so that its reader continues without a request. */
 static void on_filled(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct ahead_call *a = container_of(call, struct ahead_call, call.rpc);
@@ -245,10 +250,10 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
     a->call.rpc.done = on_opened;
     if (result < 0 || b->busy || !is_requested(a) ||
         client_block_open(b, &a->call, clock_ns() + OPEN_MS * NS_PER_MS) < 0)
-        call_end(a); /* who opens it next sees what is there */
+        call_end(a); /* the next open of the block finds the new chunks */
 }
 
-/* Ask for chunks of a block. Returns false: not now. */
+/* Asks the worker to fetch chunks of a block. Returns false if that is not possible now. */
 static bool request_chunks(struct client_inode *in, struct client_worker *w, uint32_t index, uint32_t first,
                            uint32_t count, bool guess)
 {
@@ -302,7 +307,8 @@ void client_ahead_leave(struct curvine_file *f)
     f->reader_second = 0;
 }
 
-/* Readers are those of this second and the last. They share half of the cache: its oldest chunks go first, also unread ones. */
+/* The readers of this second and the last share half of the cache. Only half, since the oldest chunks are dropped
+ * first, even unread ones. */
 uint64_t client_ahead_share(struct curvine_file *f)
 {
     struct client_content *c = f->cv->content;
@@ -327,7 +333,7 @@ static uint64_t next_range_bytes(const struct curvine *cv, uint64_t window)
     return range_bytes(is_crowded ? window * (RANGES / CROWD_RANGES) : window);
 }
 
-/* At a worker: the next range. Returns how far it got, 0: no further now. */
+/* Has a worker fetch the range. Returns how many bytes that covers; 0: none for now. */
 static uint64_t ahead_at_worker(struct client_inode *in, struct client_worker *w, const struct client_seg *s,
                                 bool guess)
 {
@@ -337,7 +343,7 @@ static uint64_t ahead_at_worker(struct client_inode *in, struct client_worker *w
                : 0;
 }
 
-/* From another host: into memory. */
+/* Fetches the range from another host into memory. */
 static uint64_t ahead_in_memory(struct client_inode *in, const struct client_seg *s, uint64_t window)
 {
     uint64_t deadline_ns = clock_ns() + in->cv->options.timeout_ms * NS_PER_MS;
@@ -384,14 +390,14 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
         if (s.kind == SEG_MISS) {
             struct client_worker *w = client_block_local(in, s.block);
             if (w && at + n > end && end < size)
-                return; /* a whole range at a time */
+                return; /* request only whole ranges */
             const uint64_t share = w ? 0 : client_ahead_share(f);
             if (!w && at >= from + share) {
                 set(&f->ahead_due, at - share + min(share / 4, (uint64_t)REFILL_BYTES));
                 return ahead_at_owners(f, at, min(end, from + window_at_owners(f)));
             }
             if (!w && client_copy_request(in, s.block, s.offset))
-                return; /* the next read goes on here */
+                return; /* the next read continues here */
             n = w ? ahead_at_worker(in, w, &s, false) : ahead_in_memory(in, &s, min(window, share));
         }
         if (n == 0)
@@ -403,7 +409,8 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
 
 /* ---- guesses ---- */
 
-/* Asks the worker that would serve the read. Returns how far it got from at, 0: no further now. */
+/* Has the worker that would serve a read at `at` fetch the range. Returns how many bytes that covers; 0: none for
+ * now. */
 static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
 {
     uint64_t owners[CLIENT_OWNERS_MAX];
@@ -449,7 +456,8 @@ static void earn_rest(struct curvine_file *f)
     fetch_rest(f->inode);
 }
 
-/* At first only a request of the largest size counts as split. At a round offset, the program itself has probably chosen that size. */
+/* Returns whether the kernel has probably split a longer read. Without history, only a request of the largest size
+ * counts, and not at a round offset, where the program itself has probably chosen that size. */
 static bool is_split(const struct curvine_file *f)
 {
     const uint64_t first = get(&f->first_bytes), split = get(&f->split_bytes);
@@ -498,7 +506,8 @@ void client_ahead_job(struct loop_job *job)
 
 /* ---- advice ---------------------------------------------------------------------------------------------------------------- */
 
-/* Like a window that the program has placed. What finds no room is left to the read. Returns a block to wait for, or NULL. */
+/* Prefetches the range that the program has advised. Parts that do not fit are left to the read. Returns a block to
+ * wait for, or NULL. */
 static struct client_block *fetch_range(struct client_inode *in, uint64_t from, uint64_t end)
 {
     for (uint64_t at = from, n = 1; at < end && n && client_layout_ready(in, (uint32_t)(at >> in->layout.shift));

@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Blocks on a worker of this host: the descriptors of its files, which chunks of them may be read, and how missing ones
+ * Reads blocks from a worker of this host by descriptor. Tracks the descriptors of its files, which chunks of them may
+ * be read, and how missing ones
  * are fetched.
  *
  *      need chunks --block_open--> there? ----------------------------------------> wake
  *                                   no: --block_fill--> filled --block_open--> wake
  *
  * After every fill the block is opened again: the file may have been replaced meanwhile (evicted and fetched again),
- * and only the response of block_open says which chunks of our descriptor may be read. A descriptor stays good for its
+ * and only the response of block_open says which chunks of our descriptor may be read. A descriptor stays valid for its
  * version and epoch. When the worker cannot serve us this way, the block is read like one of another host for a second.
  *
- * A worker may reuse the files of an ended session. So a client that has heard of no master for session_timeout_ms reads by message. On tmpfs,
- * touching a mapped hole allocates a page of zeros, which hides damage. So we read in place only if the kernel says that all pages are there.
+ * A worker may reuse the files of an ended session. So a client without contact to a master for session_timeout_ms
+ * reads by message. On tmpfs,
+ * touching a mapped hole allocates a page of zeros, which hides damage. So we read in place only if the kernel says
+ * that all pages are there.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -48,7 +51,7 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
         notify_worker(w); /* otherwise the next sweep does */
 }
 
-/* What was evicted takes space at the worker until it hears that we have closed it. */
+/* An evicted file takes space at the worker until we report that we have closed it. */
 static void notify_worker(struct client_worker *w)
 {
     struct msg_block_release m;
@@ -72,8 +75,8 @@ bool client_backings_sweep(struct curvine *cv)
     return some;
 }
 
-/* Mapped to the block's end, behind the file's too: who reads looks at file_end. A file that cannot be mapped is read by
- * its descriptor. */
+/* Maps up to the block's end, which may lie beyond the file's end, so readers must check file_end. A file that cannot
+ * be mapped is read by its descriptor. */
 static struct client_map *map_new(struct client_backing *backing, uint64_t fd_offset, uint32_t n)
 {
     struct client_map *m = calloc(1, sizeof(*m));
@@ -91,7 +94,7 @@ static struct client_map *map_new(struct client_backing *backing, uint64_t fd_of
     return m;
 }
 
-static void let_go(struct client_block *b)
+static void unmap_block(struct client_block *b)
 {
     pthread_rwlock_wrlock(&b->inode->lock);
     struct client_map *m = take(b->map);
@@ -101,7 +104,7 @@ static void let_go(struct client_block *b)
     client_map_unref(m);
 }
 
-/* It closes a quarter of the share at a time, since a sweep visits every file. */
+/* Closes a quarter of the share at a time, since a sweep visits every file. */
 bool client_backings_make_space(struct curvine *cv)
 {
     descriptors_refresh();
@@ -116,7 +119,7 @@ bool client_backings_make_space(struct curvine *cv)
         if (!b->map || b->busy || b->ahead_calls)
             continue;
         const struct client_backing *backing = b->map->backing;
-        let_go(b);
+        unmap_block(b);
         missing -= backing->refs == 1;
     }
     client_backings_sweep(cv);
@@ -243,7 +246,7 @@ static void call_ended(struct client_block *b, int error)
     client_inode_unref(in);
 }
 
-/* Read it like that of another host for a while. */
+/* After a failure the block is read like one of another host for a while. */
 static void call_failed(struct client_block *b, int result)
 {
     if (result == -CV_STALE_EPOCH)
@@ -259,7 +262,7 @@ static uint64_t attempt_deadline(uint64_t deadline_ns)
     return min(deadline_ns, now + max(left / 2, CALL_MIN_NS));
 }
 
-/* A file of that worker in which the block may be, so that no descriptor is sent again. */
+/* Returns an open file of that worker that may hold the block, so that its descriptor need not be sent again. */
 static struct client_backing *likely_file(const struct client_block *b, const struct client_worker *w)
 {
     const struct client_inode *in = b->inode;
@@ -292,7 +295,7 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
     return 0;
 }
 
-/* b is what the response says from now on. */
+/* Applies the response of block_open to b. */
 static int take_response(struct client_block *b, const struct client_local_call *c,
                          const struct msg_block_open_response *a, struct client_backing *backing, int generations_fd)
 {
@@ -357,19 +360,19 @@ void client_block_distrust(struct client_inode *in, uint32_t index)
     if (!b)
         return;
     if (b->map)
-        let_go(b);
+        unmap_block(b);
     b->remote_until_ns = b->verify_until_ns = clock_ns() + REMOTE_MS * NS_PER_MS;
 }
 
-/* The worker has no room: what it evicted is free only when nobody has the file open. Let go of everything but what is in
- * use this moment; it is opened again when it is read again. */
-static void give_back(struct curvine *cv, const struct client_worker *w, const struct client_block *refused)
+/* The worker has no free space, and evicted files free theirs only when nobody has them open. Unmaps all its blocks
+ * that are not in use now. The next read opens them again. */
+static void unmap_idle_blocks(struct curvine *cv, const struct client_worker *w, const struct client_block *refused)
 {
     list_for_each (e, &cv->content->blocks) {
         struct client_block *b = list_entry(e, struct client_block, lru);
         if (!b->map || b->map->backing->holds != &w->holds || (b->busy && b != refused) || b->ahead_calls)
             continue;
-        let_go(b);
+        unmap_block(b);
     }
     client_backings_sweep(cv);
 }
@@ -379,7 +382,7 @@ void client_blocks_let_go(struct curvine *cv)
     list_for_each (e, &cv->content->blocks) {
         struct client_block *b = list_entry(e, struct client_block, lru);
         if (b->map)
-            let_go(b);
+            unmap_block(b);
     }
     client_backings_sweep(cv);
 }
@@ -388,11 +391,12 @@ void client_blocks_let_go_of(struct client_inode *in)
 {
     for (uint32_t i = 0; i < in->block_count; i++)
         if (in->blocks[i]->map)
-            let_go(in->blocks[i]);
+            unmap_block(in->blocks[i]);
 }
 
-/* The read of an open only checks the object. A large file is often read from its end, so its open does not wait for the first chunk. */
-static bool only_checks(const struct client_io *io)
+/* The read at an open only checks the object. A large file is often read from its end, so its open does not wait for
+ * the first chunk. */
+static bool only_checks_object(const struct client_io *io)
 {
     return io->request->flags == CLIENT_READ_FIRST && io->inode->layout.flags & LAYOUT_PREFETCH;
 }
@@ -411,11 +415,11 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
     if (result == -EINPROGRESS) {
         list_for_each (e, &b->waiting) {
             struct client_io *io = list_entry(e, struct client_io, link);
-            io->position = only_checks(io) ? io->end : io->position;
+            io->position = only_checks_object(io) ? io->end : io->position;
         }
         return call_ended(b, 0);
     }
-    if (result == -CV_STORE_WORKS) { /* the readers wait for the rest by messages */
+    if (result == -CV_STORE_WORKS) { /* the readers continue by message */
         client_io_extend_all(&b->waiting, clock_ns());
         return call_failed(b, result);
     }
@@ -424,7 +428,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
         return call_ended(b, 0);
     }
     if (result == -CV_NO_SPACE)
-        give_back(b->inode->cv, b->call.worker, b);
+        unmap_idle_blocks(b->inode->cv, b->call.worker, b);
     if (result == 0)
         open_block(b);
     else if (client_worker_error(result) || result == -CV_NO_SPACE || result == -CV_STALE_EPOCH || result == -ESTALE ||
@@ -441,7 +445,8 @@ static void fill_block(struct client_block *b, uint64_t missing)
         call_failed(b, 0);
         return;
     }
-    /* Only neighbours: readers far apart do not want what lies between them. The others go on by messages. */
+    /* Fill only adjacent chunks: distant readers do not need what lies between them. The other readers continue by
+     * message. */
     missing &= ~(b->need + (missing & -missing));
     b->filled = missing;
     unsigned first = (unsigned)__builtin_ctzll(missing), last = 63u - (unsigned)__builtin_clzll(missing);
@@ -451,13 +456,13 @@ static void fill_block(struct client_block *b, uint64_t missing)
     m.flags |= BLOCK_PATIENT;
     const struct client_io *io = list_empty(&b->waiting) ? NULL : list_entry(b->waiting.next, struct client_io, link);
     if (io)
-        m.flags |= io->jumped ? BLOCK_RANDOM : only_checks(io) ? BLOCK_CHECK_ONLY : 0;
+        m.flags |= io->jumped ? BLOCK_RANDOM : only_checks_object(io) ? BLOCK_CHECK_ONLY : 0;
     client_block_desc(b->inode, b->index, &m.block);
     b->call.rpc.done = on_filled;
     rpc_client_call(conn, &b->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, attempt_deadline(b->deadline_ns));
 }
 
-/* Read-ahead has asked for the chunks of such reads, so they lose nothing if they wait one after the other. */
+/* Read-ahead has requested the chunks of sequential reads, so they lose nothing if they wait one after the other. */
 static bool all_read_in_sequence(const struct client_block *b)
 {
     list_for_each (e, &b->waiting)
@@ -493,7 +498,7 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
         fill_block(b, missing);
     else if (!(missing & b->filled) && all_read_in_sequence(b))
         wake_for_next_fill(b);
-    else /* gone again, since the disk is too small; or the readers are far apart */
+    else /* evicted again, since the disk is too small; or the readers are far apart */
         call_failed(b, 0);
 }
 

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Host copies (docs/operating/sizing.md). Before the first read of a clean block that another host owns, the worker of this host
- * is asked whether it keeps a copy. If it does, it is read as if it were the owner. Otherwise the owner is read, and may still send
- * us home when many hosts read the block. Whatever goes wrong at home, the owner is next.
+ * Host copies (docs/operating/sizing.md). Before the first read of a clean block that another host owns, the worker of
+ * this host (the *home* worker) is asked whether it keeps a copy. If it does, it is read as if it were the owner.
+ * Otherwise the owner is read, and may still redirect us to the home worker when many hosts read the block. After any
+ * error at the home worker, the owner is read.
  */
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
 
-#define UNREQUESTED_MS 10000 /* a worker that is older, or too slow */
+#define UNREQUESTED_MS 10000 /* an older or too slow worker is not asked for this long */
 
 struct client_worker *client_copy_worker(struct curvine *cv)
 {

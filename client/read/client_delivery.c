@@ -9,7 +9,7 @@
 #include "client/cache/client_stamp.h"
 #include "client/read/client_read.h"
 
-#define COPIES_MAX 8 /* so a long read does not keep the cache's memory */
+#define COPIES_MAX 8 /* so that a long read does not pin the cache's memory */
 static_assert(2 * COPIES_MAX < CLIENT_VECTOR_MAX, "parts of the buffer may lie between them");
 
 struct client_delivery {
@@ -126,7 +126,8 @@ void client_read_deliver(struct curvine *cv, struct curvine_request *q,
     struct client_io *io = io_of(q);
     if (q->result < 0)
         return client_delivery_drop(io);
-    if (!loop_is_here(cv->loop) || !delivery_of(io, (uint64_t)q->result)) /* a light file ends elsewhere */
+    /* A read of a light file ends on another thread. */
+    if (!loop_is_here(cv->loop) || !delivery_of(io, (uint64_t)q->result))
         return use(q, &(struct iovec){q->buffer, (size_t)q->result}, 1);
     struct client_delivery *d = take(io->delivery);
     d->task = (struct client_task){run_use};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One block for curvine_extents():
+ * Gets the descriptor of one whole block from the local worker, for curvine_extents():
  *
  *      block_open_whole --> whole? --no--> block_fill --> block_open_whole
  */
@@ -29,7 +29,7 @@ static void end(struct direct_call *x, int result)
     client_io_finish(io, result);
 }
 
-/* Blocks in one file of the worker share a descriptor. Returns another block that has it, or count. */
+/* Blocks in one file of the worker share a descriptor. Returns the index of a block that has b, or d->count. */
 static uint32_t find_sharer(const struct client_direct *d, const struct client_backing *b)
 {
     uint32_t i = 0;
@@ -53,7 +53,7 @@ void client_direct_free(struct client_direct *d)
     free(d);
 }
 
-/* Errors: -ENODATA it is not whole. */
+/* Errors: -ENODATA the worker does not have the whole block. */
 static int take_response(struct direct_call *x, int result, const struct rpc_frame *f)
 {
     struct client_direct *d = x->io->inode->direct;
@@ -62,7 +62,7 @@ static int take_response(struct direct_call *x, int result, const struct rpc_fra
     int r = client_whole_on_response(x->worker, &x->opening, result, f, &b);
     if (r < 0)
         return r;
-    if (f->fd_count < 2 || d->backings[index]) { /* an older worker; another thread was faster */
+    if (f->fd_count < 2 || d->backings[index]) { /* an older worker, or another thread was faster */
         client_backing_unref(b);
         return d->backings[index] ? 0 : -EOPNOTSUPP;
     }

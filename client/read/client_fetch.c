@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads from workers on other hosts (block_read), checked against their CRC32C. When a worker does not answer, the next
+ * Reads from workers on other hosts (block_read), checked against their CRC32C. When a worker does not respond, the next
  * one is asked, then all of them again after a pause, until the deadline. That counts from the last progress of the worker's fetch.
  *
- * A worker that answers may still be useless: its store refuses it, or it is far too slow. Then the read goes to the next one too, but
+ * A worker that responds may still be useless: its store refuses it, or it is far too slow. Then the read goes to the
+ * next one too, but
  * on a budget, like gRPC's retry throttling. A second request that fails uses up a token, and one that succeeds earns some. So a
  * store that refuses every worker, or a cluster that is slow everywhere, gets few more requests than there are reads.
  */
@@ -18,7 +19,7 @@
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
 #define CROWD_BYTES  (128u << 10) /* smaller reads are not worth a copy of their chunk */
-#define LOST_MS      1000         /* whoever is up again has told the master by then */
+#define LOST_MS      1000         /* a worker that is up again has registered with the master by then */
 #define RETRY_TOKENS 16u          /* and one more each second */
 #define RETRY_REWARD 4u
 
@@ -53,7 +54,8 @@ static bool is_shunned(const struct client_worker *w)
     return !w || !w->up || w->avoid & WORKER_AVOID_SICK || w->pace.avoided;
 }
 
-/* The worker answers pings, but not this read. A store may be the cause, so only written data can be overdue here. */
+/* Returns whether to leave a worker that responds to pings, but not to this read. A store may be the cause, so only a
+ * read of written data can be overdue. */
 static bool leaves_slow_worker(struct client_fetch *f)
 {
     if (f->at + 1 >= f->owner_count || clock_ns() < f->sent_ns + CLIENT_READ_SILENT_MS * NS_PER_MS ||
@@ -62,9 +64,10 @@ static bool leaves_slow_worker(struct client_fetch *f)
     return is_shunned(f->transfer.worker) || (!f->block.base_length && client_transfer_is_overdue(&f->transfer));
 }
 
-/* Another worker could answer. One without a replica would have to fetch the block, so it is asked only when some connection to this one
- * has failed. Otherwise each data loop would wait for that on its own. */
-static void watch(struct client_fetch *f)
+/* Cancels a read at a silent or slow worker, since another one could serve it. A worker without a replica would have to
+ * fetch the block, so we turn to it only when some connection to this worker has failed. Otherwise each data loop would
+ * wait for that failure on its own. */
+static void watch_transfer(struct client_fetch *f)
 {
     const bool may_leave = f->block.epoch || client_worker_is_suspect(f->transfer.worker);
     const bool silent = may_leave && client_transfer_is_silent(&f->transfer, f->sent_ns, CLIENT_READ_SILENT_MS);
@@ -79,17 +82,17 @@ static void on_pause(struct loop_timer *timer)
 {
     struct client_fetch *f = container_of(timer, struct client_fetch, timer);
     if (client_transfer_busy(&f->transfer))
-        watch(f);
+        watch_transfer(f);
     else if (f->cancelled || clock_ns() >= f->deadline_ns)
         fetch_end(f, f->cancelled ? -CV_CANCELLED : f->error ? f->error : -CV_DEADLINE);
     else
         attempt(f);
 }
 
-/* Nobody who has the block answers. That is a pause when they are being restarted. It is the end of waiting when we have reached none
- * for LOST_MS, and the master, asked within that time, takes all of them for down: it has not heard of them for worker_down_ms,
- * which is longer than a restart takes. */
-static bool are_down(struct client_fetch *f)
+/* No owner of the block responds. Returns whether to give up, or to wait because they may be restarting. We give up
+ * when we have reached none for LOST_MS, and a map from within that time shows all of them down. The master has then
+ * had no contact for worker_down_ms, which is longer than a restart takes. */
+static bool owners_are_down(struct client_fetch *f)
 {
     uint64_t now = clock_ns(), long_ns = LOST_MS * NS_PER_MS;
     if (!f->lost_since_ns)
@@ -115,9 +118,9 @@ static bool another_is_up(const struct client_fetch *f, const struct client_exte
     return false;
 }
 
-/* The replicas of an unsettled block may differ. So that no reader sees one's bytes and then the other's, the first becomes stale before
- * the next is read. Returns whether another one is to be tried. */
-static bool leaves_first(struct client_fetch *f, int error)
+/* The replicas of an unsettled block may differ. So the first is marked stale before the next is read, or a reader
+ * might see the bytes of both. Returns whether another replica is to be tried. */
+static bool leaves_first_replica(struct client_fetch *f, int error)
 {
     enum { BUSY_ROUNDS = 4, REFUSED_ROUNDS = 8 };
     struct client_inode *in = f->inode;
@@ -138,7 +141,8 @@ static bool leaves_first(struct client_fetch *f, int error)
     return true;
 }
 
-/* Nobody could: what we know of the workers may be old. */
+/* Tries the next owner. After the last one, refreshes the map of workers, which may be outdated, and pauses or gives
+ * up. */
 static void next_owner(struct client_fetch *f, int error)
 {
     f->error = error;
@@ -152,10 +156,10 @@ static void next_owner(struct client_fetch *f, int error)
     const struct client_extent *e = client_extent_find(f->inode, f->block.index);
     if (f->inode->layout.marks && e && e->epoch > f->block.epoch && f->block.epoch) /* it may have other replicas now */
         return fetch_end(f, -CV_STALE_EPOCH);
-    bool leaves = leaves_first(f, error), down = !leaves && f->owner_unreachable && are_down(f);
+    bool leaves = leaves_first_replica(f, error), down = !leaves && f->owner_unreachable && owners_are_down(f);
     f->owner_unreachable |= leaves;
     client_map_refresh(f->cv);
-    if (!f->owner_unreachable || down) { /* all that have it say so */
+    if (!f->owner_unreachable || down) { /* every owner has refused, or all are down */
         fetch_end(f, down ? -CV_NO_WORKER : error);
         return;
     }
@@ -166,14 +170,14 @@ static void next_owner(struct client_fetch *f, int error)
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 
-/* NULL if it has gone since. */
+/* NULL if the block has been freed or has changed since. */
 static struct client_block *block_of(const struct client_fetch *f)
 {
     struct client_block *b = client_block_find(f->inode, f->block.index);
     return b && !f->block.epoch && b->copy.version == f->block.version ? b : NULL;
 }
 
-static void go_home(struct client_fetch *f)
+static void try_home_worker(struct client_fetch *f)
 {
     struct client_block *b = block_of(f);
     f->was_crowded = true;
@@ -206,7 +210,7 @@ static int take_data(struct client_fetch *f)
     return 0;
 }
 
-/* The store did not give it to this worker. Another one has other credentials and another route. */
+/* The store has refused this worker. Another worker has other credentials and another route. */
 static bool another_may_fetch(struct client_fetch *f, int error)
 {
     const bool of_worker = error == -CV_UFS_FAILED || error == -EACCES || error == -EPERM || error == -EIO;
@@ -215,8 +219,9 @@ static bool another_may_fetch(struct client_fetch *f, int error)
     return of_worker && f->block.base_length && next && next->up && may_retry(f->cv);
 }
 
-/* A worker that cannot cache the bytes must fetch them within one call. So a slow store is asked for less at a time. */
-static void go_on(struct client_fetch *f, uint32_t step)
+/* Continues the fetch with `step` bytes per call. A worker that cannot cache the bytes must fetch them within one call,
+ * so with a slow store the steps shrink. */
+static void continue_with_step(struct client_fetch *f, uint32_t step)
 {
     const uint64_t deadline_ns = f->advanced(f);
     f->deadline_ns = max(f->deadline_ns, deadline_ns);
@@ -233,7 +238,8 @@ static void on_read(struct client_transfer *t, int result)
         return;
     }
     loop_timer_stop(f->cv->loop, &f->timer);
-    if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch)) /* by watch() */
+    /* watch_transfer() cancelled it. */
+    if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch))
         result = -CV_UNREACHABLE;
     if (result == 0)
         result = take_data(f);
@@ -243,9 +249,9 @@ static void on_read(struct client_transfer *t, int result)
     const uint32_t requested = t->message.read.length;
     f->got += result == 0 ? requested : 0;
     if (result == -CV_STORE_WORKS || (result == 0 && f->got < f->n))
-        return go_on(f, result == 0 ? 2 * requested : requested / 2);
+        return continue_with_step(f, result == 0 ? 2 * requested : requested / 2);
     if (result == -CV_BAD_CHECKSUM &&
-        !f->requested_again) { /* damaged on the way, or where it lies: then it is fetched anew */
+        !f->requested_again) { /* damaged in transit, or on the worker, which then fetches it again */
         f->requested_again = true;
         f->flags |= BLOCK_VERIFY;
         attempt(f);
@@ -254,7 +260,7 @@ static void on_read(struct client_transfer *t, int result)
     if (result < 0 && f->home)
         leave_home(f);
     else if (result == -EXDEV)
-        go_home(f);
+        try_home_worker(f);
     else if (f->retried || result == -CV_DATA_DAMAGED || result == -CV_BAD_CHECKSUM || result == -ENODATA ||
              client_worker_error(result) || (result == -EIO && f->inode->layout.replicated))
         next_owner(f, result);
@@ -298,7 +304,7 @@ static void on_first(struct loop_timer *timer)
     on_pause(timer);
 }
 
-/* done() never runs from inside. */
+/* done() never runs inside this call. */
 void client_fetch_start(struct client_fetch *f, struct client_inode *in, uint32_t block)
 {
     f->cv = in->cv;
@@ -349,7 +355,7 @@ static void on_fetched(struct client_fetch *f, int result)
     list_append_all(&waiting, &c->waiting);
     if (result < 0 || c->stale)
         client_chunk_free(c);
-    if (result == -CV_DATA_DAMAGED) /* some of it: each looks for its own */
+    if (result == -CV_DATA_DAMAGED) /* part of the chunk is damaged: each reader fetches only its own bytes */
         list_for_each (e, &waiting)
             list_entry(e, struct client_io, link)->exact = true;
     if (result < 0 && result != -CV_DATA_DAMAGED)
@@ -387,7 +393,8 @@ struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, u
     return c;
 }
 
-/* At the end: connections are closed, so what is still being fetched (ahead) pauses between two attempts. */
+/* When the handle is closed, its connections are gone. So any read-ahead that remains is pausing between two
+ * attempts. */
 void client_chunks_forget(struct client_inode *in)
 {
     list_for_each (e, &in->chunks) {

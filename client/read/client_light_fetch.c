@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One read of a light file, all on data loops. It tries one owner. Whatever goes wrong, its caller takes the general path.
+ * One read of a light file, entirely on data loops. It tries one owner. After any error its caller takes the general
+ * path.
  *
  *      [block_keep at this host's worker --keeps a copy--> block_read there] --otherwise--> block_read at the owner
  *
- * In a data set that outgrows the host's share for copies, the first step is always in vain. So a fixed part of the inodes are probes.
- * While those get no copies, the others skip the question. The probes report the skipped bytes, or the set would seem to fit.
+ * In a data set that outgrows the host's share for copies, the first step is always in vain. So a fixed fraction of the
+ * inodes are probes. While those get no copies, the others skip block_keep. The probes report the skipped bytes, or the
+ * set would seem to fit.
  */
 #include <errno.h>
 #include <string.h>
@@ -16,15 +18,15 @@
 #include "client/read/client_read.h"
 #include "client/rpc/client_read_response.h"
 
-#define PROBE_EVERY  64u /* inodes */
-#define REFUSALS_MIN 4u  /* of probes, before the others skip; a copy takes back two */
+#define PROBE_EVERY  64u /* one inode in this many is a probe */
+#define REFUSALS_MIN 4u  /* refused probes before the others skip; a kept copy subtracts two */
 #define REFUSALS_MAX 5u
 #define SKIP_MS      10000 /* after the last refusal */
 #define WATCH_NS     (CLIENT_WATCH_MS * NS_PER_MS)
 
-static void send_on(struct client_light_fetch *f);
+static void route_to_data_loop(struct client_light_fetch *f);
 
-/* ---- whether to ask ---- */
+/* ---- whether to send block_keep ---- */
 
 static struct client_probes *probes_of(const struct client_light_fetch *f)
 {
@@ -37,13 +39,13 @@ static bool is_probe(const struct client_light_fetch *f)
     return hash_u64(f->read.block.inode) % PROBE_EVERY == 0;
 }
 
-static bool skips(const struct client_light_fetch *f)
+static bool skips_home(const struct client_light_fetch *f)
 {
     const struct client_probes *p = probes_of(f);
     return !is_probe(f) && p->refusals >= REFUSALS_MIN && clock_ns() < p->refused_ns + SKIP_MS * NS_PER_MS;
 }
 
-/* Threads may lose each other's counts, which only shifts the moment. */
+/* Threads may lose each other's counts, which only shifts when skipping begins or ends. */
 static void note_probe(const struct client_light_fetch *f, bool keeps)
 {
     struct client_probes *p = probes_of(f);
@@ -70,7 +72,7 @@ static bool is_shunned(const struct client_worker *w)
     return is_sick || w->pace.avoided;
 }
 
-/* A slow answer may be a fetch from a store, so time alone is no reason to leave. */
+/* A slow response may be a fetch from a store, so time alone is no reason to leave the worker. */
 static void on_watch(struct loop_timer *timer)
 {
     struct client_light_fetch *f = container_of(timer, struct client_light_fetch, watch);
@@ -94,7 +96,7 @@ static void leave_home(struct client_light_fetch *f)
 {
     *f->copy = COPY_REFUSED;
     f->tries_home = false;
-    send_on(f);
+    route_to_data_loop(f);
 }
 
 static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *frame)
@@ -114,7 +116,7 @@ static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *fr
     leave_home(f);
 }
 
-/* The general path needs time too. */
+/* Uses half of the remaining time, since the general path may need the rest. */
 static void send_read(struct client_light_fetch *f, uint32_t flags)
 {
     const uint64_t now = clock_ns(), left = f->deadline_ns - min(now, f->deadline_ns);
@@ -146,7 +148,8 @@ static void request_from_home(struct client_light_fetch *f)
     call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
 }
 
-/* The worker takes a second question for a second use. So one read of an open file asks, and others take what is there meanwhile. */
+/* The worker counts a second block_keep as a second use. So only one read of an open file sends it, and others
+ * meanwhile read what is cached. */
 static void on_arrived(struct loop_job *job)
 {
     struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);
@@ -179,7 +182,7 @@ static void on_control_loop(struct loop_job *job)
         f->done(f, r);
 }
 
-static void send_on(struct client_light_fetch *f)
+static void route_to_data_loop(struct client_light_fetch *f)
 {
     if (try_send(f) == 0)
         return;
@@ -190,6 +193,6 @@ static void send_on(struct client_light_fetch *f)
 void client_light_fetch_start(struct client_light_fetch *f)
 {
     loop_timer_init(&f->watch, on_watch);
-    f->tries_home = *f->copy == COPY_UNREQUESTED ? !skips(f) : *f->copy != COPY_REFUSED;
-    send_on(f);
+    f->tries_home = *f->copy == COPY_UNREQUESTED ? !skips_home(f) : *f->copy != COPY_REFUSED;
+    route_to_data_loop(f);
 }

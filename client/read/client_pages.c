@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bounds the pages of workers' files that this process has mapped. A page fault maps neighbours too, but only in its own page table. So we
- * remember the regions of that size that were touched last, and take the pages of the oldest out of the process. The mapping stays good.
+ * Bounds the pages of workers' files that this process has mapped. A page fault maps neighbours too, but only in its
+ * own page table. So we
+ * remember the regions of that size that were touched last, and take the pages of the oldest out of the process. The
+ * mapping stays valid.
  *
  * A region belongs to one of several sets. Finding it takes no lock, and no system call runs under one.
  */
@@ -37,7 +39,7 @@ void client_map_unref(struct client_map *m)
     free(m);
 }
 
-/* NULL: it is being unmapped. */
+/* NULL: the map is being unmapped. */
 static struct client_map *try_ref(struct client_map *m)
 {
     for (uint32_t refs = m ? m->refs : 0; refs;)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Says where the next stretch of content is: zeros, memory, a local worker's file, or not here yet. */
+/* Locates the next range of a file's content: zeros, memory, a local worker's file, or not here yet. */
 #include <sys/stat.h>
 
 #include "client/read/client_read.h"
@@ -9,7 +9,8 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
     struct client_seg miss = {.kind = SEG_MISS, .n = n, .block = b->index, .offset = offset};
     uint32_t chunk = offset / CLIENT_FILL_BYTES, end = chunk;
     const struct client_extent *written = client_extent_find(in, b->index);
-    /* What others added since the open may have been lost in a power cut before it. Only the worker can tell that from a hole. */
+    /* Bytes that others added since our block_open may have been lost in a power cut before it. Only the worker can
+     * tell that from a hole. */
     uint32_t length = written && !written->ours ? min(b->length, b->valid) : b->length;
     if (chunk >= 64 || offset >= length || !client_trust_holds(b))
         return miss;
@@ -19,7 +20,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
         return miss;
     n = min(n, min(end * CLIENT_FILL_BYTES, length) - offset);
     uint64_t at = b->fd_offset + offset, file_end = atomic_load(&b->file_end);
-    if (at + n > file_end) { /* it has grown, or ends here */
+    if (at + n > file_end) { /* the file has grown, or ends here */
         struct stat st;
         if (fstat(b->map->backing->fd, &st) == 0)
             file_end = (uint64_t)st.st_size;
@@ -60,7 +61,7 @@ struct client_seg client_plan(const struct client_inode *in, uint64_t offset, ui
         struct client_seg s = plan_file(in, b, at, n);
         if (s.kind != SEG_MISS)
             return s;
-        miss = s; /* not in the file, for want of space: it may have come by message */
+        miss = s; /* not in the file, for lack of space, but it may have come by message */
     }
     struct client_chunk *c = client_chunk_find(in, block, at);
     if (c && c->ready) {

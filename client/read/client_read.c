@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* READ fetches what is not at hand and looks again, until everything is there. Read-ahead: client_ahead.c. */
+/* The READ operation. It locates each range, fetches what is missing and tries again, until it has all bytes.
+ * Read-ahead: client_ahead.c. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -13,32 +14,32 @@
 #include "client/cache/client_stamp.h"
 #include "client/read/client_read.h"
 
-#define LAYOUTS_MAX 8 /* under which one READ begins anew: they moved on */
+#define LAYOUTS_MAX 8 /* how often one READ restarts because its layout was outdated */
 #define SMALL_BYTES (128u << 10)
-#define JUMP_BYTES  (512u << 10) /* after a jump, so much is read ahead of its chunk */
+#define JUMP_BYTES  (512u << 10) /* a reader that has read at most this much since a jump counts as random */
 #define SMALL_READS 3
 
-/* A part of a READ on its way. */
+/* A part of a READ that is in flight. */
 struct part {
     struct client_fetch fetch;
     struct client_task task;
     struct io_op op;
     int got;
-    bool may_have_holes; /* only written blocks may */
+    bool may_have_holes; /* only written blocks have holes */
     struct client_io *io;
-    struct client_map *map; /* NULL: it never was in a file of this host */
+    struct client_map *map; /* NULL: the part is not read from a local worker's file */
     struct client_stamp stamp;
     uint8_t *p;
     uint32_t n, block;
     uint64_t at;
 };
 
-static void read_go(struct client_io *io);
+static void read_advance(struct client_io *io);
 
-static void go_unless_waiting(struct client_io *io)
+static void advance_unless_waiting(struct client_io *io)
 {
     if (list_empty(&io->link))
-        read_go(io);
+        read_advance(io);
 }
 
 static void part_ended(struct part *p, int result)
@@ -49,7 +50,7 @@ static void part_ended(struct part *p, int result)
     io->outstanding--;
     if (result < 0 && !io->error)
         io->error = result;
-    go_unless_waiting(io);
+    advance_unless_waiting(io);
 }
 
 static void part_advance(struct part *p, uint32_t n)
@@ -103,7 +104,7 @@ static void fetch_rest(struct part *p)
     client_delivery_collect(io);
     io->position = min(io->position, position);
     io->rewound = true;
-    part_ended(p, 0); /* read_go() ends, or goes on from there with a new layout */
+    part_ended(p, 0); /* read_advance() ends the READ, or continues with a new layout */
 }
 
 static void read_part(struct part *p);
@@ -115,7 +116,7 @@ static void part_was_read(struct client_task *t)
         return fetch_rest(p);
     if (p->got <= 0) {
         client_block_distrust(p->io->inode, p->block);
-        part_ended(p, -ENODATA); /* read_end() begins anew */
+        part_ended(p, -ENODATA); /* read_end() restarts the READ */
         return;
     }
     part_advance(p, (uint32_t)p->got);
@@ -125,7 +126,7 @@ static void part_was_read(struct client_task *t)
         part_ended(p, 0);
 }
 
-/* On the loop that has read it. */
+/* Runs on the loop that has read the part. */
 static void on_part_read(struct io_op *op, int result)
 {
     struct part *p = container_of(op, struct part, op);
@@ -190,7 +191,7 @@ static int read_remote(struct client_io *io, const struct client_seg *s)
     return 0;
 }
 
-/* Returns true: it waits, and a part that ends continues. */
+/* Returns true if the READ has to wait. A part that ends then resumes it. */
 static bool read_by_message(struct client_io *io, struct client_seg *s)
 {
     if (io->outstanding >= bound(client_read_parts))
@@ -206,7 +207,7 @@ static bool is_read_once(const struct curvine_file *f)
     return f->inode->layout.size <= SMALL_BYTES && f->small_reads < SMALL_READS;
 }
 
-/* NULL: this read does not bring the whole file. */
+/* Returns the chunk for all of a small file, on its first read. Otherwise NULL. */
 static struct client_chunk *whole_small_file(struct client_io *io, bool is_local)
 {
     const bool is_small = io->inode->layout.size <= (is_local ? SMALL_BYTES : CLIENT_CHUNK_BYTES);
@@ -214,7 +215,7 @@ static struct client_chunk *whole_small_file(struct client_io *io, bool is_local
     return brings_all ? client_chunk_get(io->inode, 0, 0, 0, io->deadline_ns) : NULL;
 }
 
-/* What is not at hand. Returns true: it waits. */
+/* Fetches a range that is neither in memory nor in a local file. Returns true if the READ has to wait. */
 static bool read_miss(struct client_io *io, struct client_seg *s)
 {
     struct client_inode *in = io->inode;
@@ -222,12 +223,12 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     struct client_worker *w = client_block_local(in, s->block);
     struct client_block *requested = w ? NULL : client_copy_request(in, s->block, s->offset);
     if (requested) {
-        client_io_wait(io, &requested->waiting, read_go);
+        client_io_wait(io, &requested->waiting, read_advance);
         return true;
     }
     struct client_chunk *whole = whole_small_file(io, w);
     if (whole && !whole->ready) {
-        client_io_wait(io, &whole->waiting, read_go);
+        client_io_wait(io, &whole->waiting, read_advance);
         return true;
     }
     const bool goes_on = !io->exact && client_ahead_miss(f);
@@ -243,12 +244,12 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     }
     bool locally = w && io->attempts++ < bound(client_read_turns);
     uint64_t chunk_end = (io->position + s->n + CLIENT_FILL_BYTES - 1) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES;
-    if (locally && f->window && io->position + f->window > chunk_end) /* in one range with what comes next */
+    if (locally && f->window && io->position + f->window > chunk_end) /* fetch it in one range with the read-ahead */
         client_ahead_run(f, io->position);
-    /* Only now: read-ahead frees blocks that nobody waits for. */
+    /* Get the block only now, because read-ahead frees blocks that nobody waits for. */
     struct client_block *b = w ? client_block_get(in, s->block) : NULL;
     if (b && locally) {
-        client_block_need(b, w, bits_touched(s->offset, s->n, CLIENT_FILL_BYTES), io, read_go);
+        client_block_need(b, w, bits_touched(s->offset, s->n, CLIENT_FILL_BYTES), io, read_advance);
         return true;
     }
     if (b)
@@ -258,15 +259,15 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     const bool caches = window >= CLIENT_CHUNK_BYTES;
     struct client_chunk *c = caches ? client_chunk_get(in, s->block, s->offset, window, io->deadline_ns) : NULL;
     if (sequential && !caches)
-        client_ahead_run(f, io->position + s->n); /* at the owners */
+        client_ahead_run(f, io->position + s->n); /* has the owners prefetch */
     if (c && !c->ready) {
         client_ahead_run(f, io->position);
-        client_io_wait(io, &c->waiting, read_go);
+        client_io_wait(io, &c->waiting, read_advance);
         return true;
     }
     if (!c)
         return read_by_message(io, s);
-    s->n = 0; /* it is there now: look again */
+    s->n = 0; /* the chunk is ready: plan the range again */
     return false;
 }
 
@@ -274,23 +275,24 @@ static void read_end(struct client_io *io)
 {
     struct curvine_request *q = io->request;
     bool moved = io->error == -CV_STALE_EPOCH || io->error == -ENODATA; /* the layout is older than the block */
-    /* The block may have been uploaded and evicted, or cut by a truncation of ours whose response has not come yet. */
+    /* The block may have been uploaded and evicted, or shortened by a truncation of ours whose response has not come
+     * yet. */
     const bool doubts = io->error == -CV_DATA_DAMAGED && !io->doubted;
     io->doubted |= doubts;
-    /* Writers that take turns change the epoch all the time. */
+    /* Writers that pass the write lease around change the epoch all the time. */
     bool busy = io->error == -CV_STALE_EPOCH && clock_ns() - io->inode->layout.noticed_ns < NS_PER_S;
     if ((doubts || (moved && (busy || io->attempts++ < LAYOUTS_MAX))) && !io->expired) {
         io->error = 0;
         io->position = q->offset;
         io->started = false;
         client_layout_expire(io->inode);
-        read_go(io);
+        read_advance(io);
         return;
     }
     client_state_finish(io, io->error ? io->error : (int)(io->end - q->offset));
 }
 
-static void read_go(struct client_io *io)
+static void read_advance(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     struct curvine_request *q = io->request;
@@ -302,12 +304,12 @@ static void read_go(struct client_io *io)
     while (!io->error && (!io->started || io->position < io->end)) {
         uint32_t block = (uint32_t)((io->started ? io->position : q->offset) >> in->layout.shift);
         if (!client_map_ready(io->cv)) {
-            client_io_wait(io, &io->cv->content->map_waiting, read_go);
+            client_io_wait(io, &io->cv->content->map_waiting, read_advance);
             return;
         }
         if (!client_layout_ready(in, block)) {
             client_layout_want(in, block, io->deadline_ns);
-            client_io_wait(io, &in->layout.waiting, read_go);
+            client_io_wait(io, &in->layout.waiting, read_advance);
             return;
         }
         if (!io->started) {
@@ -318,7 +320,7 @@ static void read_go(struct client_io *io)
                 (void)client_ahead_note(q->file, q->offset, io->end);
             continue;
         }
-        if (io->position >= in->layout.size) { /* it became shorter meanwhile */
+        if (io->position >= in->layout.size) { /* the file has shrunk meanwhile */
             io->end = io->position;
             break;
         }
@@ -336,7 +338,7 @@ static void read_go(struct client_io *io)
         if (s.kind == SEG_ZEROS)
             memset(p, 0, s.n);
         else if (s.kind == SEG_BYTES)
-            client_delivery_add(io, p, &s, go_unless_waiting);
+            client_delivery_add(io, p, &s, advance_unless_waiting);
         else if (s.kind == SEG_FILE)
             io->error = read_file(io, &s);
         else if (s.kind == SEG_TRUNCATED ? read_by_message(io, &s) : read_miss(io, &s))
@@ -346,7 +348,7 @@ static void read_go(struct client_io *io)
     if (io->error)
         client_delivery_drop(io);
     else if (!io->caller_copies)
-        client_delivery_start(io, go_unless_waiting);
+        client_delivery_start(io, advance_unless_waiting);
     if (!io->outstanding)
         read_end(io);
 }
@@ -362,6 +364,6 @@ void client_read(struct client_io *io)
         q->length = INT32_MAX;
     io->position = q->offset;
     atomic_store_explicit(&io->inode->layout.used, true, memory_order_relaxed);
-    read_go(io);
+    read_advance(io);
     /* io may be gone */
 }

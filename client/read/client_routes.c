@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The links that any thread may use for light files. The control loop publishes them for ROUTES_MS, and only when a read asks. So it
- * does nothing while nobody reads, and little when many do.
+ * The links to workers that any thread may use for light files. The control loop publishes them for ROUTES_MS, and only
+ * when a read needs them. So it does nothing while nobody reads, and little when many do.
  *
- * A sender holds the lock until it has posted its job. Whoever closes a link first withdraws the routes, so the job comes before the close.
+ * A sender holds the lock until it has posted its job. Whoever closes a link first withdraws the routes, so the job
+ * comes before the close.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -55,7 +56,7 @@ int client_routes_send(struct curvine *cv, uint64_t inode, bool tries_home, stru
 
 /* ---- on the control loop ---- */
 
-/* The same loops as client_task_place() takes, so large reads share these connections. */
+/* Uses the same loops as client_task_place(), so large reads share these connections. */
 static void make_links(struct client_worker *w, uint32_t loops, uint32_t width, struct client_link **links)
 {
     struct loop *control = w->cv->loop;
@@ -81,7 +82,7 @@ static void replace(struct client_routes *s, const struct client_routes *with)
     free(old_links);
 }
 
-/* With many workers, each gets one link: every connection costs its worker requests for rights. */
+/* With many workers, each gets only one link, because every connection costs its worker authorization requests. */
 void client_routes_publish(struct curvine *cv)
 {
     struct client_content *c = cv->content;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * We read the files of a worker on this host without checksums, so only what that worker has verified. This ends in two ways:
+ * We read the files of a worker on this host without checksums, so we read only what that worker has verified. That
+ * trust ends in two ways:
  *
  *   - The worker finds damage, or sees pages leave the page cache. It changes the block's word in a table that we have mapped.
  *   - A page leaves the page cache, and would come from the disk again. We ask the kernel before each read, and tell the worker.
@@ -15,20 +16,20 @@
 #include "base/page_cache.h"
 #include "client/read/client_read.h"
 
-#define SMALL_BYTES (64u << 10) /* beside a smaller read, asking the kernel takes a notable time */
+#define SMALL_BYTES (64u << 10) /* for a smaller read, asking the kernel takes a notable share of the time */
 #define SEEN_MS     10u
 
 /* ---- reading: any thread ---- */
 
-/* Is the part of [from, to) of the block that the file has in memory? */
-static bool has(const struct client_block *b, uint32_t from, uint32_t to)
+/* Is the block's range [from, to) in the page cache, as far as the file has it? */
+static bool is_in_page_cache(const struct client_block *b, uint32_t from, uint32_t to)
 {
     uint64_t at = b->fd_offset + from, end = min(b->fd_offset + min(to, b->trust.end), (uint64_t)b->file_end);
     return at >= end || page_cache_has(b->map->backing->fd, at, end - at, b->map->p ? b->map->p + from : NULL);
 }
 
-/* Small reads that come thick and fast share one look at their whole chunk, for SEEN_MS. `seen` has the time of the last look, and in
- * its lowest bit whether that was a look at the whole chunk. */
+/* Frequent small reads share one check of their whole chunk, for SEEN_MS. `seen` has the time of the last check, and in
+ * its lowest bit whether that check covered the whole chunk. */
 static bool small_read_stayed(struct client_block *b, uint32_t offset, uint32_t n, uint64_t now_ns)
 {
     uint32_t chunk = offset / CLIENT_FILL_BYTES, now = (uint32_t)(now_ns / NS_PER_MS) << 1;
@@ -37,7 +38,7 @@ static bool small_read_stayed(struct client_block *b, uint32_t offset, uint32_t 
     if (recent && seen & 1)
         return true;
     bool stayed =
-        recent ? has(b, chunk * CLIENT_FILL_BYTES, (chunk + 1) * CLIENT_FILL_BYTES) : has(b, offset, offset + n);
+        recent ? is_in_page_cache(b, chunk * CLIENT_FILL_BYTES, (chunk + 1) * CLIENT_FILL_BYTES) : is_in_page_cache(b, offset, offset + n);
     if (stayed)
         atomic_store_explicit(&b->trust.seen[chunk], now | recent, memory_order_relaxed);
     return stayed;
@@ -51,7 +52,7 @@ bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns)
         return small_read_stayed(b, s->offset, s->n, now_ns);
     for (; watched; watched &= watched - 1) {
         uint32_t start = (uint32_t)__builtin_ctzll(watched) * CLIENT_FILL_BYTES;
-        if (!has(b, max(start, s->offset), min(start + CLIENT_FILL_BYTES, s->offset + s->n)))
+        if (!is_in_page_cache(b, max(start, s->offset), min(start + CLIENT_FILL_BYTES, s->offset + s->n)))
             return false;
     }
     return true;
@@ -78,7 +79,7 @@ void client_trust_lose(const struct client_seg *s)
     pthread_rwlock_unlock(&b->inode->lock);
 }
 
-/* If the call is lost, the next read finds the same again. */
+/* If the call is lost, the next read finds the missing pages again. */
 void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
 {
     m->flags |= (w->shows_pages ? BLOCK_WATCHES : 0) | (w->has_generations ? 0 : BLOCK_GENERATIONS_WANTED);
@@ -104,5 +105,5 @@ void client_trust_take(struct client_block *b, const struct client_worker *w, co
     b->trust.end = a->length;
     b->trust.shows_pages = w->shows_pages;
     b->trust.watch = w->shows_pages ? a->watch : 0;
-    b->readable &= ~b->trust.gone; /* found while this call was under way */
+    b->readable &= ~b->trust.gone; /* these left the page cache during the call */
 }

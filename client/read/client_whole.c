@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CLIENT_ADVISE_WHOLE: the worker's file of all of a read-only file, for the kernel's passthrough. */
+/* CLIENT_ADVISE_WHOLE: gets the local worker's file that holds all of a read-only file, for the kernel's
+ * passthrough. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -9,7 +10,7 @@
 #include "client/rpc/client_query.h"
 #include "wire/data_flags.h"
 
-#define WAIT_MS 50 /* an open waits for it */
+#define WAIT_MS 50 /* short, since an open waits for the call */
 
 struct whole_call {
     struct rpc_call rpc;
