@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table in which a worker of this host takes back what it said of a block: read/client_trust.c. */
+/* Maps the table of generations, in which a worker of this host revokes its verification of a block:
+ * read/client_trust.c. */
 #include <errno.h>
 #include <sys/mman.h>
 
 #include "client/transport/client_transport.h"
 
-/* Readers on other threads look at the table at any time, so a new one takes the place of the old. fd -1: zeros. */
+/* Readers on other threads read the table at any time, so a new one is mapped at the old address. fd -1: zeros. */
 int client_generations_map(struct client_worker *w, int fd)
 {
     int how = (fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED) | (w->generations ? MAP_FIXED : 0);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections to workers. A link is that of one data loop. The control loop makes and frees it, and in between reads only silent_ns.
+ * Connections to workers. A link is the connection of one data loop to one worker. The control loop makes and frees it,
+ * and in between reads only silent_ns.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,8 +15,8 @@
 #define WORKER_PORT     8997
 #define SOCKET_AGAIN_MS 1000 /* after a unix socket could not be connected to */
 #define RECONNECT_MS    200
-#define SILENT_MS       5000                       /* silence that is too long */
-#define LINKS           (2 * (LOOP_GROUP_MAX + 1)) /* of one worker */
+#define SILENT_MS       5000                       /* a connection is closed after this much silence */
+#define LINKS           (2 * (LOOP_GROUP_MAX + 1)) /* links to one worker */
 #define WATCH_NS        (CLIENT_WATCH_MS * NS_PER_MS)
 
 struct client_link {
@@ -25,7 +26,7 @@ struct client_link {
     struct rpc_call ping;
     struct loop_timer watch;
     unsigned calls;
-    _Atomic uint64_t silent_ns; /* since when it does not connect, or answer a ping; 0: it does */
+    _Atomic uint64_t silent_ns; /* since when connecting or a ping has been pending; 0: neither is */
     struct client_task closing;
 };
 
@@ -51,7 +52,7 @@ static void on_socket_state(struct rpc_client *c, int error, const struct msg_he
     }
 }
 
-/* Shared memory and the table of generations would end with the connection. */
+/* Keeps an idle connection open, since shared memory and the table of generations would end with it. */
 static bool shares_resources(void *worker)
 {
     const struct client_worker *w = worker;
@@ -72,7 +73,7 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
     }
     const uint64_t memory_bytes = max(w->cv->options.memory_bytes, host_defaults()->client_memory_bytes);
     if (w->cv->content->tasks.rdma.limit)
-        w->cv->content->tasks.rdma.limit = w->cv->options.memory_bytes / 4; /* which grows with the loops */
+        w->cv->content->tasks.rdma.limit = w->cv->options.memory_bytes / 4; /* memory_bytes grows with the loops */
     struct rpc_client_options o = {
         .address = address,
         .default_port = WORKER_PORT,
@@ -105,7 +106,7 @@ struct rpc_client *client_connect(struct loop *loop, struct client_worker *w, co
     return connect_to(loop, w, address, local, false);
 }
 
-/* The response, or the end of the connection: either will do. */
+/* Nothing to do: both a response and the end of the connection end the silence. */
 static void on_ping(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }
@@ -219,7 +220,7 @@ struct loop *client_link_loop(const struct client_link *l)
     return l->loop;
 }
 
-/* A worker that answers on another link is not silent. If only this connection is dead, its probe ends it. */
+/* A worker that responds on another link is not silent. If only this connection is dead, its probe closes it. */
 uint64_t client_link_silent_ms(const struct client_link *l)
 {
     const uint64_t silent_ns = l->silent_ns, since_ns = max(silent_ns, (uint64_t)l->worker->last_contact_ns);

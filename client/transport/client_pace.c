@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the worker that is much slower than the others. Only reads of data that it had at hand count, so a distant store makes no
- * worker slow. A read's time is set against all that the worker delivered meanwhile, so a long queue of our own reads does not either.
+ * Finds the worker that is much slower than the others. Only reads of data that it had cached count, so a distant store makes no
+ * worker slow. A read's time is divided among all bytes that the worker delivered meanwhile, so a long queue of our own
+ * reads does not either.
  * When all workers are slow, none is.
  *
- * A slow or failed read is two strikes, and a fast one takes one back. The worker is avoided when the strikes add up and go on, until
- * client_retest.c finds it well.
+ * A slow or failed read is two strikes, and a fast one takes one back. The worker is avoided when the strikes add up
+ * and persist, until
+ * client_retest.c finds that it has recovered.
  *
  * A worker is slow if its cached data takes ten times as long as that of the others, and at least 20 ms. The client
  * then repeats one read every 2 s. client_worker_map_choose() ranks sound workers first, then those in maintenance,
@@ -18,10 +20,10 @@
 #include "base/log.h"
 #include "client/transport/client_transport.h"
 
-#define RESPONSE_BYTES (64u << 10) /* what a round trip counts for */
+#define RESPONSE_BYTES (64u << 10) /* a round trip counts as this many bytes */
 #define SLOW_FACTOR    10u
 #define SLOW_MIN_NS    (20 * NS_PER_MS) /* a seek, or a wait for a processor */
-#define OTHERS_MAX     15u              /* whose median is the measure */
+#define OTHERS_MAX     15u              /* the median of up to this many other workers is the measure */
 #define STRIKES_AVOID  6u
 #define STRIKES_MAX    12u
 #define SLOW_FOR_NS    (500 * NS_PER_MS)
@@ -41,7 +43,7 @@ static uint32_t cost_of(uint64_t ns, uint64_t bytes)
     return (uint32_t)min(ns / (bytes >> 10) + 1, (uint64_t)UINT32_MAX);
 }
 
-/* 0: not known. */
+/* Returns the median cost of the other remote workers; 0: not known. */
 static uint32_t cost_of_others(const struct client_worker *w)
 {
     struct client_worker_map *m = client_worker_map_get(w->cv->content);
@@ -74,7 +76,7 @@ bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mar
     return is_slow(w, ns, cost) || (!delivered && ns >= FAILING_FOR_NS); /* the others may not have been measured */
 }
 
-static enum client_outcome judge_speed(struct client_worker *w, struct client_pace_mark mark, uint64_t ns,
+static enum client_outcome outcome_of_read(struct client_worker *w, struct client_pace_mark mark, uint64_t ns,
                                        const struct msg_block_read_response *a)
 {
     const uint64_t delivered = (w->pace.delivered += a->length + RESPONSE_BYTES) - mark.delivered;
@@ -85,7 +87,7 @@ static enum client_outcome judge_speed(struct client_worker *w, struct client_pa
     return is_slow(w, ns, (uint32_t)cost) ? OUTCOME_SLOW : OUTCOME_FAST;
 }
 
-static enum client_outcome judge_error(const struct msg_block_read *read, int error)
+static enum client_outcome outcome_of_error(const struct msg_block_read *read, int error)
 {
     const bool needs_no_store = read && (!read->block.base_length || read->flags & BLOCK_NO_FILL);
     switch (error) {
@@ -101,7 +103,7 @@ static enum client_outcome judge_error(const struct msg_block_read *read, int er
     }
 }
 
-/* Under the lock, like the next. */
+/* Under pace.lock, like count(). */
 static void avoid(struct client_worker *w, uint64_t now, enum client_outcome outcome)
 {
     struct client_pace *p = &w->pace;
@@ -126,7 +128,7 @@ enum client_outcome client_pace_note(struct client_worker *w, struct client_pace
     struct client_pace *p = &w->pace;
     const uint64_t now = clock_ns(), ns = now - mark.sent_ns;
     const enum client_outcome outcome =
-        read && result == 0 ? judge_speed(w, mark, ns, response) : judge_error(read, result);
+        read && result == 0 ? outcome_of_read(w, mark, ns, response) : outcome_of_error(read, result);
     client_report_waited(w->cv, read ? read->block.inode : 0, w->id, ns,
                          read && result == 0 && read->block.base_length && !(response->flags & BLOCK_AT_HAND));
     if (outcome == OUTCOME_UNKNOWN)
@@ -178,7 +180,7 @@ void client_pace_recovered(struct client_worker *w)
 void client_pace_report(struct curvine *cv, struct rows *rows)
 {
     const struct client_content *c = cv->content;
-    for (unsigned all = 0; all < 2; all++) /* bad news first */
+    for (unsigned all = 0; all < 2; all++) /* slow and failing workers first */
         for (unsigned i = 0; i < c->worker_count && rows_bytes(rows).n < REPORT_BYTES; i++) {
             struct client_pace *p = &c->workers[i]->pace;
             pthread_mutex_lock(&p->lock);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Repeats the read that went badly at an avoided worker, and throws the data away. So no program waits to learn that the worker is
- * still slow, and the leader goes on hearing of it. The worker fetches nothing for it.
+ * Repeats the last slow or failed read at an avoided worker, and discards the data. So no program waits to learn that
+ * the worker is still slow, and the leader keeps getting reports about it. The worker fetches nothing from a store for
+ * this read.
  */
 #include <stdlib.h>
 

@@ -4,8 +4,8 @@
  * the socket. The worker gives the memory (MSG block_memory), one for each connection. Until it is here, for short pieces when all
  * slots are taken, and with workers that give none, the content follows the message through the socket.
  *
- * A slot may be used again only when the worker has answered, otherwise the worker could write somebody else's bytes.
- * So after a write that ended without a response (deadline, cancelled, connection lost) the whole memory is left alone:
+ * A slot may be used again only when the worker has responded, otherwise the worker could write somebody else's bytes.
+ * So after a write that ended without a response (deadline, cancelled, connection lost) the whole memory is abandoned:
  * nothing in it changes any more, it is freed with its last slot, and the next write asks for another.
  */
 #include <errno.h>
@@ -20,19 +20,19 @@
 
 #define SLOT_BYTES CLIENT_IO_MAX
 #define SLOTS      64          /* a worker gives no more */
-#define SMALL      (16u << 10) /* less than this is not worth a slot */
-#define AGAIN_MS   10000       /* after a worker gave none */
-#define IDLE_MS    1000        /* then slots do without memory */
+#define SMALL      (16u << 10) /* a smaller write is not worth a slot */
+#define AGAIN_MS   10000       /* the pause after a worker gave no memory */
+#define IDLE_MS    1000        /* then the slots' pages are released */
 
 struct client_shared {
-    struct client_worker *worker; /* until it is left */
+    struct client_worker *worker; /* valid until `left` */
     uint8_t *p;
     uint32_t bytes;
-    uint32_t count;                   /* slots that are used at all */
-    uint32_t free[SLOTS], free_count; /* the last one given back is taken first: few slots ever get memory */
-    uint32_t warm;                    /* slots [0, warm) may have memory */
+    uint32_t count;                   /* usable slots */
+    uint32_t free[SLOTS], free_count; /* a stack, so that few slots ever get pages */
+    uint32_t warm;                    /* slots [0, warm) may have pages */
     uint64_t used_ns;
-    bool left; /* no slot is taken any more */
+    bool left; /* abandoned: no slot is taken any more */
 };
 
 static void free_when_unused(struct client_shared *m)
@@ -43,7 +43,7 @@ static void free_when_unused(struct client_shared *m)
     free(m);
 }
 
-static void leave(struct client_shared *m)
+static void abandon(struct client_shared *m)
 {
     m->left = true;
     free_when_unused(m);
@@ -52,7 +52,7 @@ static void leave(struct client_shared *m)
 void client_shared_leave(struct client_worker *w)
 {
     if (w->shared)
-        leave(take(w->shared));
+        abandon(take(w->shared));
 }
 
 static int map(const struct rpc_frame *f, uint64_t bytes_max, struct client_shared **ret)
@@ -150,8 +150,8 @@ void client_shared_give_back(struct client_shared_slot *slot, bool responded)
     free_when_unused(m);
 }
 
-/* Pages that were used go back to the system. */
-static void cool(struct client_shared *m)
+/* Returns the pages of the used slots to the system. */
+static void release_pages(struct client_shared *m)
 {
     if (madvise(m->p, (size_t)m->warm * SLOT_BYTES, MADV_REMOVE) == 0)
         m->warm = 0;
@@ -167,7 +167,7 @@ bool client_shared_tick(struct curvine *cv)
         if (!m || !m->warm)
             continue;
         if (m->free_count == m->count && clock_ns() >= m->used_ns + IDLE_MS * NS_PER_MS)
-            cool(m);
+            release_pages(m);
         warm |= m->warm > 0;
     }
     return warm;

@@ -31,7 +31,7 @@
 #include "client/client_options.h"
 #include "client/transport/client_transport.h"
 
-#define LOOP_MEMORY (UINT64_C(64) << 20) /* keeps one data loop busy */
+#define LOOP_MEMORY (UINT64_C(64) << 20) /* enough to keep one data loop busy */
 
 struct client_tuning client_tuning;
 
@@ -66,7 +66,7 @@ void client_tasks_fini(struct curvine *cv)
     loop_group_free(take(cv->content->tasks.loops));
 }
 
-/* With one data loop at most, little runs side by side, and the hand-over pays only for more. */
+/* With at most one data loop, little runs in parallel, so a hand-over pays only for larger copies. */
 bool client_task_pays(const struct curvine *cv, uint64_t bytes)
 {
     const bool small_host = !cv->content->tasks.chosen_loops && host_defaults()->client_data_loops == 1;

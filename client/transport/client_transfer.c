@@ -34,7 +34,7 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
     struct client_transfer *t = container_of(call, struct client_transfer, rpc);
     t->responded = f != NULL;
     const bool has_body =
-        f && (result == 0 || (result == -ETIME && !t->pinned.into)); /* that one has the worker's clock */
+        f && (result == 0 || (result == -ETIME && !t->pinned.into)); /* the body of -ETIME has the worker's clock */
     t->result = has_body ? take_response(t, f) ?: result : result;
     if (result == -CV_BUSY && !t->pinned.into && f && f->header.body_len) /* see MSG block_write */
         t->result = -CV_STORE_WORKS;
@@ -96,8 +96,9 @@ static void run_cancel(struct client_task *task)
 
 /* ---- on the control loop ---- */
 
-/* Who has cancelled it has acted on that, so a response that was faster does not count. */
-static void came_back(struct client_transfer *t)
+/* A task has returned. The canceller has already acted on a cancellation, so a response that arrived before it does not
+ * count. */
+static void task_returned(struct client_transfer *t)
 {
     if (--t->away)
         return;
@@ -113,12 +114,12 @@ static void came_back(struct client_transfer *t)
 
 static void on_task_back(struct client_task *task)
 {
-    came_back(container_of(task, struct client_transfer, task));
+    task_returned(container_of(task, struct client_transfer, task));
 }
 
 static void on_cancel_back(struct client_task *task)
 {
-    came_back(container_of(task, struct client_transfer, cancel));
+    task_returned(container_of(task, struct client_transfer, cancel));
 }
 
 static void begin(struct client_transfer *t, struct client_worker *w, uint64_t deadline_ns)

@@ -7,7 +7,8 @@
  * Silence is judged by worker: one that responds to any data loop is not silent. A single dead connection ends after 5
  * s. From then on, the reads of all loops wait only 0.2 s for that worker before they ask the next.
  *
- * After 5 s of silence from a worker, all calls go elsewhere, and writes take a new grant. A read ends with CV_NO_WORKER if the master counts
+ * After 5 s of silence from a worker, all calls go elsewhere, and writes take a new grant. A read ends with
+ * CV_NO_WORKER if the master counts
  * all its owners as down, and we cannot reach them either. A write waits 5 s longer.
  */
 #include <errno.h>
@@ -23,7 +24,7 @@
 #define MAP_AGAIN_MS    200
 #define MAP_DEADLINE_MS 5000
 
-#define PROBE_MS          2000 /* silence, then a ping */
+#define PROBE_MS          2000 /* a ping follows this much silence */
 #define SUSPECT_SILENT_MS 200
 
 /* ---- the map ------------------------------------------------------------------------------------------------------- */
@@ -58,7 +59,7 @@ static struct client_worker *worker_new(struct curvine *cv, uint64_t id)
     return w;
 }
 
-/* Found or made, and in the list. NULL: no memory. */
+/* Finds or makes the worker, and puts it into the list. NULL: no memory. */
 static struct client_worker *enlist(struct curvine *cv, uint64_t id)
 {
     struct client_content *c = cv->content;
@@ -89,7 +90,7 @@ static void retire(struct client_worker *w)
         rpc_client_close(take(w->unix_socket), NULL, NULL);
 }
 
-/* One whose files are open here stays until a later map. */
+/* A worker whose files are open here stays until a later map. */
 static void retire_unlisted(struct client_content *c)
 {
     for (unsigned i = c->worker_count; i-- > 0;) {
@@ -101,7 +102,7 @@ static void retire_unlisted(struct client_content *c)
     }
 }
 
-/* Another address than before: the old connection ends, its calls with it. */
+/* A changed address closes the old connection, which ends its calls. */
 static int set_address(char **at, struct rpc_client **client, struct text t)
 {
     if (*at && text_equal(text_of(*at), t))
@@ -218,8 +219,8 @@ void client_map_refresh(struct curvine *cv)
 
 /* ---- connections ------------------------------------------------------------------------------------------------------- */
 
-/* Descriptors are given to a session, and are good no longer than it: without one, blocks are read by messages. Of a worker that is
- * down they are not asked for, either: one way to find that out is enough. */
+/* Descriptors are given to a session and are valid only as long as it, so without a session blocks are read by message.
+ * The socket of a worker that is down is not tried either: one way to detect its return is enough. */
 bool client_worker_is_local(struct client_worker *w)
 {
     uint64_t now = clock_ns();
@@ -265,7 +266,7 @@ bool client_worker_is_silent(struct client_worker *w, const struct rpc_call *cal
     struct rpc_client *conn = local ? w->unix_socket : w->tcp;
     struct rpc_call *ping = local ? &w->unix_ping : &w->tcp_ping;
     uint64_t silent_ms = (clock_ns() - sent_ns) / NS_PER_MS;
-    if (!conn || conn != rpc_call_client(call)) /* it is ending anyway */
+    if (!conn || conn != rpc_call_client(call)) /* the connection is closing anyway */
         return false;
     if (rpc_client_lacks_descriptor(conn))
         return false;

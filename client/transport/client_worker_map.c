@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The one place that decides which worker a reader asks. */
+/* Publishes the map of workers to all threads, and ranks the workers for a block. Nothing else decides which worker a
+ * reader uses. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -85,7 +86,7 @@ static unsigned rank_of(const void *map, unsigned at)
     return e->avoid ? RANK_LEAVING : RANK_SOUND;
 }
 
-/* Another replica costs no fetch, so one failure of late is reason enough. */
+/* Reading another replica costs no fetch from a store, so one recent failure is enough to rank a worker lower. */
 static unsigned rank_of_replica(const struct client_worker_map *m, uint64_t id)
 {
     const struct client_map_entry *e = entry_of(m, id);
