@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which commit finalizes a file, and holds later changes behind it: see client_finalize.h. */
 #include "client/core/client_finalize.h"
 
 #include "client/core/client_files.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks which files of one worker on this host are open here, and reports the closed ones. A worker that took
- * an open file for closed would punch holes into it, and readers would see zeros. But messages of both sides cross,
- * connections break, and responses get lost. So the client numbers its calls of block_open:
+ * Tracks which files of one worker on this host are open here, and reports the closed ones. A worker that took an open
+ * file for closed would punch holes into it, and readers would see zeros. But messages of both sides cross, connections
+ * break, and responses get lost. So the client numbers its calls of block_open:
  *
  *      block_open order=7  ──►                          the worker notes for each file the newest call that gave it
  *                          ◄──  file 12, a descriptor

@@ -288,8 +288,7 @@ enum client_light_copy { COPY_UNREQUESTED, COPY_REQUESTING, COPY_KEPT, COPY_REFU
 
 /*
  * A light file is a small object that is open for reading, without a client_inode. Any thread opens, reads and closes
- * it. For anything else
- * the loop promotes it, in place, to an ordinary open file: content/client_light.c.
+ * it. For anything else the loop promotes it, in place, to an ordinary open file: content/client_light.c.
  */
 struct client_light {
     struct curvine_file file;    /* must be first: both are freed as one */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reuses the handles of files that are opened again and again: see client_open_cache.h. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>

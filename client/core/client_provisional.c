@@ -2,10 +2,8 @@
 /*
  * Requests provisional responses, and keeps those changes until a majority has them. client_replay.c sends them again.
  *
- * The first change of a session waits for the journal, and so does the first after a failover. In `cv fs put` the
- * commit is provisional
- * too, and the rename that names the file waits. A shell's `>` closes a copy of the descriptor first, so it waits
- * twice. Overwriting
+ * The first change of a session waits for the journal, and so does the first after a failover. In `cv fs put` the commit is provisional
+ * too, and the rename that names the file waits. A shell's `>` closes a copy of the descriptor first, so it waits twice. Overwriting
  * with O_TRUNC waits three times, because a late replay of the truncation or the grant would destroy another host's data.
  */
 #include <fcntl.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Makes requests wait until the bucket has their change: see client_save.h. */
 #include "client/core/client_save.h"
 
 #include <errno.h>

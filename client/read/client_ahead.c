@@ -10,26 +10,23 @@
  *                   |<------- window ---------->|
  *
  * A worker is asked by block_fill with BLOCK_AHEAD. Each call becomes one range request to the under file system, of a
- * sixteenth of the window and 1 to 4 MiB, or 8 MiB in the widest windows. So a reader has at least 16 ranges in flight from its
- * first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are in flight, the next ones
- * are a quarter of their window.
+ * sixteenth of the window and 1 to 4 MiB, or 8 MiB in the widest windows. So a reader has at least 16 ranges in flight
+ * from its first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are in
+ * flight, the next ones are a quarter of their window.
  *
  * The limit of a file's windows and guesses follows the store and the readers. If a reader has waited while a range was fetched,
- * the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and lowers the
- * limit. The worker's
+ * the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and lowers the limit. The worker's
  * queue decides how many of the ranges run at once, as it does for cv load.
  *
  * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count together here,
- * because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps gets the
- * *rest* of the file:
+ * because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps gets the *rest* of the file:
  *
  *      32 times all that was read   if the longest stretch without a gap is a quarter of that, and a 256th of the file
  *      8 times that stretch         otherwise, if the stretch is a 64th of the file
  *
  * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip).
  *
- * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much
- * as it has read.
+ * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much as it has read.
  *
  * Both guesses need a file of 16 MiB or more. A pattern is followed up to 32 ranges ahead.
  *

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads blocks from a worker of this host by descriptor. Tracks the descriptors of its files, which chunks of them may
- * be read, and how missing ones
- * are fetched.
+ * be read, and how missing ones are fetched.
  *
  *      need chunks --block_open--> there? ----------------------------------------> wake
  *                                   no: --block_fill--> filled --block_open--> wake
@@ -12,9 +11,8 @@
  * version and epoch. When the worker cannot serve us this way, the block is read like one of another host for a second.
  *
  * A worker may reuse the files of an ended session. So a client without contact to a master for session_timeout_ms
- * reads by message. On tmpfs,
- * touching a mapped hole allocates a page of zeros, which hides damage. So we read in place only if the kernel says
- * that all pages are there.
+ * reads by message. On tmpfs, touching a mapped hole allocates a page of zeros, which hides damage. So we read in place
+ * only if the kernel says that all pages are there.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads from workers on other hosts (block_read), checked against their CRC32C. When a worker does not respond, the next
- * one is asked, then all of them again after a pause, until the deadline. That counts from the last progress of the worker's fetch.
+ * Reads from workers on other hosts (block_read), checked against their CRC32C. When a worker does not respond, the
+ * next one is asked, then all of them again after a pause, until the deadline. That counts from the last progress of
+ * the worker's fetch.
  *
  * A worker that responds may still be useless: its store refuses it, or it is far too slow. Then the read goes to the
- * next one too, but
- * on a budget, like gRPC's retry throttling. A second request that fails uses up a token, and one that succeeds earns some. So a
- * store that refuses every worker, or a cluster that is slow everywhere, gets few more requests than there are reads.
+ * next one too, but on a budget, like gRPC's retry throttling. A second request that fails uses up a token, and one
+ * that succeeds earns some. So a store that refuses every worker, or a cluster that is slow everywhere, gets few more
+ * requests than there are reads.
  */
 #include <errno.h>
 #include <stdlib.h>

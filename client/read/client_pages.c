@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Bounds the pages of workers' files that this process has mapped. A page fault maps neighbours too, but only in its
- * own page table. So we
- * remember the regions of that size that were touched last, and take the pages of the oldest out of the process. The
- * mapping stays valid.
+ * own page table. So we remember the regions of that size that were touched last, and take the pages of the oldest out
+ * of the process. The mapping stays valid.
  *
  * A region belongs to one of several sets. Finding it takes no lock, and no system call runs under one.
  */

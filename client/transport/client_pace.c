@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the worker that is much slower than the others. Only reads of data that it had cached count, so a distant store makes no
- * worker slow. A read's time is divided among all bytes that the worker delivered meanwhile, so a long queue of our own
- * reads does not either.
- * When all workers are slow, none is.
+ * Finds the worker that is much slower than the others. Only reads of data that it had cached count, so a distant store
+ * makes no worker slow. A read's time is divided among all bytes that the worker delivered meanwhile, so a long queue
+ * of our own reads does not either. When all workers are slow, none is.
  *
  * A slow or failed read is two strikes, and a fast one takes one back. The worker is avoided when the strikes add up
- * and persist, until
- * client_retest.c finds that it has recovered.
+ * and persist, until client_retest.c finds that it has recovered.
  *
  * A worker is slow if its cached data takes ten times as long as that of the others, and at least 20 ms. The client
  * then repeats one read every 2 s. client_worker_map_choose() ranks sound workers first, then those in maintenance,

@@ -7,8 +7,7 @@
  * Silence is judged by worker: one that responds to any data loop is not silent. A single dead connection ends after 5
  * s. From then on, the reads of all loops wait only 0.2 s for that worker before they ask the next.
  *
- * After 5 s of silence from a worker, all calls go elsewhere, and writes take a new grant. A read ends with
- * CV_NO_WORKER if the master counts
+ * After 5 s of silence from a worker, all calls go elsewhere, and writes take a new grant. A read ends with CV_NO_WORKER if the master counts
  * all its owners as down, and we cannot reach them either. A write waits 5 s longer.
  */
 #include <errno.h>

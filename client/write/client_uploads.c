@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles a write that finds no free space. It waits while the master says that uploads will free some, and its
- * deadline counts from their last
- * progress. The piece keeps trying meanwhile (client_piece.c); the tick asks the master.
+ * deadline counts from their last progress. The piece keeps trying meanwhile (client_piece.c); the tick asks the
+ * master.
  *
  * If only the upload of this file can free space, the file *spills* (meta/writeback/task/writeback_space.c):
  *

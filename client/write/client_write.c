@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The WRITE operation. A WRITE to a small inline file changes memory here, which goes to the master with FLUSH, FSYNC, RELEASE or
- * after a second. A mount gathers writes at the end of a file (client_gather.c). Every other WRITE is split into pieces
- * (client_piece.c). When a file outgrows its inline content, that content is first written to block 0, and other writes
- * wait.
+ * The WRITE operation. A WRITE to a small inline file changes memory here, which goes to the master with FLUSH, FSYNC,
+ * RELEASE or after a second. A mount gathers writes at the end of a file (client_gather.c). Every other WRITE is split
+ * into pieces (client_piece.c). When a file outgrows its inline content, that content is first written to block 0, and
+ * other writes wait.
  */
 #include <errno.h>
 #include <fcntl.h>
