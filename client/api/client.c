@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handle: which master leads, and the session with the cluster.
+ * Opens and closes the handle, follows the leading master, and keeps the session with the cluster.
  *
  *      FINDING --leader found--> OPENING --session--> OPEN --renew every lease/3--> OPEN
  *         ^  (rpc_leader.h)        |                   |
  *         +---- lost, not the leader any more ---------+      (the session lives on)
  *
  * The session outlives connections and masters: after a failover requests go out again under the same session, slots
- * and numbers. Only when the master says that it has ended a new one is opened.
+ * and numbers. A new session is opened only when the master says that the old one has ended.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -31,7 +31,7 @@
 #include "client/session/client_resume.h"
 
 #define DEFAULT_TIMEOUT_MS 30000
-#define REFUSED_MS         1000 /* one master may be set up wrongly: the others get so long to take us */
+#define REFUSED_MS         1000 /* one master may be misconfigured: the others get this long to accept us */
 
 /* curvine_options as version 0.1 had them. */
 #define OPTIONS_SIZE_FIRST (offsetof(struct curvine_options, memory_bytes) + sizeof(uint64_t))
@@ -70,7 +70,7 @@ static void on_lost(int error, void *user)
     client_notices_lost(cv);
 }
 
-/* Waiting does not help against a refused key, so calls fail at once. We keep asking: a new key may come. */
+/* Waiting does not help against a refused key, so calls fail at once. We keep connecting, since a new key may come. */
 static void on_refused(struct curvine *cv, int error)
 {
     if (!cv->refusal_ns)
@@ -96,7 +96,7 @@ static void on_missed(const char *address, int error, const char *reason, void *
         on_refused(cv, error);
 }
 
-/* For clients that start later. Who may not write there does without. */
+/* Stores the incarnation for clients that start later. A process that may not write there skips this. */
 static void on_incarnation(const struct rpc_incarnation *latest, void *user)
 {
     const struct curvine *cv = user;
@@ -161,7 +161,7 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
         result = msg_session_open_response_decode(f->body, f->header.body_len, &a);
     if (result == 0 && a.session == 0)
         result = -CV_BAD_MESSAGE;
-    if (result < 0 && cv->state == CLIENT_FINDING) { /* of a leader that was lost meanwhile */
+    if (result < 0 && cv->state == CLIENT_FINDING) { /* the error came from a leader that was lost meanwhile */
         if (current(cv))
             open_session(cv);
         return;
@@ -178,7 +178,7 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
     cv->own_dir_ms = a.own_dir_ms;
     cv->may_cite_kernel = a.heeds_kernel;
     cv->session_contact_ns = cv->session_sent_ns;
-    client_workers_let_go(cv); /* their connections speak for the session that was */
+    client_workers_let_go(cv); /* their connections belong to the previous session */
     cv->lease_ms = max(a.lease_ms, 30u);
     client_acks_update(cv, a.acks_early, a.generation, cv->session_sent_ns);
     reset_slots(cv, a.slots);
@@ -237,7 +237,7 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         cv->key_user.squash = a.squash;
         if (cv->state == CLIENT_OPEN && rpc_call_client(call) == current(cv))
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
-        if (a.generation != cv->generation) /* it may have undone provisional changes */
+        if (a.generation != cv->generation) /* the leader may have undone provisional changes */
             client_replay(cv);
         client_acks_update(cv, a.acks_early, a.generation, cv->renew_sent_ns);
         client_resume_note_session(cv);
@@ -246,7 +246,7 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         if (cv->content->report_done)
             client_reopen_some(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)
-            client_map_refresh(cv); /* a restarted master counts anew */
+            client_map_refresh(cv); /* any difference counts: a restarted master counts from the start */
     }
     if (result == -CV_SESSION_ENDED || result == -CV_SESSION_UNKNOWN)
         client_lost_session(cv);
@@ -303,7 +303,7 @@ static void ready(struct curvine *cv)
             on_renew_time(&cv->renew);
         sem_post(&cv->opened);
     } else {
-        cv->acks_known_until_ns = 0; /* another master may have another mode: ask before anything else is sent */
+        cv->acks_known_until_ns = 0; /* a new leader may have another ack mode: renew before anything else */
         on_renew_time(&cv->renew);
         client_replay(cv);
         client_reopen_all(cv);
@@ -340,7 +340,7 @@ static int listen_here(void *arg)
     return 0;
 }
 
-/* The renewal that asks for leases leaves before any request of the caller. */
+/* The renewal that requests leases is sent before any request of the caller. */
 void client_listen(struct curvine *cv, struct client_listener *l)
 {
     while (loop_call(cv->loop, listen_here, &(struct listen_call){cv, l}) == -EAGAIN)
@@ -383,7 +383,7 @@ static const struct client_session_ops session_ops = {.want = client_want,
 
 /* ---- opening and closing ---------------------------------------------------------------------------------------------------- */
 
-/* known: names the only cluster that will do; may be NULL. */
+/* known: names the only acceptable cluster; may be NULL. */
 static int find_masters(struct curvine *cv, const char *masters, const struct resume_session *known)
 {
     char *list cleanup(freep) = strdup(masters);
@@ -405,7 +405,7 @@ static int find_masters(struct curvine *cv, const char *masters, const struct re
         .default_port = MASTER_PORT,
         .before = cv->sockets[0] ? rpc_incarnation_read(cv->sockets) : (struct rpc_incarnation){.incarnation = 0},
         .on_incarnation = on_incarnation,
-        .keeps_cluster = true, /* another one has other files under the same numbers */
+        .keeps_cluster = true, /* another cluster has other files under the same numbers */
         .self = {.role = RPC_CLIENT, .program = cv->program, .ring = cv->ring},
         .found = on_found,
         .lost = on_lost,
@@ -453,7 +453,8 @@ static void on_session_closed(struct rpc_call *call, int result, const struct rp
     close_connections(container_of(call, struct curvine, session_call));
 }
 
-/* Say good-bye, if there is somebody to say it to: otherwise the session runs out by itself. */
+/* Closes the session if a leader is connected and no changes are unconfirmed. Otherwise the session expires by
+ * itself. */
 static int close_here(void *arg)
 {
     struct curvine *cv = arg;
@@ -518,7 +519,8 @@ static const char *program_name(void)
     return program_invocation_short_name ? program_invocation_short_name : "libcurvine";
 }
 
-/* Options as a program of another version has them: what it does not know is 0; what we do not know must be. */
+/* Reads the options of a program built for another version. Fields that it lacks are 0. Fields that we do not know must
+ * be 0. */
 static int read_options(const struct curvine_options *options, size_t size, struct curvine_options *ret)
 {
     const uint8_t *p = (const uint8_t *)options;
@@ -590,7 +592,7 @@ static int open_handle(const struct curvine_options *options, const char *master
     rpc_leader_calls_init(&cv->calls);
     if (r == 0)
         r = loop_start(cv->loop);
-    if (r < 0) { /* the loop never ran: what was made on it goes with it */
+    if (r < 0) { /* the loop never ran: run it here to close what was made on it */
         close_connections(cv);
         loop_run(cv->loop);
         client_features_fini(cv);
@@ -639,7 +641,7 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
                        state->session ? state : NULL, ret);
 }
 
-/* A leader that knows the message says that there is no session 0. */
+/* Probes with session 0: a leader that knows the message responds that there is no such session. */
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state)
 {
     const struct msg_session_resume m = {.head = {.uid = geteuid(), .gid = getegid()}};

@@ -1,29 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handle and the calls of curvine.h. Each line calls those below it:
+ * The handle and the calls of curvine.h. Each file calls only those below it:
  *
  *      client.c            the handle: the master that leads, the session
  *      client_features.c   what options turn on                client_find.c    the addresses of the masters
  *      client_tree.c       whole trees                         client_hosts.c   the hosts of a range
- *      client_file_wait.c  calls on open files that wait       client_pread.c   reads of what is at hand
+ *      client_file_wait.c  calls on open files that wait       client_pread.c   reads of cached data
  *      client_path.c       calls by path that wait             client_query_worker.c
  *      client_wait.c       curvine_run()
  *      client_request.c    curvine_submit()                    client_queue.c   completion queues
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
  *      client_ticket_fill.c fills the tickets of many files
  *      client_ticket.c     opens without the master            client_small.c   small files in memory
- *      client_delegation.c        own directories: delegation/delegation.h
+ *      client_delegation.c delegated directories: delegation/delegation.h
  *      client_submit.c     requests by inode
  *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
  *      client_replay.c     provisional changes for a new leader
- *      client_notices.c    what other sessions change          client_learn.c   answers under leases
+ *      client_notices.c    what other sessions change          client_learn.c   caching responses
  *      client_local_open.c lookups and opens from the catalog
  */
 #pragma once
 
 #include "client/content/client_content.h"
 
-/* The addresses of the masters, comma-separated, and the keys: auth_process_ring(), or a new ring. Errors: as curvine_open(). */
+/* Finds the masters' addresses, comma-separated, and the keys: auth_process_ring(), or a new ring. Errors: as
+ * curvine_open(). */
 int client_find(const struct curvine_options *options, struct buf *ret_masters, struct auth_ring **ret_ring);
 
 /* client_features.c: before the loop runs; once the session is open; before it is closed; after the loop has ended. */
@@ -34,15 +35,16 @@ void client_features_fini(struct curvine *cv);
 
 /* client_resume.c. init: before the loop runs. The others on the loop. */
 void client_resume_init(struct curvine *cv);
-void client_resume_continue(struct curvine *cv); /* a leader was found */
+void client_resume_continue(struct curvine *cv); /* call when a leader was found */
 void client_resume_note_session(struct curvine *cv);
 
-/* client_repeat.c, any thread: the call's record has its result. Make it ask only for what is missing. */
+/* client_repeat.c, any thread: for a call whose record already has its result. Changes it to request only the missing
+ * attributes. */
 void client_repeat(struct client_call *call);
 
 /* client_replay.c, on the loop. */
-void client_replay(struct curvine *cv);        /* the leader may be another one */
-void client_replay_forget(struct curvine *cv); /* the session has ended */
+void client_replay(struct curvine *cv);        /* call when the leader may have changed */
+void client_replay_forget(struct curvine *cv); /* call when the session has ended */
 
 /* client_delegation.c */
 void client_delegation_leave(struct curvine *cv); /* what client_delegation_stop() does after it has waited */
@@ -54,27 +56,30 @@ void client_notices_receive(const struct rpc_frame *f, void *cv);
 void client_notices_renewed(struct curvine *cv, uint64_t holder, uint64_t until_ns);
 void client_notices_lost(struct curvine *cv); /* the connection or the session is gone */
 
-/* client_learn.c, on the loop: the call's answer is decoded. Returns for how long its caller may use it. */
+/* client_learn.c, on the loop: caches the call's decoded response. Returns for how many ms the caller may use it. */
 uint32_t client_learn(const struct client_call *call, int result);
 
-/* client_request.c: any request. may_end: done may run inside the call, or on any thread. cancel: as client_cancel_here(). */
+/* client_request.c: start or cancel any request. may_end: done() may run inside the call, or on any thread. cancel: as
+ * client_cancel_here(). */
 void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end);
 int client_request_cancel(void *request);
 
 /* client_submit.c: the same for a request by inode. head_flags: enum op_flag. */
 void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
 void client_submit_for(struct curvine *cv, struct curvine_request *q, uint32_t head_flags, struct client_job job);
-/* Before that, for a caller whose done may run on any thread: an open that gives a light file, or a request on one. */
+/* Try this first if done() may run on any thread. It serves an open that gives a light file, and requests on such a
+ * file. */
 enum client_light_way client_submit_light(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
-/* On the loop, with content->endings held for writing unless the request is no read of a light file. */
+/* Cancels a request, on the loop. For a read of a light file, content->endings must be held for writing. */
 int client_cancel_here(void *request);
 
-/* client_queue.c, in done: copy what the results borrow; that, and put the request into its queue. */
+/* client_queue.c, inside done(). copy: copies the data that the results borrow. put: does that, and queues the
+ * request. */
 void client_results_copy(struct curvine_request *q);
 void client_queue_put(struct curvine_request *q);
 bool client_queue_is_inherited(const struct curvine_queue *queue);
 
-/* client_wait.c: curvine_run() in two steps, so that the caller does something else in between. */
+/* client_wait.c: curvine_run() in two steps, so that the caller can do something else in between. */
 struct client_waiter {
     struct curvine *cv;
     sem_t ended;

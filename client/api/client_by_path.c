@@ -17,7 +17,7 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
-#define LOOKUPS_MAX 5 /* at a name whose object changes all the time */
+#define LOOKUPS_MAX 5 /* attempts at a name whose object keeps changing */
 #define PATH_FLAGS                                                                                                     \
     (CURVINE_FOLLOW | CURVINE_NO_SYMLINKS | CURVINE_PARENTS | CURVINE_UNNAMED | CURVINE_NO_TRASH |                     \
      CURVINE_KEEP_RIGHTS | CURVINE_PREFIXES | CURVINE_LINK_COPY)
@@ -46,7 +46,7 @@ static void fail(struct path_call *p, int result)
         path_end(p, result);
 }
 
-/* ---- one request, once its inodes are found ---- */
+/* ---- operations that are one request, once their inodes are found ---- */
 
 static void on_done(struct path_call *p, int result)
 {
@@ -137,7 +137,7 @@ static void start_link_copy(struct path_call *p)
 
 static void open_existing(struct path_call *p);
 
-/* The name may lead to another inode or object than a moment ago. */
+/* After ESTALE, looks the path up again: the name may lead to another inode or object than a moment ago. */
 static void end_or_repeat_lookup(struct path_call *p, int result)
 {
     if (result >= 0 || cv_error_errno(result) != ESTALE || ++p->lookups == LOOKUPS_MAX)
@@ -167,13 +167,13 @@ static void hand_over(struct path_call *p)
     path_end(p, 0);
 }
 
-/* Other errors are for who reads. */
+/* Other errors are left for the first real read to report. */
 static void on_first_byte(struct path_call *p, int result)
 {
     result == -CV_STALE_IDENTITY ? close_with(p, result) : hand_over(p);
 }
 
-/* field: the request's value or name. Other processes may write to it, so work on a copy. */
+/* Returns the ticket in the request's value or name, or NULL. Other processes may write to it, so work on a copy. */
 static void *ticket_in(const struct curvine_request *q, struct curvine_text field)
 {
     return q->flags & CURVINE_WITH_TICKET && field.n == sizeof(struct curvine_ticket) ? (void *)(uintptr_t)field.p
@@ -220,7 +220,7 @@ static void get_opened(struct path_call *p)
 static void on_opened(struct path_call *p, int result)
 {
     struct curvine_request *q = p->request, read = {.op = CURVINE_READ, .file = p->step.file};
-    if (result == -ESTALE || result == -CV_FILE_CHANGED) /* a busy writer has been waited for already */
+    if (result == -ESTALE || result == -CV_FILE_CHANGED) /* the open has already waited for a busy writer */
         return fail(p, result);
     if (result < 0)
         return end_or_repeat_lookup(p, result);
@@ -299,7 +299,7 @@ static void start_open(struct path_call *p)
         open_existing(p);
 }
 
-/* Unless time has run out, the name decides what a failure means. */
+/* After any failure but a timeout, the file is looked up by name, which decides what the failure means. */
 static void on_read_by_ticket(struct path_call *p, int result)
 {
     const bool counts = result >= 0 ? client_ticket_holds(p->file, p->request->attr.version) : result == -CV_DEADLINE;
@@ -337,7 +337,8 @@ static void found_with_state(struct path_call *p, int result)
 
 static void found_for_ticket(struct path_call *p, int result)
 {
-    if (p->walk.symlinks || p->attr.nlink != 1 || p->parent != p->state.directory) /* the state does not cover it */
+    /* The directory's state does not cover this file. */
+    if (p->walk.symlinks || p->attr.nlink != 1 || p->parent != p->state.directory)
         p->state.directory_state = 0;
     file_found(p, result);
 }

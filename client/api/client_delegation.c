@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts own directories between the calls and the leader: offers each call, sends the log, and holds back what must follow it.
+ * Connects delegations to the handle: offers them each call, sends their log to the leader, and holds back the calls
+ * that must follow it.
  *
- * One message is under way at a time. Each costs the cluster a sync and a dozen wake-ups. So changes gather for a moment first, and
- * for longer while they keep coming. They go at once when somebody waits for them, or when they fill a message.
+ * One message is in flight at a time. Each costs the cluster a sync and a dozen wake-ups. So changes gather for a
+ * moment first, and for longer while they keep coming. They go at once when somebody waits for them, or when they fill
+ * a message.
  *
  *      host A                        leader                       host B
  *      mkdir d        ------------>  as always
  *      create d/1     -- claim --->  d's row names A's session
  *      create d/2 ..  -- changes ->  executes them, one sync
- *                     <-- call ----                  <----------  ls d
- *      gives d back   -- changes ->  clears d's row  ---------->  answer
+ *                     <-- recall --                  <----------  ls d
+ *      gives d back   -- changes ->  clears d's row  ---------->  response
  *
  * The first change in a directory that the mount has made claims it, with all that is made below it. The leader agrees if the directory
  * is empty, has no ACL, and no other mount has looked at it. A mount has at most 8,191 such trees. It gives a whole tree back:
@@ -27,17 +29,18 @@
  *  - The number of the last executed change is committed with its effects, and a gap ends the session. Otherwise a failover would double
  *    or skip half a message.
  *  - Any other change of the mount waits until the log before it is committed. Otherwise `ready` could survive a crash that `data` does not.
- *  - The leader repeats its calls, and the mount ignores one that overtakes the response to its claim. Otherwise the mount would use a
+ *  - The leader repeats its recalls, and the mount ignores one that overtakes the response to its claim. Otherwise the mount would use a
  *    directory that it has given back.
- *  - Workers keep the blocks of ids that are not told yet, and a new file's row has their epoch as used. Otherwise a sweep would drop
+ *  - Workers keep the blocks of ids that are not sent yet, and a new file's row has their epoch as used. Otherwise a sweep would drop
  *    written data, or the next writer would find it.
- *  - Open handles are told before their file loses its name or is given back. Otherwise the leader would purge an open file.
- *  - Below a quota, what is not told yet must fit into a sixteenth of the room that the leader last named. Otherwise a mount could fill a
+ *  - Open handles are sent before their file loses its name or is given back. Otherwise the leader would purge an open file.
+ *  - Below a quota, what is not sent yet must fit into a sixteenth of the space that the leader last named. Otherwise a mount could fill a
  *    quota many times over.
- *  - For 2 s after giving back, the mount hears of changes in the tree. Otherwise its kernel would show old names.
- *  - Detaching, draining, repairs and listing the trash call all directories back. Otherwise they would miss what is not told.
+ *  - For 2 s after giving back, the mount gets notices of changes in the tree. Otherwise its kernel would show old names.
+ *  - Detaching, draining, repairs and listing the trash recall all directories. Otherwise they would miss what is not sent.
  *
- * fuse/daemon/cvfs_finish.h tells the log of a mount that has ended. test_delegation_sim.c compares every response with a second leader's.
+ * fuse/daemon/cvfs_finish.h sends the log of a mount that has ended. test_delegation_sim.c compares every response with
+ * a second leader's.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -58,17 +61,17 @@
 
 struct client_delegation {
     struct curvine *cv;
-    pthread_mutex_t lock; /* guards own, which the loop alone changes */
+    pthread_mutex_t lock; /* guards `delegations`, which only the loop changes */
     struct delegations *delegations;
-    struct list waiting; /* calls: for the next response */
+    struct list waiting; /* calls that wait for the next response */
     struct loop_timer timer;
     struct client_master_call call;
-    uint64_t reporting; /* the session whose message is under way; 0: none */
+    uint64_t reporting; /* the session whose message is in flight; 0: none */
     uint64_t sent_ns;   /* when the last message with changes was sent */
     uint64_t wanted;    /* somebody waits for the changes up to this one */
-    bool claims;        /* otherwise it only gives back what a predecessor had */
-    bool holds;         /* those, until the leader knows the files that are open in them */
-    bool refused;       /* the last message was: the next one waits for the timer */
+    bool claims;        /* false: it only gives back what a predecessor had */
+    bool holds;         /* it keeps those until the leader knows the files that are open in them */
+    bool refused;       /* the last message was refused, so the next one waits for the timer */
     struct buf response;
 };
 
@@ -99,7 +102,7 @@ static void send_changes(struct client_delegation *c)
     client_master_call(c->cv, &c->call, MSG_changes, false, true, msg_changes_desc(), &m, UINT64_MAX, on_report_done);
 }
 
-/* After anything has happened. */
+/* Sends the log or sets the timer, as needed. Call after every event. */
 static void advance(struct client_delegation *c)
 {
     struct curvine *cv = c->cv;
@@ -160,7 +163,7 @@ static void on_report_done(struct client_master_call *m, int result)
 
 /* ---- what the library calls ---- */
 
-/* The buffer is taken meanwhile, since the end of one call may start another. */
+/* The buffer is detached during the call, since the end of one call may start another. */
 static void deliver_response(struct client_delegation *c, struct client_call *call, const struct delegation_request *q)
 {
     struct buf body = c->response;
@@ -217,10 +220,10 @@ static void on_call_response(struct client_call *call)
         delegation_patch(delegations, (struct curvine_attr *)(uintptr_t)&q->entries[i].attr);
 }
 
-static void on_called(struct curvine *cv, uint64_t root)
+static void on_recall(struct curvine *cv, uint64_t root)
 {
     struct client_delegation *c = cv->delegation;
-    if (c->holds) /* the leader repeats its calls */
+    if (c->holds) /* the leader repeats its recalls */
         return;
     delegation_on_recall(lock(c), root);
     unlock(c);
@@ -233,10 +236,10 @@ static void on_reasserted(struct curvine *cv)
     if (!cv->delegation->holds)
         return;
     cv->delegation->holds = false;
-    on_called(cv, 0);
+    on_recall(cv, 0);
 }
 
-/* A change or sync that waited for a lost log fails. Anything else starts anew. */
+/* A change or sync that waited for a lost log fails. Other calls start again. */
 static void restart_waiting(struct client_delegation *c)
 {
     struct list calls = LIST_INIT(calls);
@@ -271,7 +274,7 @@ static void on_session(struct curvine *cv)
 
 static const struct client_delegation_ops ops = {.offer = take_call,
                                                  .on_response = on_call_response,
-                                                 .called = on_called,
+                                                 .called = on_recall,
                                                  .session = on_session,
                                                  .reasserted = on_reasserted};
 

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Own directories (delegation/delegation.h) for a handle. CURVINE_OWN_DIRECTORIES starts them with a log of the library. cv-fuse starts them
- * itself, with a log in its state file. Not part of the public library. */
+/* Starts and stops delegations (delegation/delegation.h) for a handle. CURVINE_OWN_DIRECTORIES starts them with a log
+ * that the library owns. cv-fuse starts them itself, with a log in its state file. Not part of the public library. */
 #pragma once
 
 #include "client/delegation/delegation.h"
 
-/* Answer early from now on, where the cluster allows it. The handle has CURVINE_CACHE_NAMES. Without claims, it only gives
- * back the directories of a predecessor (client_resume.h). Errors: -ENOMEM. */
+/* From now on, acknowledges changes locally where the cluster allows it. The handle must have CURVINE_CACHE_NAMES.
+ * Without `claims`, it only gives back the directories of a predecessor (client_resume.h). Errors: -ENOMEM. */
 int client_delegation_start(struct curvine *cv, struct change_log *log, bool claims);
 
-/* Wait until a majority has the log, and stop using it. No request may follow. If changes are left in it, curvine_close() leaves the
- * session open, so that another process can tell them. */
+/* Waits until a majority has the log, and stops using it. No request may follow. If changes are left in the log,
+ * curvine_close() leaves the session open, so that another process can send them. */
 void client_delegation_stop(struct curvine *cv, uint32_t timeout_ms);
 
 /* delegation_lookup() and delegation_state(), from any thread. */

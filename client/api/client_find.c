@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which masters a handle asks, and with which key. It reads the configuration that cv reads. */
+/* Finds the addresses of the masters, and the key, for a new handle. It reads the same configuration as cv. */
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +27,7 @@ static int join_masters(const struct config *c, struct buf *ret)
     return r < 0 ? r : buf_append(ret, "", 1);
 }
 
-/* The directory of cv local up that the first of these masters lies in. NULL: there is none. */
+/* Returns the directory of `cv local up` that contains the first of these masters' sockets, or NULL. */
 static const char *local_dir_of(const char *masters, char out[PATH_MAX])
 {
     const char *end = strstr(masters, LOCAL_SOCKET), *dir = masters + strlen("unix:");

@@ -28,7 +28,7 @@ struct hosts {
     unsigned count;
 };
 
-/* Each host once, and only where the worker is up. */
+/* Adds the worker's host, unless the worker is down or the host is already listed. */
 static void add_host(struct hosts *h, const struct cluster_map *map, uint64_t worker)
 {
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
@@ -80,7 +80,7 @@ static int emit_pages(struct curvine *cv, struct msg_readdir *request, struct te
     struct msg_readdir_response page;
     struct rec_layout layout;
     do {
-        struct buf before = body; /* ask->after lies in it */
+        struct buf before = body; /* request->after points into it */
         body = (struct buf){0};
         int r = client_query(cv, MSG_readdir, msg_readdir_desc(), request, 0, &body);
         buf_fini(&before);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches the secret and the subtree of another key from the leader: see rpc/client_key.h. */
 #include "client/rpc/client_key.h"
 
 #include "auth/auth_ring.h"

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Puts what a response says under a lease into the view, and shortens lease_ms to what the kernel may keep. */
+/* Caches the leased names and attributes of a response in the view, and shortens lease_ms to what the kernel may
+ * keep. */
 #include <errno.h>
 
 #include "base/clock.h"
 #include "client/api/client_api.h"
 #include "client/content/client_content.h"
 
-/* The name is in the request's message: the caller's own copy may be gone. All these messages begin like a lookup. */
+/* Reads the name from the request's message, since the caller's own copy may be gone. All these messages begin like a
+ * lookup. */
 static struct text name_of(const struct client_call *call)
 {
     struct msg_lookup m;
@@ -20,7 +22,7 @@ static bool learn_name(const struct client_call *call, const struct view_source 
     return client_view_put_name(client_view_of(call->cv), from, q->inode, name_of(call), child, good_ms);
 }
 
-/* In a long listing the kernel's entries may run out before the program looks at them. */
+/* In a long listing the kernel's entries may expire before the program uses them. */
 static void learn_page(const struct client_call *call, const struct view_source *from)
 {
     const struct curvine_request *q = call->request;
@@ -62,7 +64,7 @@ static bool learn(const struct client_call *call, const struct view_source *from
     }
 }
 
-/* A name lease (meta_leases.h) counts from the request, and holds only while we hear notices. */
+/* A name lease (meta_leases.h) counts from the request, and is valid only while we receive notices. */
 static uint32_t name_lease_ms(const struct client_call *call)
 {
     const struct client_notices *s = &call->cv->notices;
@@ -80,7 +82,7 @@ uint32_t client_learn(const struct client_call *call, int result)
         return result < 0 ? q->lease_ms : name_lease_ms(call);
     const struct view_source from = {call->lease.stamp, call->sent_ns, clock_ns()};
     uint64_t until_ns = call->cv->notices.until_ns;
-    /* Only the view keeps that a name is missing: from Linux 6.19 on nobody can make the kernel forget it. */
+    /* Only the view caches a missing name: from Linux 6.19 on nobody can make the kernel forget one. */
     if (result == -ENOENT && q->op == CURVINE_LOOKUP)
         learn_name(call, &from, 0);
     if (result < 0 || !learn(call, &from) || from.now_ns >= until_ns)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An object has one key. So in an attachment that writes back, a link publishes a copy if the name is absent. That is all that a commit by
- * link and unlink needs.
+ * Emulates a hard link by a copy. An object has only one key. So in an attachment that writes back, a link publishes a
+ * copy if the name is absent. That is enough for programs that commit by link and unlink.
  *
- *      look --> open --> create without a name --> read and write --> sync --> publish --> close both
+ *      stat --> open --> create without a name --> read and write --> sync --> publish --> close both
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +25,7 @@ struct link_copy {
     char buffer[];
 };
 
-/* The result stands: a file that was published is in the store, and any other is gone. */
+/* Errors of the closes are ignored: a file that was published is in the store, and any other is gone. */
 static void close_next(struct path_call *p, int result)
 {
     struct curvine_file *file = p->copy->to ? take(p->copy->to) : take(p->copy->from);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists a directory page by page, and requests the next page ahead: see tree/client_listing.h. */
 #include "client/tree/client_listing.h"
 
 #include <errno.h>
@@ -11,10 +12,10 @@
 
 struct listing_pages {
     struct curvine_request current, coming;
-    uint32_t taken; /* entries of current */
-    bool requested; /* coming is in flight */
+    uint32_t taken; /* entries of `current` that were returned */
+    bool requested; /* `coming` is in flight */
     struct client_waiter waiter;
-    char after[CLIENT_NAME_SIZE]; /* the name after which coming begins */
+    char after[CLIENT_NAME_SIZE]; /* the name after which `coming` begins */
 };
 
 static void request_page(struct client_listing *l, struct curvine_text after, uint32_t max)

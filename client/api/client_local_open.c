@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A replaced object can be looked up again only during the open. So an open reads the first byte of an uncached file, and all of a light file,
- * within half of client.memory_bytes. For a read-only file of up to 256 KiB, a mount does that only once in five minutes. Correctness does not
- * depend on it, since each fetch checks the object. A mount that reads 1,000 directories sends up to six catalog_renew in two minutes, or
- * eight in each max_staleness if it must wait for listings.
+ * Serves lookups and opens from the catalog: see client_local_open.h. A replaced object can be looked up again only
+ * during the open. So an open reads the first byte of an uncached file, and all of a light file, within half of
+ * client.memory_bytes. For a read-only file of up to 256 KiB, a mount does that only once in five minutes. Correctness
+ * does not depend on it, since each fetch checks the object. A mount that reads 1,000 directories sends up to six
+ * catalog_renew in two minutes, or eight in each max_staleness if it must wait for listings.
  */
 #include "client/api/client_local_open.h"
 
@@ -25,18 +26,18 @@
 #define STEPS      16u
 #define PERMITS    256u
 #define PERMIT_NS  (LEASE_TERM_MS * NS_PER_MS)
-#define READING_NS NS_PER_S        /* so long after an open, lookups fetch pages too */
-#define SINGLES_NS (10 * NS_PER_S) /* and so long they request the entry of their file */
+#define READING_NS NS_PER_S        /* for this long after an open, lookups fetch pages too */
+#define SINGLES_NS (10 * NS_PER_S) /* and for this long they request the single entry of their file */
 #define CALL_NS    (5 * NS_PER_S)
 #define WARN_NS    (600 * NS_PER_S)
 
 struct page_fetch {
     struct client_master_call call;
-    uint64_t inode;      /* 0: it is free */
-    struct list waiting; /* calls: opens */
+    uint64_t inode;      /* 0: this slot is free */
+    struct list waiting; /* opens that wait for the page */
 };
 
-/* The loop writes, any thread reads. */
+/* The leader has let a caller open files with certain rights. The loop writes a permit, any thread reads it. */
 struct permit {
     _Atomic uint64_t key, requested_ns;
     _Atomic bool renewing;
@@ -52,18 +53,18 @@ struct client_local_open {
     struct curvine *cv;
     struct client_catalog *_Atomic catalog; /* NULL until it is needed */
     uint64_t bytes_max;
-    _Atomic uint64_t since_ns; /* what was asked for earlier does not count */
+    _Atomic uint64_t since_ns; /* responses to earlier requests are ignored */
     _Atomic uint64_t opened_ns;
-    _Atomic uint64_t opens; /* of objects, up to bound(client_catalog_opens) */
+    _Atomic uint64_t opens; /* opens of objects, counted up to bound(client_catalog_opens) */
     uint64_t warned_ns;
-    struct buf requester; /* the last request for an object: we ask as its caller */
+    struct buf requester; /* the last request for an object: our own requests use its caller */
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
     struct step steps[STEPS]; /* under cv->path_lock */
     _Atomic uint32_t steps_added;
     struct loop_job renew_job;
     struct client_master_call renew_call;
-    struct buf due; /* struct rec_catalog_use: what is left of a renewal */
+    struct buf due; /* struct rec_catalog_use: the rest of the running renewal */
 };
 
 static struct client_catalog *catalog_of(const struct curvine *cv)
@@ -76,7 +77,7 @@ static bool may_request(const struct client_local_open *o)
     return o->cv->state == CLIENT_OPEN && o->cv->notices.catalogs && o->cv->notices.holder;
 }
 
-/* Lookups and opens begin like a getattr. */
+/* The messages of lookups and opens begin like a getattr. */
 static bool head_of_requester(const struct client_local_open *o, struct rec_op_head *ret)
 {
     struct msg_getattr m;
@@ -99,7 +100,7 @@ static uint64_t permit_key(const struct client_call *call, const struct catalog_
     return hash_bytes(0, facts, sizeof(facts));
 }
 
-/* Its own, or else the oldest of a few. */
+/* Returns the permit with this key, or else the oldest of a few. */
 static struct permit *permit_for(struct client_local_open *o, uint64_t key)
 {
     struct permit *oldest = &o->permits[key % PERMITS];
@@ -112,7 +113,8 @@ static struct permit *permit_for(struct client_local_open *o, uint64_t key)
     return oldest;
 }
 
-/* Near its end one open goes to the leader, while the others go on. Only the loop chooses that one. */
+/* Near the end of a permit one open goes to the leader, while the others still use the permit. Only the loop chooses
+ * that open. */
 static bool is_permitted(struct client_local_open *o, uint64_t key, uint64_t now_ns, bool on_loop)
 {
     struct permit *p = permit_for(o, key);
@@ -147,7 +149,7 @@ static bool needs_handle(const struct curvine_request *q)
     return q->flags & (O_ACCMODE | O_TRUNC | O_PATH);
 }
 
-static bool find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret)
+static bool find_in_catalog(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret)
 {
     struct client_catalog *c = catalog_of(cv);
     if (!c || needs_handle(q))
@@ -159,7 +161,7 @@ static bool find(struct curvine *cv, const struct curvine_request *q, struct cli
            S_ISREG(ret->file.attr.mode);
 }
 
-/* It seldom writes, since all threads share these fields. */
+/* Writes seldom, since all threads share these fields. */
 static void count_open(struct client_local_open *o, uint64_t now_ns)
 {
     if (o->opens < bound(client_catalog_opens))
@@ -191,7 +193,7 @@ static bool open_found(struct client_call *call, const struct client_local_find 
 
 bool client_local_open_find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret)
 {
-    return find(cv, q, ret) && client_light_suits(&ret->file.attr, &ret->file.layout);
+    return find_in_catalog(cv, q, ret) && client_light_suits(&ret->file.attr, &ret->file.layout);
 }
 
 bool client_local_open_light(struct client_call *call, const struct client_local_find *found)
@@ -202,7 +204,7 @@ bool client_local_open_light(struct client_call *call, const struct client_local
 static bool open_here(struct client_call *call)
 {
     struct client_local_find found;
-    if (!find(call->cv, call->request, &found) || !open_found(call, &found, true))
+    if (!find_in_catalog(call->cv, call->request, &found) || !open_found(call, &found, true))
         return false;
     client_call_finish(call, 0);
     return true;
@@ -257,7 +259,8 @@ bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *cal
 
 /* ---- singles ---- */
 
-/* The caller's thread has encoded the message, but only the loop knows what to request. Errors: -ENOMEM. */
+/* Encodes the message again with `use`. The caller's thread has encoded it, but only the loop knows what to request.
+ * Errors: -ENOMEM. */
 static int set_single_use(struct client_call *call, enum catalog_single_use use)
 {
     const struct wire_desc *desc = message_desc(call->lead.type);
@@ -276,7 +279,7 @@ static int set_single_use(struct client_call *call, enum catalog_single_use use)
     return 0;
 }
 
-/* A kernel does not say why it looks a name up. */
+/* The kernel does not say why it looks a name up, so a recent open counts as a sign. */
 static bool may_lead_to_open(const struct client_local_open *o, const struct client_call *call)
 {
     struct msg_lookup m;
@@ -365,7 +368,7 @@ static void on_page(struct client_master_call *m, int result)
         is_leased(o, call_of(&m->q), a.holder))
         client_catalog_put_page(o->catalog, f->inode, &a, call_of(&m->q)->sent_ns);
     else
-        o->opens = 0; /* a pause */
+        o->opens = 0; /* pauses the fetching of pages */
     client_master_call_fini(m);
     while (!list_empty(&f->waiting)) {
         struct client_call *call = container_of(f->waiting.next, struct client_call, lead.link);
@@ -391,7 +394,7 @@ static void warn_of_bound(struct client_local_open *o, uint64_t now_ns)
 
 static void fetch_page(struct client_local_open *o, uint64_t inode, uint32_t flags, uint64_t now_ns)
 {
-    const bool takes_content = client_catalog_bytes(o->catalog) < o->bytes_max / 2; /* names get the rest */
+    const bool takes_content = client_catalog_bytes(o->catalog) < o->bytes_max / 2; /* the other half is for names */
     struct msg_catalog_page m = {
         .inode = inode, .flags = CATALOG_UNCHECKED, .inline_bytes = takes_content ? CATALOG_INLINE_BYTES : 0};
     struct page_fetch *f = o->fetches;
@@ -447,7 +450,7 @@ bool client_local_open_learn(const struct client_call *call, const struct rpc_fr
 int client_local_open_finish(struct client_call *call)
 {
     struct client_local_find found;
-    if (find(call->cv, call->request, &found) && open_found(call, &found, true))
+    if (find_in_catalog(call->cv, call->request, &found) && open_found(call, &found, true))
         return 0;
     return set_single_use(call, SINGLE_NONE) ?: CLIENT_CALL_AGAIN;
 }
@@ -489,7 +492,7 @@ static void on_renewed(struct client_master_call *m, int result)
     renew_next(o);
 }
 
-static void renew(struct loop_job *job)
+static void start_renewal(struct loop_job *job)
 {
     struct client_local_open *o = container_of(job, struct client_local_open, renew_job);
     client_catalog_begin_renewal(o->catalog, clock_ns(), &o->due);
@@ -554,7 +557,7 @@ int client_local_open_init(struct curvine *cv)
         return -ENOMEM;
     o->cv = cv;
     o->bytes_max = min(bytes, bound(client_catalog_bytes));
-    o->renew_job.run = renew;
+    o->renew_job.run = start_renewal;
     return 0;
 }
 

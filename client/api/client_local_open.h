@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lookups and opens from the catalog, and the requests that fill it. A handle with the name cache begins one with its
- * first open. A miss goes to the leader as usual, and the response brings the entry of that file. Many misses start the
- * fetch of a page.
+ * Serves lookups and opens from the catalog, and sends the requests that fill it. A handle with the name cache creates
+ * a catalog at its first open. A miss goes to the leader as usual, and the response brings the entry of that file. Many
+ * misses start the fetch of a page.
  *
- * Only the leader judges permissions. When it has let a caller open a file, that caller may open all files with the
+ * Only the leader checks permissions. When it has let a caller open a file, that caller may open all files with the
  * same mode, owner, group and ACL, for one lease. On the loop, unless noted.
  */
 #pragma once
@@ -21,17 +21,18 @@ bool client_local_open_lookup(struct curvine *cv, struct curvine_request *q, uin
 /* Any thread: may the caller pass through this name, on the path to its key's subtree? Only the inode and permissions of *ret count. */
 bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *caller, uint64_t parent, struct text name,
                             struct curvine_attr *ret);
-/* Any thread: an OPEN that is to give a light file, in two steps, so that only the second needs its message.
- * False: the loop has to see to it. */
+/* Any thread: opens a light file in two steps, so that only the second needs the encoded message. False: the loop has
+ * to handle the OPEN. */
 struct client_local_find {
     uint64_t stamp, now_ns, until_ns;
     struct catalog_file file;
 };
 bool client_local_open_find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret);
 bool client_local_open_light(struct client_call *call, const struct client_local_find *found);
-/* A call is about to be sent. True: it has ended, or waits for its page. */
+/* Call before a call is sent. True: it was served locally, or waits for its page. */
 bool client_local_open_take(struct client_call *call);
-/* A call has succeeded at the leader. True: it is an OPEN that got no handle, so client_local_open_finish() opens its file. */
+/* Call when a call has succeeded at the leader. True: it is an OPEN that got no handle, so client_local_open_finish()
+ * opens its file. */
 bool client_local_open_learn(const struct client_call *call, const struct rpc_frame *f);
 /* Returns 0 or CLIENT_CALL_AGAIN. Errors: -ENOMEM. */
 int client_local_open_finish(struct client_call *call);
@@ -41,5 +42,5 @@ bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, st
 /* NOTICE_CATALOG_RECALL and NOTICE_CATALOG_ATIMES. */
 void client_local_open_recall(struct curvine *cv, const struct rec_notice *n);
 void client_local_open_atimes(struct curvine *cv, const struct rec_notice *n);
-/* Anything of this attachment may have changed; 0: of any. */
+/* Forgets the entries of an attachment in which anything may have changed; 0: of all attachments. */
 void client_local_open_forget(struct curvine *cv, uint32_t attachment);

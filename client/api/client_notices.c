@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's notices. They outdate the view and the layouts of open files, and go on to the listener. The acknowledgement waits
- * for the listener, because the kernel behind it has caches, too.
+ * Applies and acknowledges the leader's notices. They invalidate the view and the layouts of open files, and are passed
+ * to the listener. The acknowledgement waits for the listener, because the kernel behind it has caches, too.
  *
- * The kernel may need a lock for that which one of our own requests holds. That request may wait for the acknowledgement of a host that
- * waits for ours. Such a wait ends when the kernel's entry expires (fuse/coherence/cvfs_entries.h).
+ * To invalidate a name, the kernel may need a lock that one of our own requests holds. That request may wait for the
+ * acknowledgement of a host that waits for ours. Such a wait ends when the kernel's entry expires
+ * (fuse/coherence/cvfs_entries.h).
  *
- * After notices were missed, the acknowledgement also waits until the version of each open file is checked. After a recall of
- * the catalog, it waits until the open files have handles.
+ * After notices were missed, the acknowledgement also waits until the version of each open file is checked. After a
+ * recall of the catalog, it waits until the open files have handles.
  */
 #include "base/clock.h"
 #include "client/api/client_api.h"
@@ -18,7 +19,7 @@
 #define POLL_MIN_NS        50000ull
 #define POLL_MAX_NS        (100 * NS_PER_MS)
 #define PATIENCE_MS        1000
-#define PATIENCE_PAGES_MS  3000          /* a lease: the leader waits no longer either */
+#define PATIENCE_PAGES_MS  3000          /* one lease: the leader does not wait longer either */
 #define PATIENCE_RECALL_MS LEASE_TERM_MS /* by then the leader has counted us as silent */
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
@@ -95,7 +96,7 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     acknowledge_later(s, n->stamp, now);
 }
 
-/* It stands for the ordinary notices about an inode and its name, which only the catalog knows. */
+/* A catalog notice stands for the ordinary notices about an inode and its name. Only the catalog knows that name. */
 static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct catalog_file old;
@@ -141,7 +142,7 @@ void client_notices_lost(struct curvine *cv)
     s->holder = 0;
     s->until_ns = 0;
     cv->ticket_seed = 0;
-    client_lights_all_changed(cv); /* the next leader must hear of them */
+    client_lights_all_changed(cv); /* the next leader must learn of these files */
     s->older = s->newer = (struct client_unacked_notices){0};
     loop_timer_stop(cv->loop, &s->timer);
 }
@@ -164,7 +165,7 @@ static void become_holder(struct curvine *cv, uint64_t holder)
     }
     if (!cv->notices.missed && !cv->notices.listener)
         return;
-    /* A holder's number is the stamp at which its notices begin. Earlier changes wait for this acknowledgement. */
+    /* A holder's id is the stamp at which its notices begin. Earlier changes wait for this acknowledgement. */
     cv->notices.newer = (struct client_unacked_notices){.stamp = holder, .since_ns = clock_ns()};
     acknowledge_finished(&cv->notices.timer);
 }

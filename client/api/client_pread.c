@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads on any thread, without the loop, what is at hand: curvine_read_pieces() and curvine_pread(). */
+/* Reads cached content on any thread, without the loop: curvine_read_pieces() and curvine_pread(). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -14,11 +14,12 @@
 #include "client/content/client_content.h"
 #include "client/rpc/client_query.h"
 
-#define COPY_MAX (64u << 20) /* of one curvine_read_pieces() */
+#define COPY_MAX (64u << 20) /* bytes that one curvine_read_pieces() copies */
 
 static const uint8_t zeros[CLIENT_IO_MAX];
 
-/* What pieces borrow from. A single one is the pin itself, told by its lowest bits. */
+/* A pin holds the maps and buffers that pieces borrow from. For a single one, the pin is its pointer, tagged in the
+ * lowest bits. */
 #define PIN_MAP   1u
 #define PIN_BYTES 2u
 struct pins {
@@ -137,7 +138,7 @@ static int64_t read_light(struct curvine_file *f, uint64_t offset, uint32_t leng
     return n;
 }
 
-/* stamps NULL: the caller cannot look again. Errors: -EXDEV it would have to. */
+/* stamps NULL: the caller cannot check the bytes after reading them. Errors: -EXDEV it would have to. */
 static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                            struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin,
                            bool by_descriptor)
@@ -200,7 +201,7 @@ static int64_t copy_to_piece(struct curvine_file *f, uint64_t offset, uint32_t l
     const uint64_t size = curvine_file_size(f), n = offset < size ? min((uint64_t)length, size - offset) : 0;
     struct client_bytes *copy = n <= COPY_MAX ? client_bytes_new((uint32_t)n) : NULL;
     int64_t got = copy ? curvine_pread_nowait(f, copy->p, n, offset) : -EAGAIN;
-    if (got <= 0) { /* 0: it was cut just now */
+    if (got <= 0) { /* 0: the file was just truncated */
         client_bytes_unref(copy);
         return -EAGAIN;
     }
@@ -239,7 +240,7 @@ static int read_descriptor(int fd, uint8_t *p, uint32_t n, uint64_t offset)
     return 0;
 }
 
-/* By descriptor: a file that becomes shorter meanwhile is no signal. */
+/* Reads by descriptor, not through a mapping, so that a file that shrinks meanwhile raises no SIGBUS. */
 int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, uint64_t offset)
 {
     uint8_t *p = buffer;
@@ -276,7 +277,7 @@ int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t off
     return curvine_run(file->cv, &q);
 }
 
-/* Each block has the time of one request. */
+/* Each block gets the timeout of one request. */
 int curvine_extents(struct curvine_file *file, const struct curvine_extent **ret)
 {
     for (uint32_t i = 0; i == 0 || i < file->inode->direct->count; i++) {

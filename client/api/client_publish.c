@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps of CURVINE_PUBLISH: sync the file, find the place, and let the master give the name. */
+/* The steps of CURVINE_PUBLISH: sync the file, find the directory, and have the master give the file its name. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -65,7 +65,7 @@ static void on_temporary_linked(struct path_call *p, int result)
     result < 0 ? path_end(p, result) : path_step(p, &rename, on_renamed);
 }
 
-/* The rename decides. This look spares most of those that would fail, after which the file could get no other name. */
+/* The rename decides. This lookup avoids most renames that would fail, after which the file could get no other name. */
 static void on_replaced_stat(struct path_call *p, int result)
 {
     const struct curvine_request *q = p->request;

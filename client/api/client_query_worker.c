@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Questions of cv to workers. Each is repeated while its worker restarts. */
+/* Requests of cv to workers. Each is repeated while its worker restarts. */
 #include <assert.h>
 
 #include "base/clock.h"
@@ -26,7 +26,7 @@ struct worker_query {
     bool cancelled;
 };
 
-/* What one thread waits for. */
+/* The queries that one thread waits for. */
 struct worker_queries {
     struct loop_job job;
     struct worker_query *each;
@@ -38,7 +38,7 @@ static void query_end(struct worker_query *a, int result)
 {
     a->result = result;
     if (--a->all->open == 0)
-        sem_post(&a->all->ended); /* a is gone */
+        sem_post(&a->all->ended); /* `a` is freed from here on */
 }
 
 static int take_read(struct worker_query *a, const struct rpc_frame *f)
@@ -104,12 +104,12 @@ static void on_query_timer(struct loop_timer *timer)
     query_send(container_of(timer, struct worker_query, timer));
 }
 
-/* `all` is gone as soon as its last question ends. */
+/* `all` is freed as soon as its last query ends. */
 static void on_query_job(struct loop_job *job)
 {
     const struct worker_queries *all = container_of(job, struct worker_queries, job);
     for (struct worker_query *a = all->each, *end = a + all->count; a < end; a++) {
-        if (!client_worker_find(a->cv, a->worker)) /* perhaps a new one */
+        if (!client_worker_find(a->cv, a->worker)) /* it may be a new worker */
             a->cv->content->map_stale = true;
         query_send(a);
     }

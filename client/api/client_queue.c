@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ended requests that outlive their done function: copies of their results, and completion queues. */
+/* Lets the results of a request outlive its done(): copies of the results, and completion queues. */
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -69,7 +69,7 @@ void curvine_request_free(struct curvine_request *q)
 /* ---- queues ---- */
 
 struct curvine_queue {
-    pthread_mutex_t lock; /* guards ended and the count of fd, which is 1 while ended is not empty */
+    pthread_mutex_t lock; /* guards `ended` and the count of fd, which is 1 while `ended` is not empty */
     struct list ended;    /* requests, linked through their reserved words */
     int fd;
     uint32_t generation;

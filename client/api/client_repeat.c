@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A change that the predecessor has ended without answering the kernel: its record gives the result, and the leader the attributes. */
+/* Responds to a change that the predecessor has completed without replying to the kernel. Its record gives the result,
+ * and the leader gives the attributes. */
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -14,7 +15,7 @@ static bool needs_attributes(enum curvine_op op)
            op != CURVINE_REMOVEXATTR;
 }
 
-/* A create in an own directory that has not ended got the file's first handle. */
+/* A create under a delegation that has not ended got the file's first handle. */
 static int reopen(struct client_call *call, const struct resume_change *record)
 {
     struct curvine_request *q = call->request;
@@ -38,7 +39,7 @@ static int take_attributes(struct client_call *call, int result, const struct rp
     struct msg_getattr_response a;
     if (result == 0 && f && (result = msg_getattr_response_decode(f->body, f->header.body_len, &a)) == 0)
         q->attr = client_attr_of(&a.attr);
-    if (result < 0) /* after ESTALE the kernel would ask for the change again */
+    if (result < 0) /* after ESTALE the kernel would repeat the change */
         return cv_error_errno(result) == ESTALE ? -CV_UNKNOWN_OUTCOME : result;
     if (q->op == CURVINE_OPEN || q->op == CURVINE_CREATE)
         return S_ISREG(q->attr.mode) ? reopen(call, call->record) : 0;

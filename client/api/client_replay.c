@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the provisional changes again to a leader that may lack them. All other calls wait meanwhile, since they may rest on those.
- * What cannot be executed again is an error of the next close or fsync.
+ * Sends the provisional changes again to a leader that may lack them. All other calls wait meanwhile, since they may
+ * depend on those changes. A change that cannot be executed again becomes an error of the next close or fsync.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -34,7 +34,7 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* A process without privileges may speak for its own groups only. */
+/* A process without privileges may name only its own groups. */
 static struct rec_op_head own_head(uint8_t packed[4 * CLIENT_GROUPS_MAX])
 {
     gid_t groups[CLIENT_GROUPS_MAX];
@@ -45,7 +45,7 @@ static struct rec_op_head own_head(uint8_t packed[4 * CLIENT_GROUPS_MAX])
     return (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .groups = {(const char *)packed, 4 * n}};
 }
 
-/* Answers that waited for the holders of leases have come late, so the log is not in order. Errors: -ENOMEM. */
+/* Sorts the log: responses that waited for lease holders came late, so it is not in order. Errors: -ENOMEM. */
 static int replay_message_init(struct replay_message *r, const struct change_log *log)
 {
     struct wire_list kept;
@@ -66,7 +66,8 @@ static int replay_message_init(struct replay_message *r, const struct change_log
 
 /* ---- losses ---- */
 
-/* The changes up to this number may be lost. Returns how many of them the log has. cv: whose files are told; may be NULL. */
+/* The changes up to this number may be lost. Returns how many of them the log has. cv: its open files get the error;
+ * may be NULL. */
 static uint32_t report_lost(struct curvine *cv, const struct change_log *log, uint64_t number)
 {
     struct buf bytes cleanup(buf_fini) = {0};
@@ -111,7 +112,7 @@ static void send_replay(struct curvine *cv)
     struct client_master_call *m = calloc(1, sizeof(*m));
     p->replaying = m && replay_message_init(&r, p->log) == 0;
     if (!p->replaying)
-        return free(m); /* the leader asks for it again */
+        return free(m); /* the leader requests the replay again */
     m->user = cv;
     m->q.offset = r.m.session;
     client_master_call(cv, m, MSG_replay, false, true, msg_replay_desc(), &r.m, UINT64_MAX, on_replayed);
@@ -180,7 +181,7 @@ int client_provisional_finish(struct curvine *cv, struct change_log *log)
 
 /* ---- asking whether a majority has them ---- */
 
-/* Its response confirms them like any other. */
+/* The response of the sync confirms the changes, as any response does. */
 static void on_synced(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;

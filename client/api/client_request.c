@@ -13,7 +13,7 @@ static bool is_by_path(const struct curvine_request *q)
            (q->op == CURVINE_LINK && q->path_flags & CURVINE_LINK_COPY);
 }
 
-/* A request that could not begin: its reserved words. */
+/* The reserved words of a request that could not begin. */
 struct refusal {
     struct path_call *none;
     struct loop_job job;
@@ -72,7 +72,7 @@ int client_request_cancel(void *request)
     return 0;
 }
 
-/* False: the request has ended, or another cancellation is on its way. */
+/* False: the request has ended, or another cancellation is pending. */
 static bool attach(struct client_cancellation *c, struct curvine *cv, struct curvine_request *q)
 {
     uintptr_t running = REQUEST_RUNNING;
@@ -100,7 +100,7 @@ static void on_cancel(struct loop_job *job)
     free(c);
 }
 
-/* Inside a done function. Without memory, the request runs to its end. */
+/* For a cancellation from inside a done(). Without memory, the request runs to its end. */
 static void cancel_later(struct curvine *cv, struct curvine_request *q)
 {
     struct client_cancellation *c = malloc(sizeof(*c));
@@ -125,6 +125,6 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
         return cancel_later(cv, q);
     if (!attach(&c, cv, q))
         return;
-    loop_call(cv->loop, await_endings, cv); /* a done function may be submitting it, and its job must come first */
+    loop_call(cv->loop, await_endings, cv); /* a done() may be submitting q, whose job must come first */
     loop_call(cv->loop, cancel_here, &c);
 }

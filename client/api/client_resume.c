@@ -13,7 +13,7 @@
 
 #define RESPONSE_NS (5 * NS_PER_S)
 
-/* ---- what is noted ---- */
+/* ---- recording the session ---- */
 
 void client_resume_note_session(struct curvine *cv)
 {
@@ -50,7 +50,7 @@ void client_resume_init(struct curvine *cv)
     cv->generation = s->generation;
     cv->acks_early = s->acks_early;
     cv->lost = s->changes_lost;
-    cv->changes = 1; /* the predecessor may have made some that no fsync covers */
+    cv->changes = 1; /* the predecessor may have made changes that no fsync covers */
     cv->notices.offered = true;
     cv->locks->round = cv->resume.base;
     cv->locks->listed = s->uses_locks;
@@ -109,7 +109,7 @@ static bool reserve_slot(struct curvine *cv, const struct resume_change *c)
     return true;
 }
 
-/* What the log has not reached must be forgotten now: its number is given again. */
+/* A change number that the log has not reached must be cleared now, because it will be given out again. */
 static int restore_change_here(void *arg)
 {
     const struct restoring *t = arg;
@@ -145,7 +145,7 @@ static void call_leader(struct curvine *cv, uint16_t type, const void *message)
                     clock_ns() + RESPONSE_NS);
 }
 
-/* The log goes first, so that the handles which it opens count as the predecessor's. */
+/* The log is sent first, so that the handles which it opens count as the predecessor's. */
 void client_resume_continue(struct curvine *cv)
 {
     struct client_resume *r = &cv->resume;
@@ -165,7 +165,7 @@ void client_resume_continue(struct curvine *cv)
     call_leader(cv, MSG_changes, &changes);
 }
 
-/* Returns 1 when there is more to ask. */
+/* Returns 1 if another request has to follow. */
 static int take_changes(struct curvine *cv, int result, const struct rpc_frame *f)
 {
     struct msg_changes_response a;
@@ -198,21 +198,21 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
         return;
     result = cv->resume.requested == MSG_changes ? take_changes(cv, result, f) : take_resume(cv, result);
     if (!rpc_leader_client(cv->leader))
-        return; /* the next leader is asked */
+        return; /* the next leader gets the request */
     if (result == 1 || cv->state == CLIENT_FINDING)
         client_resume_continue(cv);
     else
         cv->session_ops->resumed(cv, result);
 }
 
-/* Calls that the timers of restored files have made wait until now. A log that starts after the takeover would number its changes
- * from 1 again, and the leader would skip them as repeats. */
+/* Calls that the timers of restored files have made are held until now. A log that starts after the takeover would
+ * number its changes from 1 again, and the leader would skip them as repeats. */
 static int resume_here(void *arg)
 {
     struct curvine *cv = arg;
     assert(!cv->resume.base || cv->state == CLIENT_IDLE);
     cv->session_ops->want(cv);
-    client_map_refresh(cv); /* workers of this host are told that the predecessor's files are closed */
+    client_map_refresh(cv); /* so local workers learn that the predecessor's files are closed */
     return 0;
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The right to search a directory. The caches of names serve all callers, so each use needs the check that the master would make. */
+/* Checks the right to search a directory. The name caches serve all callers, so each use needs the check that the
+ * master would make. */
 #include <sys/stat.h>
 
 #include "client/api/client_steps.h"
@@ -17,7 +18,7 @@ static bool is_in_group(const struct curvine_caller *c, uint32_t gid)
 }
 
 /* As meta_caller_squash(). With an id map, attributes have the client's ids, so the caller stays as it is. */
-static struct curvine_caller as_key_makes_it(const struct client_key_user *k, enum auth_squash squash,
+static struct curvine_caller squash_caller(const struct client_key_user *k, enum auth_squash squash,
                                              struct curvine_caller c)
 {
     const bool all = squash == SQUASH_ALL;
@@ -33,7 +34,7 @@ bool client_may_search(const struct curvine *cv, const struct curvine_caller *ca
                        const struct curvine_attr *directory)
 {
     const enum auth_squash squash = cv->key_user.squash;
-    const struct curvine_caller c = as_key_makes_it(&cv->key_user, squash, *caller);
+    const struct curvine_caller c = squash_caller(&cv->key_user, squash, *caller);
     const bool is_mapped = squash == SQUASH_UNMAPPED;
     if (c.uid == 0 && !is_mapped)
         return true;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A cache of the content of small files: see client_small.h. */
 #include "client/api/client_small.h"
 
 #include <errno.h>
@@ -26,10 +27,11 @@ struct client_small {
     struct link_table files;
     struct list by_use;
     uint64_t bytes;
-    _Atomic uint64_t recent[RECENT]; /* inodes that were read once */
+    _Atomic uint64_t recent[RECENT]; /* inodes that were read once; the second read caches them */
 };
 
-/* The master counts our own overwrites only afterwards, and an older master counts none. */
+/* Returns whether the file may be cached. The master counts our own overwrites only afterwards, and an older master
+ * counts none. */
 static bool find_state(const struct curvine_file *f, const struct curvine_request *q, struct state *ret)
 {
     const struct client_object *o = client_object_of(f);
@@ -69,7 +71,7 @@ static void shrink(struct client_small *s, uint64_t bytes)
     }
 }
 
-/* With a reference. NULL: it is not here in this state. */
+/* Returns a reference. NULL: the file is not cached in this state. */
 static struct client_bytes *content_of(struct client_small *s, uint64_t inode, const struct state *state)
 {
     struct client_bytes *content = NULL;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A request by path is a row of requests by inode, its steps. client_steps.c runs them and finds inodes; client_by_path.c says which
- * steps each operation takes.
+ * A request by path is a sequence of requests by inode, its steps. client_steps.c runs them and finds inodes;
+ * client_by_path.c says which steps each operation takes.
  *
- * The submitting thread goes on as far as the name cache answers. From the first step on, the call belongs to the loop,
- * or to whichever thread ends a step on a light file. So each function here is the last thing that its caller does with the call.
+ * The submitting thread continues as far as the name cache serves it. From the first step on, the call belongs to the
+ * loop, or to whichever thread ends a step on a light file. So a caller must not touch the call after any function
+ * here.
  */
 #pragma once
 
@@ -12,7 +13,7 @@
 #include "client/api/client_walk.h"
 #include "wire/catalog.h"
 
-/* client_search.c. False also where only the master can tell. Any thread. */
+/* client_search.c: may the caller search this directory? False also if only the master can tell. Any thread. */
 bool client_may_search(const struct curvine *cv, const struct curvine_caller *caller,
                        const struct curvine_attr *directory);
 
@@ -34,29 +35,29 @@ struct path_call {
     struct client_job job_hint;
 
     struct client_walk walk;
-    struct curvine_attr attr; /* where the walk stands; inode 0: it has not begun */
-    uint64_t parent;          /* by names: where it stood before */
-    uint32_t at;              /* bytes of walk.done that lead there */
+    struct curvine_attr attr; /* the inode that the walk has reached; inode 0: it has not begun */
+    uint64_t parent;          /* with by_names: the inode before that */
+    uint32_t at;              /* the bytes of walk.done that lead to `attr` */
     bool by_names;            /* one LOOKUP for each component, instead of one WALK */
-    bool bypasses_cache;      /* the name cache does not count */
+    bool bypasses_cache;      /* the name cache is not used */
 
-    /* The operation's. */
+    /* The state of the operation. */
     struct curvine_text last, last2; /* names at the end of path and path2 */
     uint64_t inode2;
     struct curvine_file *file;
     int result;
     unsigned lookups;
-    uint64_t stale_inodes;      /* a hash of those of the last step that got ESTALE */
+    uint64_t stale_inodes;      /* a hash of the inodes of the last step that got ESTALE */
     struct catalog_state state; /* for a ticket */
     struct link_copy *copy;
     path_then *placed; /* after path_find_place() */
     char temporary[40];
 
     struct loop_job end_job, cancel_job;
-    bool ends_anywhere; /* done is the library's own */
-    bool may_end;       /* on this thread: that, or it is the loop */
+    bool ends_anywhere; /* done() is the library's own */
+    bool may_end;       /* done() may run on this thread: ends_anywhere, or this is the loop */
     bool stepping, cancelled, cancelling, ended;
-    bool insists; /* the steps from here on are not cancelled: they tidy up */
+    bool insists; /* the remaining steps clean up, so they are not cancelled */
     uint32_t copies[];
 };
 
@@ -65,15 +66,16 @@ struct path_call *path_call_new(struct curvine *cv, struct curvine_request *q, b
 
 void path_step(struct path_call *p, const struct curvine_request *step, path_then *then);
 
-/* The same, for a then() that may run inside this call or on any thread. It must ask client_object_of() before it looks at an inode. */
+/* The same, for a then() that may run inside this call or on any thread. It must call client_object_of() before it uses
+ * a file's inode. */
 void path_step_anywhere(struct path_call *p, const struct curvine_request *step, path_then *then);
 
-/* found() has the inode in p->attr. flags: enum curvine_path_flag. */
+/* Resolve a path, or its parent. found() gets the inode in p->attr. flags: enum curvine_path_flag. */
 void path_find(struct path_call *p, const char *path, uint64_t flags, path_then *found);
 void path_find_parent(struct path_call *p, const char *path, uint64_t flags, struct curvine_text *ret_name,
                       path_then *found);
 
-/* The directory for p->path, with the rest in p->last: one name, or more with CURVINE_PREFIXES. */
+/* Finds the directory for p->path, and puts the rest into p->last: one name, or more with CURVINE_PREFIXES. */
 void path_find_place(struct path_call *p, path_then *found);
 
 void path_end(struct path_call *p, int result);
@@ -86,7 +88,7 @@ void path_cancel(struct curvine_request *q); /* on the loop */
  * inode2 in the version `size`, with the record `value` (MSG publish).
  */
 void path_publish(struct path_call *p);
-/* client_link_copy.c: p->inode2 gets a copy as p->last in the directory p->attr. */
+/* client_link_copy.c: publishes a copy of p->inode2 as p->last in the directory p->attr. */
 void path_link_copy(struct path_call *p);
 
 /* client_by_path.c, any thread. Errors: -ENOMEM, and nothing has begun. */

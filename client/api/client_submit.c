@@ -20,7 +20,7 @@ static bool opens(const struct curvine_request *q)
     return q->op == CURVINE_OPEN || q->op == CURVINE_CREATE;
 }
 
-/* There is no such name: for how long? An older master does not say. */
+/* Takes the lease of a missing name from the response. An older master sends none. */
 static void take_absent(struct client_call *call, const struct rpc_frame *f)
 {
     struct msg_lookup_response a;
@@ -28,7 +28,7 @@ static void take_absent(struct client_call *call, const struct rpc_frame *f)
     call->request->lease_ms = said ? a.lease_ms : call->cv->lease_ms;
 }
 
-/* Content may have been deleted by it, and its space comes back. */
+/* Returns whether the request may delete content, which frees space. */
 static bool may_free(const struct curvine_request *q)
 {
     return q->op == CURVINE_UNLINK || q->op == CURVINE_UNLINK_SAME || q->op == CURVINE_REMOVE_BELOW ||
@@ -59,7 +59,7 @@ static int take_response(struct client_call *call, int result, const struct rpc_
     q->lease_ms = lease_ms;
     if (result == 0)
         result = client_save_name(call->cv, q);
-    if (result < 0 && opens(q) && q->handle) /* it is open, but not here */
+    if (result < 0 && opens(q) && q->handle) /* the leader has opened it, but we have no file */
         client_handle_back(call->cv, q->attr.inode, q->handle);
     return result;
 }
@@ -122,7 +122,7 @@ static struct text program_of(uint32_t pid, uint64_t now_ns)
     return (struct text){last.name, last.n};
 }
 
-/* The caller is who asks; without one, this process. */
+/* The request is sent as its caller, or without one as this process. */
 static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags, struct client_job job)
 {
     uint8_t groups[4 * CLIENT_GROUPS_MAX];
@@ -166,8 +166,8 @@ static struct client_call *prepare(struct curvine *cv, struct curvine_request *q
     call->job.run = on_submitted;
     call->on_response = take_response;
     call->opens = opens(q);
-    /* Opening changes nothing but by O_TRUNC. A handle that nobody waits for any more is given back when the response comes; one
-     * whose response is lost with the connection goes with its session. */
+    /* An open is a mutation only with O_TRUNC. A handle that nobody waits for any more is closed when its response
+     * comes. One whose response is lost with the connection ends with its session. */
     call->once = call->op && call->op->mutation && (q->op != CURVINE_OPEN || q->flags & O_TRUNC);
     call->result = encode(call, q, head_flags, job);
     if (q->op == CURVINE_SETATTR && q->file && q->file->writes_lost)
@@ -206,7 +206,7 @@ enum client_light_way client_submit_light(struct curvine *cv, struct curvine_req
     return is_content(q) ? client_io_start_light(cv, q) : LIGHT_DECLINED;
 }
 
-/* A mount counts the file as open in done. A notice before that would leave old pages in the kernel. */
+/* A mount counts the file as open in done(). A notice before that would leave old pages in the kernel. */
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q)
 {
     const bool excludes_notices = q->op == CURVINE_OPEN && cv->mount_point && !loop_is_here(cv->loop);
@@ -228,7 +228,7 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
     if (is_content(q))
         return client_submit(cv, q, 0);
     bool only_opens = q->op == CURVINE_OPEN && stage == RESUME_ENDED && record->result == 0 && !record->handle;
-    if (only_opens) /* an own directory has logged the truncation */
+    if (only_opens) /* a delegation has logged the truncation */
         q->flags &= ~(uint32_t)O_TRUNC;
     struct client_call *call = prepare(cv, q, 0, (struct client_job){0});
     call->record = call->once ? record : NULL;

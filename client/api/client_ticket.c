@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes, checks and renews tickets, and opens files by them: see client_ticket.h. */
 #include "client/api/client_ticket.h"
 
 #include <fcntl.h>
@@ -11,7 +12,7 @@
 #define TERM_NS       (LEASE_TERM_MS * NS_PER_MS)
 #define RENEWAL_SLOTS 16u /* within a directory's renew_ms */
 
-/* That of a directory has no inode. */
+/* A directory's ticket has inode 0. */
 struct ticket {
     uint64_t inode, directory_state;
     union {
@@ -22,9 +23,9 @@ struct ticket {
         };
         struct {
             uint64_t attachment_state, until_ns, directory;
-            uint64_t since_ns; /* it had directory_state by then, on the leader's clock */
+            uint64_t since_ns; /* since when it has had directory_state, on the leader's clock */
             uint32_t renew_ms;
-            uint32_t uses; /* in its last renew_ms; not sealed */
+            uint32_t uses; /* in its last renew_ms; outside the checksum */
         };
     };
     uint64_t checksum;
@@ -160,8 +161,8 @@ static uint64_t left_ns(const struct curvine *cv, const struct client_path_lease
     return d->until_ns - min(l->leader_ns + (now_ns - l->requested_ns), d->until_ns);
 }
 
-/* Another process may have seen a state whose notices are still on their way to us. They come before our next states.
- * Until then our catalog must not fill tickets of that state. */
+/* Another process may have seen a state whose notices have not reached us yet. They come before our next states. Until
+ * then our catalog must not fill tickets of that state. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state)
@@ -173,7 +174,7 @@ enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine
     const uint64_t now_ns = clock_ns(), valid_ns = left_ns(cv, l, &d, now_ns);
     if (!valid_ns)
         return TICKET_OLD;
-    if (needs_renewal(l, now_ns)) { /* this read renews it, while the others go on */
+    if (needs_renewal(l, now_ns)) { /* this read renews the lease, while others still use it */
         put_lease(cv, l, (struct client_path_lease){l->state, l->requested_ns, l->leader_ns, true});
         return TICKET_OLD;
     }
@@ -197,7 +198,7 @@ bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *
     return true;
 }
 
-/* with_margin: also for longer than the margins in which the directory's ticket and the lease are renewed. */
+/* with_margin: it must also outlast the margins in which the directory's ticket and the lease are renewed. */
 static bool is_valid(struct curvine *cv, const struct curvine_ticket *ticket, const struct curvine_ticket *directory,
                      uint64_t salt, bool with_margin)
 {

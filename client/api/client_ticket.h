@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Opens by a ticket. Such a file has no handle at the master, so its blocks may be deleted: then a read fails. On the loop,
- * but for light files.
- * A ticket is valid only with the salt that it was made with, which stands for the user and for what they have asked for.
+ * Opens files by a ticket (curvine_reread.h). Such a file has no handle at the master, so its blocks may be deleted,
+ * and a read then fails. On the loop, except for light files.
+ * A ticket is valid only with the salt that it was made with, which stands for the user and for what they requested.
  */
 #pragma once
 
@@ -13,14 +13,15 @@
 #include "wire/catalog.h"
 #include "wire/message.h"
 
-/* Of the caller, and of the path up to its last slash. */
+/* The salt for a caller, and for a path up to its last slash. */
 uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path);
 
-/* Of a ticket that stands for an object by its ETag, wherever the object is. */
+/* The salt for a ticket that identifies an object by its ETag, wherever the object is. */
 uint64_t client_ticket_salt_of_etag(uint32_t uid, uint64_t size, struct text etag);
 bool client_ticket_is_empty(const struct curvine_ticket *ticket);
 
-/* It is empty unless all content is that of an object in a store. The last two are for the checks below, or 0. */
+/* Makes a file's ticket. It is empty unless the whole content is that of an object in a store. ctime_ns and
+ * directory_state are for the checks below, or 0. */
 struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t salt, uint64_t ctime_ns,
                                        uint64_t directory_state);
 struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct rec_catalog_object *o, uint64_t salt,
@@ -28,26 +29,28 @@ struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct r
 
 enum ticket_verdict {
     TICKET_VALID,
-    TICKET_FILL, /* only the directory's is: open the file by the catalog, and give its ticket *ret_state */
+    TICKET_FILL, /* only the directory's ticket is valid: open by the catalog, and ticket it with *ret_state */
     TICKET_OLD,  /* request the states from the leader */
 };
-/* Near the end of the directory's ticket, it counts a use there and sets ret_state->renew_ms. */
+/* Checks a ticket against its directory's. Near the end of the directory's ticket, it counts a use there and sets
+ * ret_state->renew_ms. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state);
-/* With that ret_state: is it time to report the uses, and to fetch what a new listing allows? True a few times before the end. */
+/* Given that ret_state: is it time to report the uses, and to fetch what a new listing allows? True a few times before
+ * the end. */
 bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *s);
 /* In these two, directory may be NULL. Due: not valid, or near the end of the directory's ticket or of the lease. */
 bool client_ticket_is_valid(struct curvine *cv, const struct curvine_ticket *ticket,
                             const struct curvine_ticket *directory, uint64_t salt);
 bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *ticket,
                           const struct curvine_ticket *directory, uint64_t salt);
-/* Returns those that reads have counted since the last call. */
+/* Returns the uses that reads have counted since the last call. */
 uint32_t client_ticket_take_uses(struct curvine_ticket *directory);
 /* A request that was sent at requested_ns has brought states with a lease. Returns the ticket of its directory. */
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
                                                  const struct catalog_state *s, uint64_t requested_ns, uint64_t salt);
-/* A walk has found this file. False: the ticket is not of it as it is now. */
+/* Renews the ticket of a file that a walk has found. False: the ticket does not match the file's current state. */
 bool client_ticket_renew(struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
                          const struct curvine_attr *found, uint64_t directory_state);
 
@@ -56,12 +59,13 @@ struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine
                                         const struct curvine_ticket *ticket, uint64_t salt,
                                         struct curvine_attr *ret_attr);
 
-/* Any thread. The same for a light file, if client_ticket_judge() would say TICKET_VALID and have nothing to count or renew.
- * directory may be NULL. NULL: the loop has to see to it. */
+/* Any thread. The same for a light file, if client_ticket_judge() would say TICKET_VALID and have nothing to count or
+ * renew. directory may be NULL. NULL: the loop has to handle the open. */
 struct curvine_file *client_ticket_open_light(struct curvine *cv, const struct curvine_caller *caller,
                                               const struct curvine_ticket *ticket,
                                               const struct curvine_ticket *directory, uint64_t salt,
                                               struct curvine_attr *ret_attr);
 
-/* After each read: another open, or a renewal, may have brought a newer layout than that of the ticket's version. */
+/* Check this after each read: another open, or a renewal, may have brought a newer layout than that of the ticket's
+ * version. */
 bool client_ticket_holds(const struct curvine_file *f, uint64_t version);

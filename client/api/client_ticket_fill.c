@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fills the tickets of many files with one request: see client_ticket_fill.h. */
 #include "client/api/client_ticket_fill.h"
 
 #include <errno.h>
@@ -16,11 +17,11 @@ struct fill {
     struct client_master_call call;
     struct path_call *p;
     uint32_t count, requested;
-    uint32_t places[CATALOG_RENEW_MAX]; /* in samples, of the paths in the request */
+    uint32_t places[CATALOG_RENEW_MAX]; /* the index in `samples` of each path in the request */
     struct sample {
         struct curvine_ticket *ticket, *directory; /* other processes write to them too; directory may be NULL */
         uint64_t salt;
-        bool is_filled; /* though a notice may have outdated it again */
+        bool is_filled; /* even if a notice has outdated it again */
     } samples[];
 };
 
@@ -47,7 +48,8 @@ static void put_state(struct fill *f, const struct rec_catalog_path_state *e)
     if (sample->directory && s.attachment_state)
         *sample->directory =
             client_ticket_of_directory(cv, sample->directory, &s, call_of(&f->call.q)->sent_ns, sample->salt);
-    /* A directory's ticket says when its names are too old. Nothing else checks a ticket that has none. */
+    /* A directory's ticket says when its names are too old. Without one nothing would check the age later, so it must
+     * be fresh now. */
     const bool is_fresh = s.until_ns > s.now_ns;
     if (e->object.inode && (sample->directory || is_fresh))
         *sample->ticket = client_ticket_of_object(cv, &e->object, sample->salt, s.directory_state);
@@ -70,7 +72,8 @@ static void end_fill(struct fill *f, int result)
     path_end(p, p->cancelled ? -CV_CANCELLED : result);
 }
 
-/* After an error, the reads say what is wrong. But a reader of URLs must learn of an outage, so that it does not wait again. */
+/* Errors are left for the reads to report. But a reader of URLs must learn of an outage, so that it does not wait
+ * again. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct fill *f = container_of(m, struct fill, call);

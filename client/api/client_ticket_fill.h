@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CURVINE_FILL_TICKETS: one catalog_renew resolves the paths of many samples, for all processes that share their tickets.
- * What it does not fill is left to walks, which can wait for a store. An older leader renews only the directories.
+ * CURVINE_FILL_TICKETS: one catalog_renew resolves the paths of many samples, for all processes that share their
+ * tickets. Tickets that it does not fill are left to walks, which can wait for a store. An older leader renews only the
+ * directories.
  */
 #pragma once
 

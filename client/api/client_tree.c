@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whole trees: their size, and their removal. */
+/* Measures and removes whole trees. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,7 +61,7 @@ static int remove_name(const struct tree_entry *entry, void *arg)
     return tree_is_gone(r) ? 0 : r;
 }
 
-/* For masters without MSG remove_check. Nothing above an attachment can be renamed, so its path is true. */
+/* For masters without MSG remove_check. Nothing above an attachment can be renamed, so its path is reliable. */
 static int check_attachments(struct curvine *cv, uint64_t top)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -108,7 +108,7 @@ int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, 
 
 struct rights_check {
     struct tree_walk how;
-    bool has_sticky; /* from then on, the owner of each file matters */
+    bool has_sticky; /* after a sticky directory, the owner of each file matters */
 };
 
 static bool needs_check(const struct rights_check *c, const struct curvine_attr *a)
@@ -162,7 +162,7 @@ int tree_remove(struct curvine *cv, const struct curvine_caller *caller, const c
 {
     struct curvine_request top = {.caller = caller, .path = path, .path_flags = path_flags};
     struct tree_walk how = {cv, caller, TREE_AFTER, UINT32_MAX, remove_name, &how, &top.attr, .removes = true};
-    /* The short way refuses what may not be removed, before anything below it is. */
+    /* Try rmdir first: it refuses a name that may not be removed before anything below it is gone. */
     int r = run_on(cv, &top, CURVINE_RMDIR);
     if (r == -ENOTDIR)
         return run_on(cv, &top, CURVINE_UNLINK);

@@ -40,7 +40,7 @@ struct running {
     struct client_waiter *w;
 };
 
-/* A data loop may have ended it just now. */
+/* A data loop may have ended the request just now. */
 static int cancel_run(void *arg)
 {
     const struct running *r = arg;
@@ -103,7 +103,7 @@ int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc
     int r = client_is_inherited(cv) ? -CV_FORKED : wire_encode(desc, record, &body);
     if (r < 0)
         return r;
-    /* Some begin with an op_head: ours is the session in it, and for what changes something the slot. */
+    /* Some messages begin with an op_head. We fill in its session, and for a mutation its slot. */
     op.mutation = type == MSG_trash_restore || type == MSG_trash_purge || type == MSG_trash_keep ||
                   type == MSG_attachment_add || type == MSG_attachment_remove || type == MSG_attachment_set ||
                   type == MSG_attachment_update || type == MSG_upgrade || type == MSG_record_put ||

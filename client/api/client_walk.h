@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves ".", ".." and symlinks in a path. It keeps a canonical path that holds none of them, so ".." removes the last name.
- * Its user looks that path up, and says what it found. No I/O.
+ * Resolves ".", ".." and symlinks in a path. It keeps a canonical path that holds none of them, so ".." removes the
+ * last name. Its user looks that path up, and reports what it found. No I/O.
  *
  *      begin -> next -> (look `done` up) -> found -> 1: next ...
  */
@@ -12,11 +12,11 @@
 #include "base/text.h"
 #include "client/curvine.h"
 
-/* done + "/" + rest is the path asked for, done being canonical ("" or "a/b"). All zero is good. */
+/* done + "/" + rest is the requested path, done being canonical ("" or "a/b"). All zero is a valid start. */
 struct client_walk {
     struct buf done, rest;
     uint64_t flags; /* enum curvine_path_flag */
-    uint32_t given; /* so many components at the end are the caller's, not of a symlink's target */
+    uint32_t given; /* this many components at the end are the caller's, not a symlink target's */
     int symlinks;
     bool wants_directory;
 };
@@ -29,7 +29,8 @@ void client_walk_fini(struct client_walk *w);
 /* Is a symlink to be followed, with this much of `done` after it? */
 bool client_walk_follows(const struct client_walk *w, uint32_t unwalked);
 
-/* The lookup of `done` has ended at attr, before `unwalked`. target: of a symlink. Returns 1: go on; 0: attr is the path's. */
+/* The lookup of `done` has ended at attr, before `unwalked`. target: that of a symlink. Returns 1: continue; 0: attr is
+ * the result. */
 int client_walk_found(struct client_walk *w, const struct curvine_attr *attr, struct curvine_text unwalked,
                       struct curvine_text target);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches the map of workers, and finds the workers of a file's blocks: see rpc/cluster_map.h. */
 #include "client/rpc/cluster_map.h"
 
 #include <assert.h>
@@ -102,7 +103,7 @@ bool cluster_has_replica(const struct block_place *b, uint64_t worker)
     return false;
 }
 
-/* The first that is up, else the first. */
+/* Returns the first replica that is up, or else the first. */
 static uint64_t best_replica(const struct cluster_map *m, struct text replicas)
 {
     for (uint32_t at = 0; at + 8 <= replicas.n; at += 8)
@@ -140,7 +141,7 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
     return p;
 }
 
-/* Blocks of the under file system in [from, to) that have no row. */
+/* Visits the blocks of the under file system in [from, to), which have no row. */
 static int base_blocks(const struct blocks *b, uint32_t from, uint32_t to)
 {
     int r = 0;
@@ -193,7 +194,7 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
 struct presence_query {
     struct msg_presence request;
     uint8_t inodes[PRESENCE_MAX * 8];
-    uint16_t numbers[PRESENCE_MAX]; /* of each inode among the caller's */
+    uint16_t numbers[PRESENCE_MAX]; /* the index of each inode in the caller's array */
 };
 
 static int add_presence(const struct client_question *q, const uint64_t *inodes, struct held *sums)
