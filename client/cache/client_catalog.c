@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A *page* has the metadata of 1,024 consecutive inodes. Files that were listed together have neighbouring ids, so the
- * shape of the tree does not matter. A *single* is the entry of one file, which comes with the response to a miss. It serves
- * the open that follows a lookup.
+ * The catalog's tables: see client_catalog.h. A *page* has the metadata of 1,024 consecutive inodes. Files that were
+ * listed together have neighbouring ids, so the shape of the tree does not matter. A *single* is the entry of one file,
+ * which comes with the response to a miss. It serves the open that follows a lookup.
  *
  * Misses pay for requests. The client fetches a page once its misses have cost the leader as much as the page will. So one
  * of a thousand hosts never fetches it, a lone host soon does, and neither costs over twice the cheaper way. This is the
@@ -33,15 +33,15 @@
 #define OUTDATED      4096u
 #define PATIENCE_MIN  16u /* misses that pay for a request; it doubles after each request that gained less */
 #define PATIENCE_MAX  4096u
-#define HURRIES_NS    (60 * NS_PER_S) /* after so long, a useful page may hurry again */
+#define HURRIES_NS    (60 * NS_PER_S) /* after this long, a useful page may be fetched early again */
 #define RENEWAL_SLOTS 8u              /* within a directory's renew_ms */
 #define KINDS_NEAR    8u
 #define KINDS_MAX     (4 * CATALOG_PAGE_INODES)
-/* A page must outlast the names that a kernel has of it, or a notice could not end them. */
+/* A page must outlast the names that a kernel has from it, or a notice could not invalidate them. */
 #define IDLE_IF_FULL_NS (60 * NS_PER_S)
 #define IDLE_NS         (3600 * NS_PER_S)
 
-/* What most neighbours have in common. Times are relative to mtime, and blocks to the size. */
+/* The attributes that most neighbouring files share. Times are relative to mtime, and blocks to the size. */
 struct kind {
     uint64_t rights, version, base_version, overwrites, ctime_ns, btime_ns, blocks;
     uint32_t mode, nlink, uid, gid, flags, attachment, layout_flags, block_shift;
@@ -49,7 +49,7 @@ struct kind {
 static_assert(sizeof(struct kind) == 88, "it has no padding, so memcmp() compares it");
 
 struct __attribute__((packed)) entry {
-    uint64_t next : ID_BITS; /* inode with the same hash of its name; 0: none */
+    uint64_t next : ID_BITS; /* the next inode with the same name hash; 0: none */
     uint64_t parent : ID_BITS;
     uint64_t size, mtime_ns, atime_ns;
     uint16_t kind;
@@ -70,7 +70,8 @@ struct page {
     struct patience hurry; /* misses of files that were opened before */
     uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
-    uint32_t *places; /* for each inode: in entries, + 1; 0: none. NULL: the page only counts misses so far */
+    /* For each inode: its offset in `entries` + 1; 0: none. NULL: the page only counts misses so far. */
+    uint32_t *places;
 };
 
 struct single {
@@ -96,25 +97,25 @@ struct directory {
     struct freshness files, own;
     uint64_t responded, changed; /* stamps of its last response and notice */
     uint32_t renew_ms;
-    uint32_t refs; /* its own entry, and those in it */
+    uint32_t refs; /* its own entry, and the entries in it */
 };
 
 struct client_catalog {
     pthread_mutex_t lock; /* guards everything */
     struct link_table pages, directories, singles;
     struct list by_use, all_directories, singles_by_age;
-    uint64_t *names; /* by hash: the first inode */
+    uint64_t *names; /* by hash: the first inode of the chain */
     uint64_t name_slots, entry_count, bytes, bytes_max;
     struct {
         bool wanted;
         uint64_t ended_ns;
-        uint32_t requested, gained; /* directories */
+        uint32_t requested, gained; /* counts of directories */
         struct patience patience;
     } renewal;
     uint64_t outdated[OUTDATED]; /* by inode: the stamp of the last notice, which may overtake a response */
 };
 
-static bool runs_out(struct patience *p, uint32_t more)
+static bool patience_runs_out(struct patience *p, uint32_t more)
 {
     return ++p->misses >= (PATIENCE_MIN << p->doublings) + more;
 }
@@ -133,7 +134,7 @@ static struct directory *directory_find(const struct client_catalog *c, uint64_t
     return l ? container_of(l, struct directory, link) : NULL;
 }
 
-/* One that an entry refers to. */
+/* For a directory that an entry refers to, so it must exist. */
 static struct directory *directory_of(const struct client_catalog *c, uint64_t inode)
 {
     struct directory *d = directory_find(c, inode);
@@ -177,7 +178,7 @@ static bool has_due(const struct directory *d, uint64_t now_ns)
     return is_due(d, &d->files, now_ns) || is_due(d, &d->own, now_ns);
 }
 
-/* Returns how many are fresh for a while now. */
+/* Returns how many directories need no renewal now. */
 static uint32_t put_directories(struct client_catalog *c, const struct wire_list *list, uint64_t stamp,
                                 uint64_t requested_ns)
 {
@@ -214,7 +215,7 @@ static uint64_t *opened_word(struct page *p, uint64_t inode)
     return &p->opened[inode % CATALOG_PAGE_INODES / 64];
 }
 
-/* Of an inode that is in a chain of names. */
+/* The entry of an inode that is in a chain of names, so it must exist. */
 static struct entry *chained(const struct client_catalog *c, uint64_t inode)
 {
     struct entry *e = entry_in(page_of(c, inode), inode);
@@ -365,7 +366,7 @@ static uint64_t page_bytes(const struct page *p)
 
 static void page_use(struct client_catalog *c, struct page *p, uint64_t now_ns)
 {
-    if (now_ns < p->used_ns + NS_PER_S && p->used_ns) /* idle times are minutes */
+    if (now_ns < p->used_ns + NS_PER_S && p->used_ns) /* a second is precise enough: idle times are minutes */
         return;
     p->used_ns = now_ns;
     list_remove(&p->by_use);
@@ -384,7 +385,7 @@ static struct page *page_get(struct client_catalog *c, uint64_t inode)
     return p;
 }
 
-/* Its bytes stay in the page. */
+/* The entry's bytes stay in the page. */
 static void entry_remove(struct client_catalog *c, struct page *p, uint64_t inode)
 {
     const struct entry *e = entry_in(p, inode);
@@ -412,7 +413,7 @@ static void page_free(struct client_catalog *c, struct page *p)
     free(p);
 }
 
-/* A few at a time, since readers wait for the lock. */
+/* Drops only a few pages at a time, since readers wait for the lock. */
 static void drop_idle(struct client_catalog *c, uint64_t now_ns)
 {
     unsigned left = 16;
@@ -424,7 +425,7 @@ static void drop_idle(struct client_catalog *c, uint64_t now_ns)
     }
 }
 
-/* Returns its index. Errors: -ENOMEM. */
+/* Returns the kind's index. Errors: -ENOMEM. */
 static int kind_put(struct page *p, const struct kind *k)
 {
     const size_t count = p->kinds.n / sizeof(*k);
@@ -463,7 +464,7 @@ static struct entry *entry_add(struct client_catalog *c, struct page *p, const s
     return e;
 }
 
-/* A file loses ATTR_UNCHECKED for good, and without a notice. */
+/* A file loses ATTR_UNCHECKED permanently, and without a notice. */
 static bool is_behind(const struct entry *e, uint32_t flags)
 {
     return e->outdated || (e->unchecked && !(flags & ATTR_UNCHECKED));
@@ -474,7 +475,7 @@ static bool has_whole_content(const struct rec_catalog_entry *e)
     return !e->inline_data.n || (e->inline_data.n == e->attr.size && e->attr.size <= INLINE_MAX);
 }
 
-/* Returns whether it was news. */
+/* Returns whether the entry was added or updated. */
 static bool entry_put(struct client_catalog *c, struct page *p, const struct rec_catalog_entry *from,
                       uint32_t attachment)
 {
@@ -537,9 +538,10 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
     pthread_mutex_unlock(&c->lock);
 }
 
-/* A page lacks the last few files that an epoch has found or changed. Their misses would need many epochs to pay for it.
- * So it comes at once for a file that is read again. Each time doubles that price, since the file may never be in a page. */
-static bool hurries(struct page *p, uint64_t inode)
+/* Returns whether to fetch a page early. A page lacks the last few files that an epoch has found or changed, and their
+ * misses would need many epochs to pay for it. So it is fetched at once for a file that is read again. Each such fetch
+ * doubles the price, since the file may never be in a page. */
+static bool fetches_early(struct page *p, uint64_t inode)
 {
     const uint32_t price = 1u << p->hurry.doublings;
     if (price >= PATIENCE_MIN || !(*opened_word(p, inode) >> inode % 64 & 1) || ++p->hurry.misses < price)
@@ -554,7 +556,7 @@ static bool is_worth_a_page(struct client_catalog *c, uint64_t inode, uint64_t n
     if (!p)
         return false;
     if (p->places)
-        return runs_out(&p->patience, 0) || hurries(p, inode);
+        return patience_runs_out(&p->patience, 0) || fetches_early(p, inode);
     page_use(c, p, now_ns);
     return ++p->patience.misses >= bound(client_page_misses);
 }
@@ -673,9 +675,9 @@ static bool find_single(const struct client_catalog *c, uint64_t inode, struct c
     return true;
 }
 
-/* ---- answering ---- */
+/* ---- serving ---- */
 
-/* Returns until when it is fresh. A renewal is wanted a few times before that, and after enough misses. */
+/* Returns until when the name is fresh. A renewal is wanted a few times before that, and after enough misses. */
 static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64_t inode, uint64_t now_ns)
 {
     struct directory *parent = directory_of(c, e->parent), *d = e->is_directory ? directory_of(c, inode) : parent;
@@ -683,7 +685,7 @@ static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64
     if (d->responded < parent->changed)
         f->until_ns = 0;
     if (now_ns >= f->until_ns) {
-        c->renewal.wanted |= runs_out(&c->renewal.patience, c->renewal.requested / 64);
+        c->renewal.wanted |= patience_runs_out(&c->renewal.patience, c->renewal.requested / 64);
     } else if (is_due(d, f, now_ns)) {
         f->uses++;
         c->renewal.wanted |= now_ns >= c->renewal.ended_ns + d->renew_ms * NS_PER_MS / RENEWAL_SLOTS;
@@ -738,7 +740,8 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
     return known;
 }
 
-/* A directory may have new permissions, so its names wait for a renewal. If they were fresh, the next miss pays for that. */
+/* A directory may have new permissions, so its names wait for a renewal. If they were fresh, the next miss starts
+ * that. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret)
 {
     pthread_mutex_lock(&c->lock);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a handle knows of the unchanged objects of attachments (wire/catalog.h), packed. Pages fill it, and notices
- * outdate single entries. An entry never expires, but its name counts only while its directory is fresh. The catalog
- * never says that a name is missing. Beside the pages it keeps the latest single entries, which serve only opens.
+ * The catalog: a packed cache of the names and layouts of unchanged objects in attachments (wire/catalog.h). Pages fill
+ * it, and notices outdate single entries. An entry never expires, but its name counts only while its directory is
+ * fresh. The catalog never says that a name is missing. Beside the pages it keeps the latest single entries, which
+ * serve only opens.
  *
- * A full catalog takes no more pages, unless some lie unused: in a shuffled epoch, one page is as good as another.
- * Any thread. It reads no clock and sends nothing: api/client_local_open.c does.
+ * A full catalog takes no more pages, unless some are unused: in a shuffled epoch, one page is as good as another. Any
+ * thread. It reads no clock and sends nothing: api/client_local_open.c does.
  */
 #pragma once
 
@@ -19,7 +20,7 @@ struct client_catalog;
 struct client_catalog *client_catalog_new(uint64_t bytes_max); /* NULL: no memory */
 struct client_catalog *client_catalog_free(struct client_catalog *c);
 void client_catalog_clear(struct client_catalog *c);
-void client_catalog_drop(struct client_catalog *c, uint32_t attachment); /* only its entries */
+void client_catalog_drop(struct client_catalog *c, uint32_t attachment); /* drops one attachment's entries */
 uint64_t client_catalog_bytes(struct client_catalog *c);
 
 struct catalog_file {
@@ -34,26 +35,28 @@ struct catalog_file {
 /* Flags of a LOOKUP whose caller only wants to open a file (OP_WANTS_FILE). */
 #define CATALOG_LOOKUP_FOR_OPEN 0x1306f11eu
 
-/* Answer a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. until_ns: the end of the
+/* Serves a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. until_ns: the end of the
  * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */
 bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
                           bool *ret_renew);
-/* For an open, however old its name is. */
+/* Finds a file for an open, however old its name is. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
-/* Append the OBJECT_XATTR that came with a single entry: nothing, if the file has none. Each serves once. */
+/* Appends the OBJECT_XATTR that came with a single entry, or nothing if the file has none. Each record is served
+ * once. */
 bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret);
-/* A NOTICE_CATALOG. True: *ret is what a page had. */
+/* Applies a NOTICE_CATALOG. True: a page had the entry, which is now in *ret. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
 /* A NOTICE_CATALOG_ATIMES. */
 void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice *n);
 
-/* The leader had to be asked for this inode, and gave these attr.flags. Returns 1: fetch its page; 0: do not; -ENOSPC the catalog is full. */
+/* Counts a miss for this inode, for which the leader gave these attr.flags. Returns 1: fetch its page; 0: do not;
+ * -ENOSPC the catalog is full. */
 int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns);
-/* Afterwards, and also if no page can be fetched now. */
+/* Call after each miss, even if no page can be fetched now. */
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t requested_ns);
-/* attr: that of its entry. */
+/* attr: the attributes of the single's file. */
 void client_catalog_put_single(struct client_catalog *c, const struct rec_catalog_single *from,
                                const struct curvine_attr *attr);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker may punch a block whose file we have open: a replica that is not needed, a block that went to another disk, or the part after a
- * cut. It changes the block's generation first (read/client_trust.c). So a reader notes the generation, reads, and looks at it again.
- * Any thread.
+ * Stamps detect that a local block changed during a read. A worker may punch a block whose file we have open: a replica
+ * that is not needed, a block that went to another disk, or the part after a truncation. It changes the block's
+ * generation first (read/client_trust.c). So a reader notes the generation, reads, and checks it again. Any thread.
  */
 #pragma once
 
@@ -12,14 +12,14 @@
 
 #include "client/curvine.h"
 
-/* Good while its piece is held. */
+/* Valid while its piece is held. */
 struct client_stamp {
     const _Atomic uint32_t *word; /* NULL: nothing takes these bytes away */
     uint32_t generation;
-    bool may_be_punched; /* then who cannot look again must not read it in place */
+    bool may_be_punched; /* then a reader that cannot check afterwards must not read in place */
 };
 
-/* After the read. False: the bytes may not be the content. */
+/* Call after the read. False: the bytes may not be the file's content. */
 static inline bool client_stamp_holds(struct client_stamp s)
 {
     return !s.word || *s.word == s.generation;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The tables of the name cache: see client_view.h. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -10,7 +11,7 @@
 #include "base/hash.h"
 #include "client/cache/client_view.h"
 
-#define WAYS     4u /* places that a name may have */
+#define WAYS     4u /* slots in which a name may be stored */
 #define OUTDATED 4096u
 #define UNKNOWN  UINT64_MAX /* as a child: the name has changed */
 
@@ -23,16 +24,16 @@ struct view_inode {
 
 struct view_name {
     uint64_t hash, directory, child, requested_ns, until_ns;
-    uint64_t used; /* the view's count of uses at its last one */
+    uint64_t used; /* client_view.uses at its last use */
     uint32_t n;
     char name[];
 };
 
 struct client_view {
     pthread_mutex_t lock;      /* guards everything */
-    uint64_t since_ns;         /* what was asked for earlier does not count */
+    uint64_t since_ns;         /* responses to earlier requests are ignored */
     uint64_t until_ns;         /* of the session's last renewal */
-    struct view_inode *inodes; /* by id, which the master gives out in a row */
+    struct view_inode *inodes; /* by id; the master gives out consecutive ids */
     struct view_name **names;
     uint64_t inode_count, set_count, uses;
     uint64_t outdated[OUTDATED]; /* by hash: the stamp of the last notice */
@@ -103,7 +104,7 @@ static struct view_name *name_find(struct client_view *v, uint64_t hash, uint64_
     return NULL;
 }
 
-/* In the place of the least recently used one of its set. NULL: no memory. */
+/* Replaces the least recently used name of its set. NULL: no memory. */
 static struct view_name *name_add(struct client_view *v, uint64_t hash, uint64_t directory, struct text name)
 {
     struct view_name **set = &v->names[hash % v->set_count * WAYS], **place = set;
@@ -192,7 +193,7 @@ bool client_view_put_attr(struct client_view *v, const struct view_source *from,
 {
     pthread_mutex_lock(&v->lock);
     bool current = is_current(v, from, attr->inode);
-    /* A directory stays complete if this answer prolongs its lease without a gap. */
+    /* A directory stays complete if this response extends its lease without a gap. */
     bool complete = is_complete(v, attr->inode, from->now_ns);
     if (current)
         v->inodes[attr->inode % v->inode_count] = (struct view_inode){
@@ -237,7 +238,7 @@ void client_view_written(struct client_view *v, uint64_t inode)
     pthread_mutex_unlock(&v->lock);
 }
 
-/* ---- answering ---- */
+/* ---- serving ---- */
 
 /* Lowers *until_ns to the end of the name's lease. */
 static uint64_t child_of(struct client_view *v, const struct curvine_request *q, uint64_t now_ns, uint64_t *until_ns)

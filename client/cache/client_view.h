@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The name cache. What a handle knows under leases: attributes, names, and directories of which it knows all names. Callers' threads
- * answer from it, without the master and without the library's loop. Answers fill it and notices empty it.
+ * The view is the name cache. It has what a handle knows under leases: attributes, names, and directories of which it
+ * knows all names. Callers' threads read it without the master and without the library's loop. Responses fill it and
+ * notices empty it.
  *
- * The leader stamps both. A response may arrive after the notice that outdates it, so the view remembers the stamps of notices, by hash,
- * and takes nothing older. Its tables have a fixed size; what loses its place is asked for again. Any thread. It reads no clock.
+ * The leader stamps both. A response may arrive after the notice that outdates it, so the view remembers the stamps of
+ * notices, by hash, and accepts nothing older. Its tables have a fixed size; an evicted entry is requested again. Any
+ * thread. It reads no clock.
  */
 #pragma once
 
@@ -18,7 +20,8 @@ struct client_view;
 struct client_view *client_view_new(void); /* NULL: no memory */
 struct client_view *client_view_free(struct client_view *v);
 
-/* Notices were missed, or another leader stamps them: forget everything, and answer nothing before the next renewal. */
+/* Call when notices were missed, or another leader stamps them. Forgets everything, and serves nothing before the next
+ * renewal. */
 void client_view_reset(struct client_view *v, uint64_t now_ns);
 void client_view_renewed(struct client_view *v, uint64_t until_ns);
 void client_view_notice(struct client_view *v, const struct rec_notice *n, uint64_t now_ns);
@@ -26,24 +29,24 @@ void client_view_notice(struct client_view *v, const struct rec_notice *n, uint6
 /* We have changed this name in the directory without the leader; name empty: the directory itself. */
 void client_view_forget(struct client_view *v, uint64_t directory, struct text name);
 
-/* Where a fact comes from. */
+/* The stamp and times of the response that a fact comes from. */
 struct view_source {
     uint64_t stamp, requested_ns, now_ns;
 };
 
-/* Each returns false when a notice has overtaken the response. written: we have writes to it that the master does not know. */
+/* Each returns false when a notice has overtaken the response. written: we have uncommitted writes to the inode. */
 bool client_view_put_attr(struct client_view *v, const struct view_source *from, const struct curvine_attr *attr,
                           bool written);
 /* child 0: there is no such name. */
 bool client_view_put_name(struct client_view *v, const struct view_source *from, uint64_t directory, struct text name,
                           uint64_t child, uint32_t good_ms);
-/* After client_view_put_attr() took a directory that has no names. */
+/* Marks a directory as empty, after client_view_put_attr() has accepted it. */
 void client_view_put_empty(struct client_view *v, uint64_t directory);
-/* We begin to write to it. */
+/* Notes that we begin to write to the inode. */
 void client_view_written(struct client_view *v, uint64_t inode);
 
-/* Answer a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. False: submit it. */
+/* Serves a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. False: submit it. */
 bool client_view_serve(struct client_view *v, struct curvine_request *q, uint64_t now_ns);
-/* What the master has of an inode, even of one that we write. */
+/* Returns the attributes as the master has them, even of an inode that we write. */
 bool client_view_attr(struct client_view *v, uint64_t inode, uint64_t now_ns, struct curvine_attr *ret,
                       uint32_t *ret_lease_ms);
