@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The ring of changes that no majority has yet: see change_log.h. */
 #include <assert.h>
 #include <string.h>
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The changes that a mount has answered and that no majority has yet: a ring of encoded rec_change. It holds no pointers, so it can lie
- * in shared memory and outlive the process. A record counts from the moment that `tail` is stored. One writer.
+ * The log of changes that a mount has acknowledged and that no majority has yet: a ring of encoded rec_change. It holds
+ * no pointers, so it can lie in shared memory and outlive the process. A record counts from the moment that `tail` is
+ * stored. One writer.
  */
 #pragma once
 
@@ -14,15 +15,16 @@
 /* A request's note of the change that was logged for it. It is written first, and counts if the log has reached the number. */
 struct change_log_note {
     _Atomic uint64_t number; /* 0: none */
-    uint64_t inode;          /* that the change made, or is about */
+    uint64_t inode;          /* the inode that the change made, or concerns */
 };
 
 struct change_log {
     _Atomic uint64_t session;    /* 0: none */
-    _Atomic uint64_t head, tail; /* count bytes, without wrapping */
+    _Atomic uint64_t head, tail; /* byte counts, without wrapping */
     uint64_t capacity;
     _Atomic uint64_t last; /* number of the newest change; change_log_recover() corrects it */
-    /* What the leader may count as ours and the log does not give back; 0: free. The first is the claim on its way. */
+    /* Directories that the leader may count as ours, and that the log does not give back; 0: free. The first is the
+     * claim in flight. */
     _Atomic uint64_t roots[CHANGE_LOG_ROOTS];
     uint8_t bytes[];
 };
@@ -31,7 +33,7 @@ size_t change_log_size(void);
 void change_log_init(struct change_log *l); /* in change_log_size() bytes */
 /* Forget everything and serve this session. Returns the number of changes that were still in the log. */
 uint64_t change_log_reset(struct change_log *l, uint64_t session);
-/* Its writer is gone, and was in this session. */
+/* Repairs a log whose writer has died in this session. */
 void change_log_recover(struct change_log *l, uint64_t session);
 
 static inline uint64_t change_log_used(const struct change_log *l)
@@ -39,11 +41,11 @@ static inline uint64_t change_log_used(const struct change_log *l)
     return l->tail - l->head;
 }
 
-/* record: as an element of a list. The caller has checked that it fits. */
+/* record: encoded as an element of a list. The caller has checked that it fits. */
 void change_log_add(struct change_log *l, const struct buf *record);
-/* The oldest changes, as many as one message takes. The list lies in *to. Errors: -ENOMEM. */
+/* Copies the oldest changes, as many as one message takes, into *to. Errors: -ENOMEM. */
 int change_log_oldest(const struct change_log *l, struct buf *to, struct wire_list *ret);
-/* The same, all of them, of a log of provisional changes (client_provisional.h). */
+/* The same for all changes of a log of provisional changes (client_provisional.h). */
 int change_log_all(const struct change_log *l, struct buf *to, struct wire_list *ret);
 /* Forget the changes up to this number. Returns how many those were. */
 uint64_t change_log_drop(struct change_log *l, uint64_t number);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* For a mount, which hears of a close after it has returned. lock/locks.h says why the leader asks about that. */
+/* Lets the lock code wait for a mount's pending closes. A mount learns of a close only after close(2) has returned.
+ * lock/locks.h says why the leader asks about that. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,11 +11,11 @@ struct curvine;
 /* Both run on the library's thread, and do not wait. */
 struct client_closes {
     void (*begin)(struct client_closes *c);
-    /* Have all files with locks been released that programs closed before begin()? Asked until they have. */
+    /* Have all files with locks been released that programs closed before begin()? Polled until they have. */
     bool (*are_served)(struct client_closes *c);
 };
 
-/* Before the first lock. NULL: no more calls. Not on the library's thread. */
+/* Call before the first lock, and not on the library's thread. NULL: no more calls. */
 void client_closes_set(struct curvine *cv, struct client_closes *c);
 
 /* May the leader have a lock of ours on this inode? On the library's thread. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Provisional changes (docs/reference/semantics.md): the leader answers them before the journal has them, and the handle keeps
- * them until it does. CURVINE_OWN_DIRECTORIES turns them on; cv-fuse and cv fs do so themselves. Not part of the public library.
+ * Provisional changes (docs/reference/semantics.md): the leader acknowledges them before the journal has them, and the
+ * handle keeps them until it does. CURVINE_OWN_DIRECTORIES turns them on; cv-fuse and cv fs do so themselves. Not part
+ * of the public library.
  */
 #pragma once
 
@@ -13,13 +14,15 @@
 enum provisional_use {
     PROVISIONAL_NONE,  /* only what a predecessor has left is replayed */
     PROVISIONAL_FILES, /* closing a file waits for the journal */
-    PROVISIONAL_COPIES, /* it does not: each new file gets its name by a rename, which waits. After a loss, all renames fail */
+    /* Closing does not wait: a rename names each new file, and waits. After a loss, all renames fail. */
+    PROVISIONAL_COPIES,
 };
 
 /* Before the first change. log: PROVISIONAL_LOG_BYTES that are zero or a predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
 int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use);
 
-/* Wait until a majority has them all, at most so long. If some are left, curvine_close() leaves the session open. */
+/* Waits up to timeout_ms until a majority has all changes. If some are left, curvine_close() leaves the session
+ * open. */
 void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
 
 /* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query(); -CV_CHANGES_LOST. */

@@ -18,9 +18,9 @@ void client_report_free(struct client_report *p);
 /* Any thread: a request ends with q->result. type, body: of its message to the master; 0, NULL: it was about content. */
 void client_report_request(struct curvine *cv, const struct curvine_request *q, uint16_t type, const struct buf *body,
                            uint64_t inode, uint64_t began_ns);
-/* Any thread: content was at hand. */
+/* Any thread: a read was served from local data. */
 void client_report_read(struct curvine *cv, uint64_t inode, uint64_t bytes);
-/* Any thread: a worker answered block_read; or block_fill, where f may be NULL. */
+/* Any thread: a worker has responded to block_read; or to block_fill, where f may be NULL. */
 void client_report_received(struct curvine *cv, const struct rec_block *block, uint64_t bytes, uint64_t missed,
                             bool is_local);
 void client_report_filled(struct curvine *cv, uint64_t inode, uint32_t attachment, const struct rpc_frame *f);
@@ -29,7 +29,7 @@ void client_report_filled(struct curvine *cv, uint64_t inode, uint32_t attachmen
 void client_report_opened(struct curvine *cv, uint32_t attachment, uint64_t size);
 void client_report_served(struct curvine_file *f, uint64_t offset, uint64_t end);
 
-/* Any thread, for client_waited_for(): a call to a worker has ended after so long. inode 0: not known. */
+/* Any thread, for client_waited_for(): a call to a worker has ended after `ns`. inode 0: not known. */
 void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, uint64_t ns, bool queried_store);
 
 /* On the loop: the next report for the leader; valid until the next call. Empty if it is too early and not the last.
@@ -41,7 +41,7 @@ struct client_report_mount {
     void (*rows)(const struct client_report_mount *m, struct reporter *r);
     void (*cells)(const struct client_report_mount *m, struct reporter *r);
 };
-/* Not on the loop. NULL takes it back. */
+/* Not on the loop. NULL removes the mount's callbacks. */
 void client_report_set_mount(struct curvine *cv, const struct client_report_mount *m);
 
 /* Any thread: add the operations and the client's own row to a report that has begun. */

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lets another process continue a handle's session, with its open files, locks and unfinished changes. For cv-fuse; not part of the
- * public library. To the successor a restart is much like a new leader: it reasserts its files and tells its locks.
+ * Lets another process continue a handle's session, with its open files, locks and unfinished changes. For cv-fuse; not
+ * part of the public library. To the successor a restart is much like a new leader: it reasserts its files and reports
+ * its locks.
  *
  *      each process     client_open_resumable(), client_file_track(), client_submit_once()
  *      a successor      client_open_resumable(), client_restore_*(), client_delegation_start(), client_resume()
  *
- *      client_resume():  log of own directories -> session_resume -> reassert, locks, give back -> reassert with `done`
+ *      client_resume():  log of delegations -> session_resume -> reassert, locks, give back -> reassert with `done`
  *
  * Requests may be submitted as soon as client_resume() has returned: they wait for the leader as always. If the session cannot be
  * continued, the handle opens a new one, as after any session that has ended.
@@ -18,8 +19,8 @@
 #include "client/curvine.h"
 #include "client/session/client_resume_format.h"
 
-/* As curvine_open(), and keeps *state up to date. If that names a session, nothing is sent before client_resume(). state and log stay.
- * state->pid: what the cluster shows as the process. */
+/* As curvine_open(), and keeps *state up to date. If that names a session, nothing is sent before client_resume().
+ * state and log must outlive the handle. state->pid: the process that the cluster shows. */
 int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct change_log *log,
                           struct curvine **ret);
 
@@ -27,7 +28,7 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
  * Errors: those of curvine_open(); -CV_UNKNOWN_MESSAGE the leader is too old. */
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state);
 
-/* In done of the request that opened it: keep *row up to date until the file is released. */
+/* Call in done() of the request that opened the file. Keeps *row up to date until the file is released. */
 void client_file_track(struct curvine_file *file, struct resume_file *row, uint64_t number);
 
 /* As curvine_submit() for a request by inode. A change takes place once, even if a successor submits it again with the same record. */
@@ -37,14 +38,14 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
 
 /* The file is tracked in the same row. Errors: -ENOMEM. */
 int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret);
-/* After all files. file_of() may return NULL. Errors: -ENOMEM. */
+/* Call after all files are restored. file_of() may return NULL. Errors: -ENOMEM. */
 int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(void *arg, uint64_t number), void *arg);
-/* This request will be submitted again. opens: it is an OPEN or a CREATE. */
+/* Announces a request that will be submitted again. opens: it is an OPEN or a CREATE. */
 void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens);
 
 /* shown_ms: as in MSG session_resume. */
 void client_resume(struct curvine *cv, uint32_t shown_ms);
-bool client_is_resuming(const struct curvine *cv); /* no leader has answered yet. Any thread */
+bool client_is_resuming(const struct curvine *cv); /* no leader has responded yet. Any thread */
 
 /* ---- the predecessor ---- */
 

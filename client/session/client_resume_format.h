@@ -17,15 +17,15 @@
 
 /* An open file. */
 struct resume_file {
-    uint64_t number; /* the mount's name for it */
+    uint64_t number; /* the mount's number for the file */
     uint64_t inode;
     _Atomic uint64_t handle;
     uint32_t flags, attr_flags, uid, gid;
-    int32_t error, gather_error; /* error: the file was not told it yet */
+    int32_t error, gather_error; /* error: not reported to the file yet */
     uint8_t writes_lost, lock_lost;
-    _Atomic uint8_t dirty; /* the inode has writes that are answered and not committed */
+    _Atomic uint8_t dirty; /* the inode has writes that are acknowledged and not committed */
     uint8_t unused[3];
-    _Atomic uint16_t dirty_changes; /* how often that has changed */
+    _Atomic uint16_t dirty_changes; /* how often `dirty` has changed */
     struct resume_unsynced {
         _Atomic uint64_t worker; /* 0: none */
         uint64_t boot;
@@ -49,7 +49,7 @@ struct resume_change {
     uint64_t inode, handle;
 };
 
-/* One call of lock_table_set(). file: the number of the file that it was taken through; 0: as before. */
+/* One call of lock_table_set(). file: the number of the file that the lock was taken through; 0: unchanged. */
 struct resume_lock {
     uint64_t inode, owner, first, last, file;
     uint32_t pid;
