@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of operations, with the encoder and decoder of each: see client_codec.h. */
 #include "client/rpc/client_codec.h"
 
 #include <stdlib.h>
@@ -39,7 +40,7 @@ static void attr_out(const struct rec_attr *a, struct curvine_attr *ret)
     };
 }
 
-/* A request's encoder: the message's fields from the request's. */
+/* Defines a request's encoder, which sets the message's fields from the request's. */
 #define ENCODE(msg, ...)                                                                                               \
     static int encode_##msg(const struct curvine_request *q, const struct rec_op_head *head, struct buf *body)         \
     {                                                                                                                  \
@@ -47,7 +48,7 @@ static void attr_out(const struct rec_attr *a, struct curvine_attr *ret)
         return msg_##msg##_encode(&m, body);                                                                           \
     }
 
-/* A response's decoder: m is the decoded answer. */
+/* Defines a response's decoder. m is the decoded response. */
 #define DECODE(msg, ...)                                                                                               \
     static int decode_##msg(struct curvine_request *q, const void *body, size_t n)                                     \
     {                                                                                                                  \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests of the public header as messages to the master, and answers back. One row per operation: adding one is a
+ * Encodes the requests of the public header as messages to the master, and decodes the responses. Each operation is a
  * row in client_codec.c and a number in curvine.h.
  */
 #pragma once
@@ -17,7 +17,8 @@ struct client_op {
     bool mutation; /* needs a slot: exactly once */
     /* Append the encoded message. head is filled by the caller. */
     int (*encode)(const struct curvine_request *q, const struct rec_op_head *head, struct buf *body);
-    /* Fill the request's results from a successful answer; texts and entries borrow from the body. NULL: no results. */
+    /* Fills the request's results from a successful response; texts and entries borrow from the body. NULL: no
+     * results. */
     int (*decode)(struct curvine_request *q, const void *body, size_t n);
 };
 
@@ -26,7 +27,7 @@ const struct client_op *client_op_of(enum curvine_op op);
 
 /* An encoded request begins with its op_head: fill in what is known only when it is sent. */
 void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64_t sequence);
-/* Only a head with OP_PATIENT gets one. */
+/* Only a head with OP_PATIENT gets an age. */
 void client_head_set_age(struct buf *body, uint64_t age_ns);
 void client_head_add_flags(struct buf *body, uint32_t flags);
 

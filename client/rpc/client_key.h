@@ -11,5 +11,5 @@
 
 /* Without an id: the newest key of this holder. Errors: those of MSG key_secret and of client_query(). */
 int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret);
-/* Appends the path that this key was confined to, if any. An older master does not tell. */
+/* Appends the path that this key is confined to, if any. An older master does not report it. */
 int client_key_subtree(struct curvine *cv, struct text id, struct buf *path);

@@ -12,29 +12,30 @@
 #include "client/curvine.h"
 #include "wire/message.h"
 
-/* The id of the cluster that has answered. Any thread. */
+/* The id of the cluster that the handle is connected to. Any thread. */
 struct uuid client_cluster(const struct curvine *cv);
 
 /* Change the deadline of calls that name none, from the next one on (curvine_options.timeout_ms). */
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);
 uint32_t client_timeout_ms(const struct curvine *cv);
 
-/* Before the first file is opened. write_bytes limits each of these: gathered writes, writes on their way, and the memory shared with one
- * worker. mapped_bytes limits the pages that client_piece_touched() leaves in the process. */
+/* Call before the first file is opened. write_bytes limits each of these: gathered writes, writes in flight, and the
+ * memory shared with one worker. mapped_bytes limits the pages that client_piece_touched() leaves in the process. */
 void client_limit_memory(struct curvine *cv, uint64_t write_bytes, uint64_t mapped_bytes);
 
-/* The caller has looked into the mapping of this piece, which was the only one of its pin. Any thread. */
+/* Notes that the caller has read the mapping of this piece, which was the only one of its pin. Any thread. */
 void client_piece_touched(struct curvine *cv, void *pin, const struct curvine_piece *piece);
 
-/* Ask and wait. The response's body is appended to *answer (decoded texts borrow from it). Retries until the deadline,
- * and is executed once: attachment_add, attachment_remove, attachment_set, attachment_update and upgrade get a slot of the session. timeout_ms 0: the handle's.
+/* Sends a message and waits. The response's body is appended to *response; decoded texts borrow from it. It retries
+ * until the deadline. Changes such as attachment_add, quota_set and upgrade get a slot of the session, so they are
+ * executed once. timeout_ms 0: the handle's.
  * Errors: the response's, -CV_DEADLINE, -ENOMEM. */
 int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record,
                  uint32_t timeout_ms, struct buf *response);
 
-/* Does the content of this file come from a store, and is nothing of its beginning at hand? Then the object may have changed since
- * its name was looked up, and the first read would find out: -CV_STALE_IDENTITY. Who opened it by name reads a byte first and on
- * that looks the name up again. In done of CURVINE_OPEN. */
+/* Does the content of this file come from a store, with its beginning not cached here? Then the object may have changed
+ * since its name was looked up, and the first read would fail with -CV_STALE_IDENTITY. So an open by name reads one
+ * byte first, and after that error looks the name up again. Call in done() of CURVINE_OPEN. */
 bool client_file_needs_store(const struct curvine_file *file);
 /* Flags of that CURVINE_READ. It brings all of a small file, so the reads that follow need no request. */
 #define CLIENT_READ_FIRST 0x1305a7c1u
@@ -45,52 +46,56 @@ bool client_file_only_grew(const struct curvine_file *file);
 /* As curvine_submit() of a request by inode, if it needs no control loop: it opens, reads or closes a small unchanged object. Then done
  * runs inside this call or on any thread of the library. False: nothing has happened. */
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q);
-/* How many files were opened like that, and how many of them needed the control loop later. Any thread. */
+/* How many light files were opened, and how many of them needed the control loop later. Any thread. */
 struct client_light_counts {
     uint64_t opens, promotions;
 };
 struct client_light_counts client_light_counts(const struct curvine *cv);
 
-/* For the slow log: the worker whose call about this inode took longest, of those that have ended since then. 0: none took long.
- * *ret_queried_store: the worker had to fetch. Any thread. */
+/* For the slow log: the worker whose call about this inode took longest, of the calls that have ended since since_ns.
+ * 0: none took long. *ret_queried_store: the worker had to fetch. Any thread. */
 uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_queried_store);
 
 /* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);
 
-/* Flags of a CURVINE_ADVISE: does a worker of this host have all of this read-only file in one file of its own, which never changes?
- * Answered within 50 ms. After a success, client_file_whole() is its descriptor, borrowed for as long as the file is open. */
+/* Flags of a CURVINE_ADVISE: does a worker of this host have all of this read-only file in one file of its own, which
+ * never changes? It ends within 50 ms. After a success, client_file_whole() is its descriptor, borrowed for as long as
+ * the file is open. */
 #define CLIENT_ADVISE_WHOLE    0x1303u
-#define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* for less it does not pay */
+#define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* passthrough does not pay for smaller files */
 int client_file_whole(const struct curvine_file *file);
 
-/* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it seals (client/core/client_finalize.h). */
+/* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it finalizes the file
+ * (client/core/client_finalize.h). */
 enum client_closer {
     CLIENT_FLUSH_BY_OPENER = 0x5ea10, /* the process that opened the file */
-    CLIENT_FLUSH_BY_WRITER,           /* another one, which has written last */
+    CLIENT_FLUSH_BY_WRITER,           /* another process, which has written last */
     CLIENT_FLUSH_BY_OTHER,
-    CLIENT_FSYNC_OF_MAPPING, /* which has outlived the opener's descriptor */
+    CLIENT_FSYNC_OF_MAPPING, /* a mapping that has outlived the opener's descriptor */
     CLIENT_RELEASE_UNAWAITED,
     CLIENT_RELEASE_UNFINISHED, /* the mount ends while a program writes the file */
     CLIENT_FSYNC_OF_NFS,       /* by an NFS server: it may stand for its client's close */
     CLIENT_FLUSH_OF_LAST,      /* with --rw: the opener has written nothing, and closes its last descriptor */
 };
 
-/* Has anybody here asked for a lock on this inode since it is open? Only then can a close have locks to release. Any thread. */
+/* Has anybody here requested a lock on this inode since it was opened? Only then can a close have locks to release. Any
+ * thread. */
 bool client_file_had_locks(const struct curvine_file *file);
 
-/* The file is to become a copy. Each write then gives it the original's time (unless that is 0), which saves a request. A write of all
- * of it may go into a bundle. Before its first write. */
+/* Declares that the file will be a copy; call before its first write. Each write then gives it the original's time,
+ * unless that is 0, which saves a request. A write of the whole file may go into a bundle. */
 struct client_original {
     uint64_t size, mtime_ns;
 };
 void client_file_copies(struct curvine_file *file, struct client_original original);
 
-/* From now on they are shown as they are known, however old that is, and no store is asked. While no request runs. */
+/* From now on, names are served as the master knows them, however old, and no store is queried. Call while no request
+ * runs. */
 void client_disable_store_queries(struct curvine *cv);
 
-/* The same of a worker by its id (one of the response of MSG workers), over its unix socket when it is on this host. data:
- * goes along, may be NULL. Of block_read, *answer gets the data, checked against its checksums.
+/* As client_query(), but to a worker, by its id from MSG workers. A worker on this host is reached over its unix
+ * socket. data: is sent along, may be NULL. For block_read, *response gets the data, checked against its checksums.
  * Errors: as client_query; -CV_NO_WORKER the cluster has no such worker; -CV_UNREACHABLE. */
 int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,
                         const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms,
@@ -99,5 +104,6 @@ int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, cons
 /* Did the leader say, when the session was opened, that it heeds GROUP_KERNEL_CHECKED from this client? */
 bool client_may_cite_kernel(const struct curvine *cv);
 
-/* How often the fsync of a directory has said -CV_ACK_LOST. It tells only one of those who share the handle. Any thread. */
+/* How often the fsync of a directory has returned -CV_ACK_LOST. Each loss reaches only one of the handle's users. Any
+ * thread. */
 uint64_t client_losses_reported(const struct curvine *cv);

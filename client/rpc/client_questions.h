@@ -11,6 +11,6 @@ struct client_question {
     int result;
 };
 
-/* Waits until each has its result. Not for block_read. Errors: -ENOMEM none was asked. */
+/* Waits until each query has its result. Not for block_read. Errors: -ENOMEM none was sent. */
 int client_query_workers(struct curvine *cv, uint16_t type, struct client_question *questions, unsigned count,
                          uint32_t timeout_ms);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the length and checksums of a worker's response to block_read. */
 #include "client/rpc/client_read_response.h"
 
 #include "base/bytes.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The per-thread settings of waiting calls, and the wait itself: see client_thread.h. */
 #include "client/rpc/client_thread.h"
 
 #include "base/clock.h"
@@ -6,7 +7,7 @@
 #include "io/loop.h"
 #include "wire/meta_flags.h"
 
-#define POLL_MS 100 /* between two looks at give_up */
+#define POLL_MS 100 /* between two checks of give_up */
 
 _Thread_local struct client_thread client_thread;
 

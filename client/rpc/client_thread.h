@@ -15,8 +15,8 @@ struct client_thread {
     const struct curvine_caller *caller; /* for requests that name none; NULL: this process */
     uint32_t head_flags;                 /* enum op_flag */
     const _Atomic bool *give_up;         /* once it is true, a call that waits is cancelled; may be NULL */
-    uint64_t fresh_ms;  /* with OP_FRESH: names will do that were listed since this clock_ms(); 0: none */
-    uint32_t job_names; /* with that: so many names will be looked up in the directory of this call's path */
+    uint64_t fresh_ms;  /* with OP_FRESH: accept names that were listed since this clock_ms(); 0: none */
+    uint32_t job_names; /* with fresh_ms: how many names will be looked up in the directory of this call's path */
 };
 
 extern _Thread_local struct client_thread client_thread;
@@ -24,13 +24,13 @@ extern _Thread_local struct client_thread client_thread;
 /* head_flags, with the age that fresh_ms allows now. */
 uint32_t client_thread_flags(void);
 
-/* What a job's calls by path say beside those flags: see REC op_head. */
+/* What a job's calls by path send beside those flags: see REC op_head. */
 struct client_job {
     uint64_t fresh_ms;
     uint32_t names;
 };
 
-/* Who asks, for messages of client_query() that go by permissions. */
+/* The head with this thread's caller, for messages of client_query() whose permissions are checked. */
 struct rec_op_head client_thread_head(void);
 
 /* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */

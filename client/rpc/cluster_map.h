@@ -17,37 +17,39 @@ struct cluster_map {
 int cluster_map_get(struct curvine *cv, struct cluster_map *ret);
 void cluster_map_fini(struct cluster_map *m);
 
-/* How many workers the leader awaits: a new one knows their space only when they have registered with it. */
+/* How many workers the leader awaits. A new leader knows their space only when they have registered with it. */
 unsigned cluster_awaited(const struct cluster_map *m);
 
-/* Fetch the map again until the leader awaits no worker, but not for longer than it takes to find a dead one. Errors: of asking. */
+/* Fetches the map again until the leader awaits no worker, but not for longer than it takes to find a dead one. Errors:
+ * as client_query(). */
 int cluster_map_settle(struct curvine *cv, struct cluster_map *m);
 
 /* Is any worker up, other than this one (0: none is left out)? */
 bool cluster_any_up(const struct cluster_map *m, uint64_t except);
 
-/* Call each() for all blocks of a file that have content, in order: with a worker that holds it (written; one that is up) or is to
- * hold it (of the under file system); 0: none can. written: the row's; else block.epoch is 0. A file whose content is
- * inline has none. Negative results of each() end it. Errors: of each(), of asking. */
+/* Calls each() for all blocks of a file that have content, in order. `worker` holds a written block, preferably a
+ * worker that is up, or is to hold a block of the under file system; 0: none can. written: the block has a row;
+ * otherwise block.epoch is 0. A file with inline content has no blocks. A negative result of each() ends the call.
+ * Errors: of each(), of client_query(). */
 struct block_place {
     struct rec_block block;
     uint64_t worker;
-    struct text replicas; /* written: all that hold it, packed u64; borrowed for the call */
+    struct text replicas; /* if written: all workers that hold it, as packed u64; borrowed for the call */
     bool written;
 };
 bool cluster_has_replica(const struct block_place *b, uint64_t worker);
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,
                        int (*each)(const struct block_place *b, void *arg), void *arg);
-/* The same for the blocks that one layout covers. It asks nobody. */
+/* The same for the blocks that one layout covers. It sends no request. */
 int cluster_layout_blocks(const struct cluster_map *m, const struct rec_attr *attr, const struct rec_layout *layout,
                           int (*each)(const struct block_place *b, void *arg), void *arg);
 
-/* What all workers that are up hold of these inodes, added up: sums[i] is of inodes[i]. Up to PRESENCE_MAX at once.
- * The workers are queried in parallel. Errors: of the first worker that does not answer; -ENOMEM. */
+/* What all workers that are up hold of these inodes, added up: sums[i] is of inodes[i]. Up to PRESENCE_MAX at once. The
+ * workers are queried in parallel. Errors: of the first worker that does not respond; -ENOMEM. */
 #define PRESENCE_MAX 1000
 struct held {
     uint64_t cached, dirty;
-    uint64_t most; /* cached at one worker */
+    uint64_t most; /* the most that one worker has cached */
     uint32_t blocks;
 };
 int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, unsigned n,

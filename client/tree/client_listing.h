@@ -11,7 +11,8 @@ struct client_listing {
     struct curvine *cv;
     const struct curvine_caller *caller;
     uint64_t inode;
-    /* Entries to ask for at a time, for who may need no more. 0: the master chooses, and makes the next page while one is taken. */
+    /* Entries to request at a time, for a caller that may need no more. 0: the master chooses, and the next page is
+     * requested while one is read. */
     uint32_t page_max;
     uint32_t flags;              /* of READDIR, beside CURVINE_LIST_ATTRS */
     char name[CLIENT_NAME_SIZE]; /* of the current entry; at first: the name to begin after */
@@ -25,7 +26,7 @@ struct client_listing {
 
 /* Returns 1, or 0 at the end. Errors: those of READDIR. */
 int client_listing_next(struct client_listing *l);
-/* Ask for the first page now, with at most so many entries. The listing may be moved afterwards. */
+/* Requests the first page now, with at most `max` entries. The struct may be moved afterwards. */
 void client_listing_begin(struct client_listing *l, uint32_t max);
 /* How many entries have arrived that follow l->entry in its array. */
 uint32_t client_listing_at_hand(const struct client_listing *l);

@@ -24,7 +24,7 @@ enum tree_order {
 
 #define TREE_SKIP 1 /* from each(), except with TREE_AFTER: leave out what is in this directory */
 
-/* The error says that somebody else removed the name, or the directory it was looked for in. */
+/* Returns whether the error means that somebody else removed the name, or its directory. */
 static inline bool tree_is_gone(int r)
 {
     return r == -ENOENT || r == -ESTALE;
@@ -40,17 +40,17 @@ struct tree_walk {
     const struct curvine_attr *top; /* of where the walk begins; NULL: its path is looked up */
     uint32_t page_max;              /* see client_listing.h */
     bool lists_ahead; /* with TREE_BY_PATH: each() will skip nothing, so small directories are listed together */
-    bool removes;     /* it serves the removal of the tree, for which a full master lists directories too */
+    bool removes;     /* the walk removes the tree, so even a full master lists its directories */
 };
 
 /* Call each() for path and everything below it; negative results of each() end the walk. What disappears meanwhile is
  * left out. Errors: of each(), of listing; error_path says where, unless its size is 0. */
 int tree_walk_run(const struct tree_walk *how, const char *path, char *error_path, size_t size);
 
-/* The same walk in steps. All zero before the start. tree_walker_fini() is due in every case. */
+/* The same walk in steps. All zero before the start. Call tree_walker_fini() in every case. */
 struct tree_walker {
     struct tree_walk how;
-    struct tree_level *level; /* the deepest directory under way; NULL: the walk has ended */
+    struct tree_level *level; /* the deepest directory being walked; NULL: the walk has ended */
     struct buf path;          /* of the last entry or error, with a final zero after n */
 };
 
@@ -76,15 +76,16 @@ static inline int tree_walk(struct curvine *cv, const char *path, enum tree_orde
     return tree_walk_run(&(struct tree_walk){cv, NULL, order, depth_max, each, arg}, path, error_path, size);
 }
 
-/* CURVINE_REMOVE_CHECK, with masters of any release. Whoever removes several names calls it first. */
+/* CURVINE_REMOVE_CHECK, with masters of any release. Call it before removing several names. */
 int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
                        struct curvine_attr *ret);
 
-/* Then, for a tree: may the caller remove each name in it? That takes a walk, which root is spared. Errors: as tree_walk_run(). */
+/* For a tree, call this next: may the caller remove each name in it? That takes a walk, except for root. Errors: as
+ * tree_walk_run(). */
 int tree_check_below(struct curvine *cv, const struct curvine_caller *caller, const char *path,
                      const struct curvine_attr *top, char *error_path, size_t size);
 
-/* Have the master remove all below a directory. removed() hears of each step, and may be NULL. Returns 1 when the directory is empty,
- * and 0 if the rest has to be removed name by name. Errors: -CV_DEADLINE, -ECANCELED. */
+/* Have the master remove all below a directory. removed() is called after each step, and may be NULL. Returns 1 when
+ * the directory is empty, and 0 if the rest has to be removed name by name. Errors: -CV_DEADLINE, -ECANCELED. */
 int tree_remove_below(struct curvine *cv, const struct curvine_caller *caller, uint64_t directory,
                       void (*removed)(uint64_t names, void *arg), void *arg);
