@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One request about a lock. Requests for one file take turns, so the copy changes in the same order as the leader's table.
+ * The state machine of one lock request. Requests for one file run one at a time, so the copy changes in the same order
+ * as the leader's table.
  *
- *      BEHIND --> PUBLISHING --> UNTOLD --> ASKING --> the end
- *         ^       our writes     until the     |
- *         |                      round is told |
- *         +------------- SLEEPING <------------+  refused; others have their turns
+ *      BEHIND --> PUBLISHING --> UNREPORTED --> REQUESTING --> the end
+ *         ^       commits our    until the round    |
+ *         |       writes         is reported        |
+ *         +------------- SLEEPING <-----------------+  refused; other requests may run
  *
- * A close releases locks here first and then goes on as an operation on content.
+ * A close releases locks here first and then continues as an operation on content.
  *
- * A refused call costs several requests. A mount that holds locks sends two requests a second. Its first lock after 10 s without
- * any also writes to the journal.
+ * A refused call costs several requests. A mount that holds locks sends two requests a second. Its first lock after 10
+ * s without any also writes to the journal.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -20,25 +21,25 @@
 #include "client/lock/client_locks.h"
 #include "client/rpc/client_query.h"
 
-#define PATIENCE_MS 3000 /* a waiting request asks again unwoken: the one before it may have died */
+#define PATIENCE_MS 3000 /* a waiting request retries without a wake-up: its predecessor may have died */
 #define LATER_MS    50   /* the longest pause after LOCK_LATER */
-#define CONFIRM_MS  5000 /* the lock of a holder that is silent for so long counts as held */
+#define CONFIRM_MS  5000 /* the lock of a holder that is silent for this long counts as held */
 
 enum request_state { BEHIND, PUBLISHING, UNREPORTED, REQUESTING, SLEEPING };
 
 struct request {
     struct client_locks *locks;
-    struct curvine_request *q; /* NULL: it was cancelled, and only tidies up */
+    struct curvine_request *q; /* NULL: it was cancelled, and only cleans up */
     struct list link;
     struct link by_waiter_id, by_inode;
-    struct list line; /* the circle of requests for this file */
+    struct list line; /* the circular queue of requests for this file */
     enum request_state state;
     struct msg_lock message;
     bool queued, woken, cancelled;
     uint32_t pause_ms;
     uint64_t timeout_ns, deadline_ns;
     struct loop_timer timer;
-    struct client_master_call call; /* its request also serves for publishing */
+    struct client_master_call call; /* call.q also serves for PUBLISHING */
 };
 
 /* In curvine_request.reserved, on the way to the loop. */
@@ -104,10 +105,10 @@ static void finish(struct request *r, int result)
     free(r);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* Whoever takes a lock must see what others wrote before. */
-static void refresh(struct curvine_request *q, uint64_t version)
+/* A process that takes a lock must see what others wrote before, so outdated caches are dropped. */
+static void drop_outdated_caches(struct curvine_request *q, uint64_t version)
 {
     struct client_inode *in = q->file->inode;
     q->created = version > in->coherent_version;
@@ -124,7 +125,7 @@ static void granted(struct request *r, const struct msg_lock_response *a)
     struct client_locks *k = r->locks;
     int result = r->q ? client_locks_set(k, &r->message.lock, r->q->file) : -CV_CANCELLED;
     if (result == 0)
-        refresh(r->q, a->attr.version);
+        drop_outdated_caches(r->q, a->attr.version);
     else
         client_locks_doubt(k);
     client_locks_listen(k);
@@ -150,8 +151,8 @@ static void sleep_for(struct request *r, uint64_t ms)
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
 
-/* close(2) does not wait for the kernel's RELEASE, so a program's next request can overtake it. This helps where
- * the leader is of 0.4 or before, and asks no holder. */
+/* close(2) does not wait for the kernel's RELEASE, so a program's next request can overtake it. This helps where the
+ * leader is of 0.4 or before, which does not ask the holder. */
 static bool close_follows(const struct request *r)
 {
     list_for_each (e, &r->line) {
@@ -162,7 +163,7 @@ static bool close_follows(const struct request *r)
     return false;
 }
 
-static void decided(struct request *r, const struct msg_lock_response *a)
+static void apply_outcome(struct request *r, const struct msg_lock_response *a)
 {
     uint8_t action = r->message.action;
     bool in_time = action == LOCK_QUEUE || clock_ns() + 2 * NS_PER_MS * LATER_MS < r->deadline_ns;
@@ -196,10 +197,10 @@ static void on_response(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
-    if (r->message.round != k->round) /* the new round has undone whatever it did */
+    if (r->message.round != k->round) /* the new round has undone whatever the request did */
         return send_request(r);
     if (result == 0 && a.outcome != LOCK_UNREPORTED)
-        return decided(r, &a);
+        return apply_outcome(r, &a);
     if (result != -EDEADLK && result != -ENOLCK)
         client_locks_doubt(k);
     if (result == 0 || closes(r))
@@ -208,7 +209,7 @@ static void on_response(struct client_master_call *m, int result)
         finish(r, r->message.lock.type == LOCK_NONE ? 0 : result);
 }
 
-/* ---- asking ---- */
+/* ---- requesting ---- */
 
 /* FLUSH ends the fcntl locks of its owner; RELEASE all that were taken through its file. */
 static struct lock_holder *closed_holder(const struct client_locks *k, const struct curvine_request *q)
@@ -219,15 +220,15 @@ static struct lock_holder *closed_holder(const struct client_locks *k, const str
     return h;
 }
 
-/* Without the leader. The next round tells it. */
+/* Releases the locks of a close in the copy only. The next round reports that to the leader. */
 static void close_here(struct client_locks *k, const struct curvine_request *q)
 {
     for (struct lock_holder *h; (h = closed_holder(k, q));)
         client_locks_drop(k, h);
 }
 
-/* Take out of the copy what the request gives up. */
-static int forget(struct request *r)
+/* Removes from the copy what the request releases. */
+static int forget_released(struct request *r)
 {
     struct client_locks *k = r->locks;
     struct lock_holder *h = holder_of(r);
@@ -243,7 +244,7 @@ static int forget(struct request *r)
 static void give_up(struct request *r)
 {
     bool releases = r->message.lock.type == LOCK_NONE;
-    int result = releases ? forget(r) : -CV_DEADLINE;
+    int result = releases ? forget_released(r) : -CV_DEADLINE;
     if (closes(r))
         close_here(r->locks, r->q);
     if (releases || r->queued)
@@ -251,7 +252,7 @@ static void give_up(struct request *r)
     finish(r, result);
 }
 
-/* Settle what the message says. False: there is nothing to ask. */
+/* Fills in the message. False: there is nothing to send. */
 static bool compose(struct request *r)
 {
     struct rec_lock *l = &r->message.lock;
@@ -294,19 +295,19 @@ static void send_request(struct request *r)
     r->woken = false;
     r->message.question = question_of(r);
     r->message.round = k->round;
-    int result = k->alone ? locks_request(&k->copy, k->self, &r->message, &a) : forget(r);
+    int result = k->alone ? locks_request(&k->copy, k->self, &r->message, &a) : forget_released(r);
     if (result < 0)
         return finish(r, result);
     if (k->alone) {
         client_locks_note_all(k);
-        return decided(r, &a);
+        return apply_outcome(r, &a);
     }
     r->call = (struct client_master_call){0};
     client_master_call(k->cv, &r->call, MSG_lock, false, false, msg_lock_desc(), &r->message, r->deadline_ns,
                        on_response);
 }
 
-/* An error stays with the file, for its next fsync or close. */
+/* An error of the commit stays with the file, for its next fsync or close. */
 static void on_published(struct curvine_request *q)
 {
     struct request *r = container_of(q, struct request, call.q);
@@ -315,8 +316,9 @@ static void on_published(struct curvine_request *q)
     send_request(r);
 }
 
-/* Before a release, so that the next holder sees our writes. Before a new lock, so that the size can follow the master's. */
-static void publish(struct request *r)
+/* Commits our writes: before a release, so that the next holder sees them, and before a new lock, so that the size can
+ * follow the master's. */
+static void commit_before_request(struct request *r)
 {
     struct client_inode *in = r->q && r->message.action != LOCK_TEST && compose(r) ? r->q->file->inode : NULL;
     if (!in || (!client_inode_dirty(in) && list_empty(&in->pending.writes)))
@@ -336,7 +338,7 @@ static void queue_join(struct request *r)
     if (first)
         return list_push_back(&container_of(first, struct request, by_inode)->line, &r->line);
     link_table_add(&r->locks->queue_heads, &r->by_inode, r->message.lock.inode);
-    publish(r);
+    commit_before_request(r);
 }
 
 static void on_timer(struct loop_timer *timer)
@@ -345,7 +347,7 @@ static void on_timer(struct loop_timer *timer)
     if (r->state == SLEEPING)
         queue_join(r);
     else
-        publish(r);
+        commit_before_request(r);
 }
 
 static void wake_one(struct request *r)
@@ -389,7 +391,7 @@ static void on_submitted(struct loop_job *job)
     if (client_light_promote(q->file) < 0)
         return respond(q, -ENOMEM);
     q->file->inode->had_locks = true;
-    (void)client_finalize_begin(q); /* later changes wait from now on */
+    (void)client_finalize_begin(q); /* later changes wait for this close from now on */
     struct request *r = calloc(1, sizeof(*r));
     int result = r ? message_of(q, &r->message) : -ENOMEM;
     if (result < 0) {
@@ -436,7 +438,7 @@ bool client_lock_submit(struct curvine *cv, struct curvine_request *q)
     return true;
 }
 
-/* A release is never cancelled: nobody would come back for the lock. */
+/* A release is never cancelled, since nobody would release the lock later. */
 bool client_lock_cancel(struct curvine *cv, struct curvine_request *q)
 {
     list_for_each (e, &cv->locks->requests) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Answers the leader's questions, one at a time. One answer serves all that have come during the one before. */
+/* Confirms our locks when the leader asks whether they are still held, one question at a time. One confirmation serves
+ * all questions that came during the previous one. */
 #include "base/clock.h"
 #include "client/lock/client_locks.h"
 
@@ -56,7 +57,7 @@ void client_locks_confirm_init(struct client_locks *k)
     loop_timer_init(&k->confirm.timer, poll_confirm);
 }
 
-/* A release leaves the copy first, and keeps its turn until the leader has answered. */
+/* A release leaves the copy first, and stays at the head of its queue until the leader has responded. */
 bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
 {
     return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->queue_heads, inode);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes the copy of what we hold, and journals each change for a successor (client_resume.h). */
+/* Changes the copy of the locks that we hold, and journals each change for a successor (client_resume.h). */
 #include <errno.h>
 
 #include "client/lock/client_locks.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells the leader which locks we hold, and hears from it which waiting requests should try again. */
+/* Reports to the leader which locks we hold, and polls it for the waiting requests that should try again. */
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -9,14 +9,14 @@
 #include "client/lock/client_locks.h"
 
 #define TICK_MS 500
-#define IDLE_MS 10000 /* after so long without a lock, a new leader need not wait for us */
+#define IDLE_MS 10000 /* after this long without a lock, a new leader need not wait for us */
 
 struct rec_op_head client_locks_head(void)
 {
     return (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = (uint32_t)getpid()};
 }
 
-static void lose(struct client_locks *k, struct lock_holder *h)
+static void lose_lock(struct client_locks *k, struct lock_holder *h)
 {
     struct curvine_file *f = h->user;
     log_warn(0, "process %u lost its lock on inode %llu: its writes fail until it unlocks or closes the file", h->pid,
@@ -31,9 +31,9 @@ static void lose_refused(struct client_locks *k, const struct wire_list *refused
     rec_for_each (lock, l, refused) {
         struct lock_holder *h = lock_table_find(&k->copy.table, &k->self->account, &l);
         if (h)
-            lose(k, h);
+            lose_lock(k, h);
     }
-    k->round += refused->count > 0; /* the leader has the owners' other ranges */
+    k->round += refused->count > 0; /* the leader still has those owners' other ranges */
 }
 
 /* ---- rounds ---- */
@@ -113,7 +113,7 @@ void client_locks_lost(struct client_locks *k)
 {
     if (!k->alone)
         list_for_each_safe (e, &k->self->account.holders)
-            lose(k, list_entry(e, struct lock_holder, of_account));
+            lose_lock(k, list_entry(e, struct lock_holder, of_account));
     client_locks_doubt(k);
 }
 

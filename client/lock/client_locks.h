@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * File locks in the library. The leader decides; we keep a copy of what we hold. Whenever the two may differ (a new leader, a
- * lost answer, a cancelled request) we begin a new round and tell the leader all of our copy. The copy never has more than
- * the leader has: we note a lock after it was granted, and forget it before we release it.
+ * File locks in the library. The leader decides; we keep a copy of what we hold. Whenever the two may differ (a new
+ * leader, a lost response, a cancelled request) we begin a new round and report our whole copy to the leader. The copy
+ * never has more than the leader has: we note a lock after it was granted, and forget it before we release it.
  *
- *      client_lock.c          one request, from its turn on the file to its end
- *      client_lock_report.c     rounds; locks that are lost; which waiting requests should try again
- *      client_lock_confirm.c  answers the leader's question whether our locks are still held
+ *      client_lock.c          one request, from the file's queue to its end
+ *      client_lock_report.c   rounds; locks that are lost; which waiting requests should try again
+ *      client_lock_confirm.c  confirms to the leader that our locks are still held
  *      client_lock_copy.c     changes of the copy, and their journal for a successor
  *
  * Owner: the loop.
@@ -20,9 +20,9 @@
 struct client_locks {
     struct curvine *cv;
     struct locks copy;
-    struct locker *self; /* in the copy. lock_holder.user is the file that the owner last locked through */
+    struct locker *self; /* our session in the copy. lock_holder.user is the file that the owner last locked through */
     uint64_t round;
-    bool reported; /* the leader knows this round: requests may go */
+    bool reported; /* the leader knows this round, so requests may be sent */
     bool listed;   /* our session's row may say that it uses locks */
     bool alone;    /* the cluster's feature level has no locks: the copy decides */
     uint64_t generation, used_ns;
@@ -36,9 +36,9 @@ struct client_locks {
     bool reporting_idle;
     uint64_t seen; /* of MSG locks_wait */
 
-    struct client_closes *closes; /* NULL: we hear of each close in time */
+    struct client_closes *closes; /* NULL: we learn of each close in time */
     struct {
-        struct msg_locks_confirm received, begun; /* the last question; the last that we began to answer */
+        struct msg_locks_confirm received, begun; /* the leader's last question; the last that we began to confirm */
         bool busy;
         uint32_t checks;
         struct loop_timer timer;
@@ -46,7 +46,7 @@ struct client_locks {
     } confirm;
 
     struct list requests;
-    struct link_table by_waiter_id, queue_heads; /* requests: all by ticket; by inode those whose turn it is */
+    struct link_table by_waiter_id, queue_heads; /* all requests by waiter id; the first of each inode's queue */
     uint64_t last_waiter_id;
     uint32_t queued;                                          /* requests that wait at the leader */
     void (*wake)(struct client_locks *k, uint64_t waiter_id); /* 0: all */
@@ -65,13 +65,13 @@ bool client_lock_cancel(struct curvine *cv, struct curvine_request *q);
 /* ---- client_lock_report.c ---- */
 
 void client_locks_start(struct client_locks *k);
-/* Have this round told, if it is not. wake() says when it is. */
+/* Reports this round, unless the leader knows it. wake() is called when it does. */
 void client_locks_report(struct client_locks *k);
-/* The leader may have something else than we: begin a new round. */
+/* Begins a new round, because the leader's locks may differ from our copy. */
 void client_locks_doubt(struct client_locks *k);
 /* The session has ended, and its locks with it. */
 void client_locks_lost(struct client_locks *k);
-/* Listen for the turns of requests that wait at the leader, and for its questions. */
+/* Polls the leader for wake-ups of waiting requests, and for its questions. */
 void client_locks_listen(struct client_locks *k);
 
 struct rec_op_head client_locks_head(void);
@@ -79,14 +79,14 @@ struct rec_op_head client_locks_head(void);
 /* ---- client_lock_confirm.c ---- */
 
 void client_locks_confirm_init(struct client_locks *k);
-/* Send this when the closes up to now have been served. */
+/* Sends m when the closes up to now have been served. */
 void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm *m);
 
 /* ---- client_lock_copy.c ---- */
 
-/* As lock_table_set() and lock_table_drop(). file: the lock is taken through it; NULL: some of it is given up. */
+/* As lock_table_set() and lock_table_drop(). file: the lock is taken through it; NULL: part of the lock is released. */
 int client_locks_set(struct client_locks *k, const struct rec_lock *l, struct curvine_file *file);
 void client_locks_drop(struct client_locks *k, struct lock_holder *h);
-void client_locks_note_all(const struct client_locks *k); /* the copy was changed in another way */
+void client_locks_note_all(const struct client_locks *k); /* journals the whole copy, after another kind of change */
 int client_locks_restore(struct client_locks *k, struct curvine_file *(*file_of)(void *arg, uint64_t number),
                          void *arg);
