@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The section "client" of the configuration: see client_options.h. */
 #include "client/client_options.h"
 
 #include "conf/config.h"

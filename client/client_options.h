@@ -15,14 +15,14 @@ struct client_options {
 };
 extern const struct option_section client_section;
 
-/* What the configuration says beyond struct curvine_options. It holds for all handles of the process. */
+/* The settings of the configuration that struct curvine_options lacks. They hold for all handles of the process. */
 struct client_tuning {
     uint32_t data_threads;
     uint64_t catalog_bytes;
-    uint64_t default_memory_bytes; /* a handle that has this much may grow: nobody has chosen it */
+    uint64_t default_memory_bytes; /* a handle with this memory_bytes may grow, since nobody has set it */
 };
 extern struct client_tuning client_tuning;
 
-/* Set that, before the first handle is opened. Returns curvine_options.memory_bytes. */
+/* Sets client_tuning. Call before the first handle is opened. Returns curvine_options.memory_bytes. */
 struct config;
 uint64_t client_tune(const struct config *config);

@@ -58,19 +58,22 @@ struct curvine_options {
 };
 
 enum curvine_feature {
-    /* Answer calls by path from names and attributes under leases. They still show every change that has returned on any host. In
-     * exchange, a change elsewhere waits up to 3.3 s for this process if it is stopped or cut off. */
+    /* Serve calls by path from names and attributes under leases. They still show every change that has returned on any
+     * host. In exchange, a change elsewhere waits up to 3.3 s for this process if it is stopped or cut off. */
     CURVINE_CACHE_NAMES = 1,
-    /* Answer writes at the end of a file before a worker has them. An error may then come from a later write, fsync or close. */
+    /* Acknowledge writes at the end of a file before a worker has them. An error may then come from a later write,
+     * fsync or close. */
     CURVINE_GATHER_WRITES = 2,
-    /* Answer changes in directories that this handle has made before the master has them. A process that dies loses its last 50 ms
-     * of them; curvine_sync(), curvine_fsync() and curvine_close() wait for them. Includes CURVINE_CACHE_NAMES. */
+    /* Acknowledge changes in directories that this handle has made before the master has them. A process that dies
+     * loses its last 50 ms of them; curvine_sync(), curvine_fsync() and curvine_close() wait for them. Includes
+     * CURVINE_CACHE_NAMES. */
     CURVINE_OWN_DIRECTORIES = 4,
 };
 
 /* Open a session. Waits up to timeout_ms for the leading master. Close with curvine_close(). options may be NULL.
- * Errors: -CV_CONFIG_BAD, with the reasons in the log; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) nobody answers; -CV_WRONG_CLUSTER; -ENOMEM;
- * -CV_KEY_NEEDED, -CV_KEY_WRONG, -CV_KEY_REVOKED and their like (EACCES); -CV_KEY_BAD. */
+ * Errors: -CV_CONFIG_BAD, with the reasons in the log; -EINVAL bad address; -CV_UNREACHABLE (EHOSTUNREACH) no master
+ * responds; -CV_WRONG_CLUSTER; -ENOMEM; -CV_KEY_NEEDED, -CV_KEY_WRONG, -CV_KEY_REVOKED and their like (EACCES);
+ * -CV_KEY_BAD. */
 int curvine_open(const struct curvine_options *options, struct curvine **ret);
 
 /* The same, and the caller says how large its options are. Programs compiled today call this one when they write curvine_open().
@@ -106,7 +109,7 @@ struct curvine_counters {
     uint64_t network_bytes;             /* read by messages, not from the files of a worker on this host */
     uint64_t name_hits, name_misses;    /* components of paths, with CURVINE_CACHE_NAMES */
     uint64_t master_requests;           /* sent to a master, repetitions included */
-    uint64_t errors;                    /* failures of the cluster; -ENOENT and its like are none */
+    uint64_t errors;                    /* failures of the cluster; -ENOENT and its like do not count */
 };
 
 /* size: of *ret. Returns how many bytes of it this library knows; it sets the others to 0. */
@@ -114,7 +117,7 @@ int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
-/* Who asks. The master checks permissions with it. */
+/* The user who makes a request. The master checks permissions with it. */
 struct curvine_caller {
     uint32_t uid, gid, pid;
     uint32_t group_count;
@@ -132,7 +135,7 @@ struct curvine_attr {
     uint32_t flags; /* those below; others are the cluster's own */
 };
 
-#define CURVINE_HAS_XATTR       1u          /* there are extended attributes: without it nobody need ask */
+#define CURVINE_HAS_XATTR       1u          /* there are extended attributes; without this flag there are none to fetch */
 #define CURVINE_HAS_ACL         512u        /* it has the attribute system.posix_acl_access */
 #define CURVINE_HAS_DEFAULT_ACL 1024u       /* and system.posix_acl_default */
 #define CURVINE_IMMUTABLE       2048u       /* chattr +i */
@@ -147,7 +150,7 @@ struct curvine_text {
 };
 
 enum curvine_op {
-    /* name: what of the request is read -> what is filled */
+    /* Each line: the fields that the operation reads -> the fields that it fills */
     CURVINE_LOOKUP = 1, /* inode (parent), name -> attr */
     CURVINE_WALK,       /* inode (start), name (path) -> attr, rest, data (symlink target): see messages_meta.def */
     CURVINE_GETATTR,    /* inode -> attr */
@@ -156,7 +159,7 @@ enum curvine_op {
     CURVINE_MKDIR,      /* inode (parent), name, mode, umask -> attr, parent */
     CURVINE_MKNOD,      /* inode (parent), name, mode, umask, rdev -> attr, parent */
     CURVINE_SYMLINK,    /* inode (parent), name, value (target) -> attr, parent */
-    CURVINE_LINK,       /* inode2 (what), inode (parent), name -> attr, parent */
+    CURVINE_LINK,       /* inode2 (the existing file), inode (parent), name -> attr, parent */
     CURVINE_UNLINK,     /* inode (parent), name -> attr (of the removed inode), parent */
     CURVINE_RMDIR,      /* inode (parent), name -> attr, parent */
     CURVINE_RENAME,   /* inode (parent), name, inode2 (new parent), value (new name), flags -> attr, parent, parent2 */
@@ -169,15 +172,16 @@ enum curvine_op {
     CURVINE_STATFS,      /* inode -> statfs */
     CURVINE_CREATE,      /* inode (parent), name, mode, umask, flags -> attr, parent, handle, created, file */
     CURVINE_OPEN,        /* inode, flags -> attr, handle, file */
-    /* It waits for the file's earlier requests on content, even past its own deadline. A LOCK that waits and a PUBLISH must have ended
-     * before. No request on the file may follow. */
+    /* RELEASE waits for the file's earlier requests on content, even past its own deadline. A LOCK that waits and a
+     * PUBLISH must have ended before. No request on the file may follow. */
     CURVINE_RELEASE, /* file -> result: its last write error. Frees file. Or, without file: inode, handle */
     /* Content of an open file. Many requests may run on one file at once; overlapping writes have no order. */
     CURVINE_READ, /* file, offset, length, buffer -> result: bytes read, less than length only at the end of the file */
     CURVINE_WRITE, /* file, offset, value (stays until done), flags (enum curvine_where) -> result: bytes written */
-    /* file, flags 1: content only. Everything written so far, size included, survives a power cut and the loss of a minority
-     * of the masters. Without file, inode is a directory or 0: the same for all changes of names and attributes that this
-     * handle has made. CV_ACK_LOST (EIO), once: the leader answered some of them early and is gone; they may be lost. */
+    /* file, flags 1: content only. Everything written so far, size included, survives a power cut and the loss of a
+     * minority of the masters. Without file, inode is a directory or 0: the same for all changes of names and
+     * attributes that this handle has made. CV_ACK_LOST (EIO), once: the leader acknowledged some of them early and is
+     * gone; they may be lost. */
     CURVINE_FSYNC,
     CURVINE_FLUSH, /* file: whoever opens it now sees everything written so far; reports write errors */
     /* file, offset, size (bytes from there), flags (enum curvine_how): reserve space or free it. */
@@ -230,8 +234,9 @@ enum curvine_condition {
     CURVINE_IF_ABSENT = 1,
     /* The name still has if_inode and if_version, as in its curvine_attr. Errors: -EINVAL the master is too old. */
     CURVINE_IF_SAME = 2,
-    /* Below cv mount --rw the bucket judges the two above, or they give -CV_NO_CONDITIONS. This one is CURVINE_IF_ABSENT, but such a
-     * bucket is only looked at just before, if the file is the output of a job or the attachment has exclusive=look. */
+    /* Below cv mount --rw the bucket checks the two above, or they give -CV_NO_CONDITIONS. This one is
+     * CURVINE_IF_ABSENT, but a bucket without conditions is only checked just before, if the file is the output of a
+     * job or the attachment has exclusive=look. */
     CURVINE_IF_NOT_FOUND = 3,
 };
 
@@ -244,17 +249,19 @@ enum curvine_path_flag {
     CURVINE_PARENTS =
         4, /* make the missing directories before a new name: for MKDIR with its mode, else 0777 less umask */
     CURVINE_UNNAMED = 8, /* CREATE: the file has no name until CURVINE_PUBLISH, and is deleted if it is closed before */
-    CURVINE_NO_TRASH = 16, /* what the request removes or replaces is deleted for good. An older master ignores it */
+    CURVINE_NO_TRASH = 16, /* what the request removes or replaces bypasses the trash. An older master ignores it */
     /* PUBLISH: the file gets owner, permissions and user.* attributes of the one that it replaces, if the caller may write that */
     CURVINE_KEEP_RIGHTS = 32,
     /* PUBLISH, and CREATE with CURVINE_UNNAMED: in a writable bucket, missing directories appear only with the file, and get no objects */
     CURVINE_PREFIXES = 64,
-    /* LINK without a path: publish a copy, for an attachment that has refused the link with -EPERM. By path that is the rule */
+    /* LINK without a path: publish a copy, for an attachment that has refused the link with -EPERM. A LINK by path does
+     * that anyway */
     CURVINE_LINK_COPY = 128,
 };
 
 enum curvine_lock_flag {
-    CURVINE_LOCK_WAIT = 1, /* until it is free, or curvine_cancel(). The deadline counts only while no master answers */
+    /* Until it is free, or curvine_cancel(). The deadline counts only while no master responds. */
+    CURVINE_LOCK_WAIT = 1,
     CURVINE_LOCK_TEST =
         2, /* -> mode (F_UNLCK: none), offset, size and max (0: another session's) of a lock in the way */
     CURVINE_LOCK_FLOCK = 4, /* as flock(2): of the whole file, and apart from byte-range locks */
@@ -340,7 +347,7 @@ struct curvine_request {
     struct curvine_statfs statfs;
     const struct curvine_dirent *entries;
     uint32_t entry_count;
-    uint64_t index; /* log index the answer depends on */
+    uint64_t index; /* log index that the response depends on */
 
     void *owned;           /* curvine_run: copies that curvine_request_free() frees */
     uint64_t reserved[65]; /* the library's. The last 9 must be 0; 7 of them become new fields */
@@ -387,12 +394,12 @@ int curvine_queue_take(struct curvine_queue *queue, struct curvine_request **ret
  * library handle share its content: what one wrote, another reads at once. The master learns size and mtime with FSYNC, FLUSH,
  * RELEASE, and at least every second. */
 
-/* A part of the content, to be read in place without a copy: in memory (p), in a file (fd), in a mapped file (p and fd), or
- * zeros (p NULL, fd -1). If the disk fails or the file is cut, reading a mapping gives SIGBUS, or zeros in the page with the
- * new end. Then use CURVINE_READ, which finds another copy. */
+/* A part of the content, to be read in place without a copy: in memory (p), in a file (fd), in a mapped file (p and
+ * fd), or zeros (p NULL, fd -1). If the disk fails or the file is truncated, reading a mapping gives SIGBUS, or zeros
+ * in the page with the new end. Then use CURVINE_READ, which finds another copy. */
 struct curvine_piece {
     const void *p;
-    int fd; /* has n bytes from fd_offset on, unless the file was cut just now */
+    int fd; /* has n bytes from fd_offset on, unless the file was just truncated */
     uint64_t fd_offset;
     uint32_t n;
 };
@@ -422,7 +429,8 @@ uint64_t curvine_file_size(const struct curvine_file *file); /* including writes
 /* The waiting forms. path as below; flags as open(2): O_ACCMODE, O_CREAT, O_EXCL, O_TRUNC, O_APPEND, O_NOFOLLOW. */
 int curvine_file_open(struct curvine *cv, const char *path, int flags, uint32_t mode, struct curvine_file **ret);
 int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t offset);
-/* As curvine_pread(), if all of it is at hand on this host. It waits for a disk at most. Errors: -EAGAIN: use CURVINE_READ. */
+/* As curvine_pread(), if all of it is cached on this host. It waits for a disk at most. Errors: -EAGAIN: use
+ * CURVINE_READ. */
 int64_t curvine_pread_nowait(struct curvine_file *file, void *p, size_t n, uint64_t offset);
 int64_t curvine_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
 int curvine_allocate(struct curvine_file *file, uint32_t how, uint64_t offset, uint64_t n);
@@ -451,8 +459,8 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
 
 /* ---- by path, waiting: for tools and applications ----------------------------------------------------------------- */
 
-/* These ask as this process. flags: CURVINE_FOLLOW, CURVINE_NO_SYMLINKS. For another caller, extended attributes, access, statfs and
- * mknod, give curvine_run() a request with a path. */
+/* These act as this process's user. flags: CURVINE_FOLLOW, CURVINE_NO_SYMLINKS. For another caller, extended
+ * attributes, access, statfs and mknod, give curvine_run() a request with a path. */
 
 /* Find an inode; attr may be NULL. */
 int curvine_resolve(struct curvine *cv, const char *path, int flags, uint64_t *ret_inode,

@@ -32,17 +32,18 @@ struct curvine_ticket {
 #define CURVINE_TICKET_ONLY 0x04000000
 
 /*
- * Read nothing, but fill and renew the tickets of the files that come next, with one request to the master. It waits for no store.
- * path is "/". buffer is an array of `size` tickets, and name an array of struct curvine_sample. path2 has their paths in that order,
- * each with a zero byte at its end. The library uses all three until done. One request fills up to 1,024 tickets that need it.
- * Errors: -EINVAL a place is outside the array.
+ * Read nothing, but fill and renew the tickets of the files that come next, with one request to the master. It waits
+ * for no store. path is "/". buffer is an array of `size` tickets, and name an array of struct curvine_sample. path2
+ * has their paths in that order, each with a zero byte at its end. The library uses all three until done. One request
+ * fills up to 1,024 tickets that need it.
+ * Errors: -EINVAL an index is outside the array.
  */
 #define CURVINE_FILL_TICKETS 0x02000000
 
 #define CURVINE_NO_TICKET UINT32_MAX
 
 struct curvine_sample {
-    uint32_t ticket, directory; /* places in the array. The directory's may be CURVINE_NO_TICKET */
+    uint32_t ticket, directory; /* indexes into the array. The directory's may be CURVINE_NO_TICKET */
     uint32_t is_filled;         /* result. 0: read it without CURVINE_TICKET_ONLY, which also reports its error */
 };
 

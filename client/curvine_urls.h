@@ -2,9 +2,10 @@
 /*
  * Reading by a store's own URLs, for connectors: see docs/guides/unchanged.md.
  *
- * The connector lists, writes, and asks the store which object a URL names. The cache gives the bytes of that object and of no other.
- * Wherever it cannot, a call returns -EREMOTE, and the connector reads from the store. After one call has found the cluster silent,
- * later ones return that at once, until a thread of the library has seen it answer again.
+ * The connector lists, writes, and asks the store which object a URL names. The cache gives the bytes of that object
+ * and of no other. Wherever it cannot, a call returns -EREMOTE, and the connector reads from the store. After one call
+ * has found the cluster silent, later ones return that at once, until a thread of the library has seen it respond
+ * again.
  *
  * Any thread may make any of these calls. Results and fork(2) are as in curvine.h.
  */
@@ -36,14 +37,15 @@ enum curvine_route {
 };
 
 struct curvine_place {
-    uint32_t top_length; /* so much of path is the attachment's directory. The rest is the end of the URL */
+    uint32_t top_length; /* this much of path is the attachment's directory. The rest is the end of the URL */
     char path[4096];
 };
 
-/* Returns an enum curvine_route, and fills *ret unless that is STORE. The URL is not percent-encoded; "" only waits for the first answer.
- * Errors: those of curvine_open() that waiting does not mend, such as a refused key; -EINVAL in mode fs, the key is no path;
- * -CV_MODE_UNKNOWN the cluster has not answered yet, and fallback_urls lacks the URL; -CV_OUTSIDE_SUBTREE it is attached in mode fs
- * where the key does not reach. */
+/* Returns an enum curvine_route, and fills *ret unless that is STORE. The URL is not percent-encoded; "" only waits for
+ * the first response.
+ * Errors: those of curvine_open() that waiting does not mend, such as a refused key; -EINVAL in mode fs, the key is no
+ * path; -CV_MODE_UNKNOWN the cluster has not responded yet, and fallback_urls lacks the URL; -CV_OUTSIDE_SUBTREE it is
+ * attached in mode fs where the key does not reach. */
 int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvine_place *ret);
 
 /* After a route other than PATH: the attachments in mode fs below this URL, of which the store may show an old state or nothing.
@@ -51,11 +53,10 @@ int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvin
  * Errors: -ENOMEM. */
 int curvine_urls_below(struct curvine_urls *urls, const char *url, char **ret);
 
-/* These two for a connector that was given the address of its service, such as "http://minio:9000". NULL or "": it was given none.
- * It may also be the ARN of an access point, or a nameservice's NameNodes with commas between. For S3, "?region=NAME"
- * may follow or stand alone.
- * A bucket of the same name at another service is not attached. Errors: -CV_WHICH_STORE one is attached in mode fs, and nothing
- * tells whether it is this one. */
+/* These two are for a connector that was given the address of its service, such as "http://minio:9000". NULL or "": it
+ * was given none. It may also be the ARN of an access point, or a nameservice's NameNodes with commas between. For S3,
+ * "?region=NAME" may follow or stand alone. A bucket of the same name at another service is not attached. Errors:
+ * -CV_WHICH_STORE one is attached in mode fs, and nothing tells whether it is this one. */
 int curvine_urls_route_at(struct curvine_urls *urls, const char *endpoint, const char *url, struct curvine_place *ret);
 int curvine_urls_below_at(struct curvine_urls *urls, const char *endpoint, const char *url, char **ret);
 
@@ -66,18 +67,19 @@ struct curvine_identity {
     struct curvine_ticket *ticket; /* kept for this object alone, and in place until it is closed; may be NULL */
 };
 
-/* Asks nobody. path: of CURVINE_ROUTE_CACHE. caller may be NULL. Errors: -ENOMEM. */
+/* Sends no request. path: that of CURVINE_ROUTE_CACHE. caller may be NULL. Errors: -ENOMEM. */
 int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *caller, const char *path,
                         const struct curvine_identity *identity, struct curvine_object **ret);
 
-/* Returns n, or less at the object's end. Errors: -EREMOTE read this range from the store, if that still has the same object;
- * -EACCES and its like: the cluster refuses, so do not. */
+/* Returns n, or less at the object's end. Errors: -EREMOTE read this range from the store, if that still has the same
+ * object; -EACCES and its like: the cluster refuses, so do not read the store. */
 int64_t curvine_object_pread(struct curvine_object *object, void *p, size_t n, uint64_t offset);
 void curvine_object_close(struct curvine_object *object); /* does not wait; NULL is fine */
 
-/* Fill the empty tickets of objects that the program will soon open, with one request to the master. The arguments are those of
- * CURVINE_FILL_TICKETS, without tickets of directories. Such a ticket opens its file only for an identity with the same size and ETag.
- * If the cluster fails, the tickets stay empty. Errors: -EINVAL a place is outside the array; -ENOMEM. */
+/* Fill the empty tickets of objects that the program will soon open, with one request to the master. The arguments are
+ * those of CURVINE_FILL_TICKETS, without tickets of directories. Such a ticket opens its file only for an identity with
+ * the same size and ETag. If the cluster fails, the tickets stay empty. Errors: -EINVAL an index is outside the array;
+ * -ENOMEM. */
 int curvine_urls_fill_tickets(struct curvine_urls *urls, const struct curvine_caller *caller, const char *paths,
                               struct curvine_sample *samples, uint32_t count, struct curvine_ticket *tickets,
                               uint64_t ticket_count);
