@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Own directories: the mount answers in the leader's place, and logs what it has answered (docs/reference/semantics.md). It takes the
- * leader's own messages and gives the leader's responses, so the rest of the library works as everywhere else.
+ * Delegations, which the manual calls own directories: the mount responds in the leader's place, and logs the changes
+ * that it has acknowledged (docs/reference/semantics.md). It takes the leader's own messages and gives the leader's
+ * responses, so the rest of the library works as everywhere else.
  *
- *      request -> delegation_handle_request() -- answered --> log -> delegation_next_message() -> leader -> delegation_on_response()
+ *      request -> delegation_handle_request() -- served --> log -> delegation_next_message() -> leader -> delegation_on_response()
  *                     +------- pass ------> the leader, once it has the log up to `after`
  *
- * It answers only plain cases. For anything else it gives the directory back and lets the request pass. A pure state machine: no I/O,
- * no clock, no lock. client/api/client_delegation.c gives it those.
+ * It serves only plain cases. For anything else it gives the directory back and lets the request pass. A pure state
+ * machine: no I/O, no clock, no lock. client/api/client_delegation.c gives it those.
  */
 #pragma once
 
@@ -16,14 +17,16 @@
 
 struct delegations;
 
-/* uid, gid: of this process. view: forgets what is given back; may be NULL. NULL: no memory. */
+/* uid, gid: of this process. view: directories that are given back are removed from it; may be NULL. NULL: no
+ * memory. */
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid);
 struct delegations *delegation_free(struct delegations *o);
 
 /* Forget everything and serve this session; 0: none. Returns the number of changes that were still in the log. */
 uint64_t delegation_reset(struct delegations *o, uint64_t session);
 
-/* Instead: the log is a predecessor's. Somebody else tells it. Its directories are given back by delegation_on_recall() and delegation_tick(). */
+/* Instead of a reset: the log is a predecessor's, and the caller sends it. Its directories are given back by
+ * delegation_on_recall() and delegation_tick(). */
 void delegation_inherit_log(struct delegations *o);
 
 /* The leader has made this directory for us. The first change in it claims it. */
@@ -32,28 +35,29 @@ void delegation_note_mkdir(struct delegations *o, uint64_t directory);
 enum delegation_verdict {
     DELEGATION_SERVED,
     DELEGATION_PASS,
-    DELEGATION_WAIT, /* ask again after the next delegation_on_response() */
+    DELEGATION_WAIT, /* retry after the next delegation_on_response() */
 };
 
 struct delegation_request {
     uint16_t type;
     struct text body;
     uint64_t now_ns, wall_ns;
-    int result;                   /* DELEGATION_SERVED, like the next */
+    int result;                   /* with DELEGATION_SERVED, like `response` */
     struct buf *response;         /* the caller's; gets the response's body */
-    uint64_t after;               /* DELEGATION_PASS */
+    uint64_t after;               /* with DELEGATION_PASS: the change that the leader must have first */
     struct change_log_note *note; /* gets the change that is logged; may be NULL */
 };
 enum delegation_verdict delegation_handle_request(struct delegations *o, struct delegation_request *q);
 
-/* A short way for LOOKUP and GETATTR, like client_view_serve(). DELEGATION_WAIT: it is ours, but has to be submitted. */
+/* A fast path for LOOKUP and GETATTR, like client_view_serve(). DELEGATION_WAIT: the inode is delegated, but the
+ * request has to be submitted. */
 enum delegation_verdict delegation_lookup(struct delegations *o, struct curvine_request *q, uint64_t now_ns);
-/* The leader's attributes of an own directory may be old: replace them. */
+/* Replaces the leader's attributes of a delegated directory, which may be old. */
 void delegation_patch(struct delegations *o, struct curvine_attr *attr);
 
 /* NOTICE_GIVE_BACK. */
 void delegation_on_recall(struct delegations *o, uint64_t root);
-/* Give back what is idle. Returns whether the terms are to be renewed. */
+/* Gives back idle directories. Returns whether the terms are to be renewed. */
 bool delegation_tick(struct delegations *o, uint64_t now_ns);
 
 struct delegation_state {
@@ -63,7 +67,8 @@ struct delegation_state {
 };
 struct delegation_state delegation_state(const struct delegations *o);
 
-/* The next message, valid until the next call. One is under way at a time, and may be sent any number of times. Errors: -ENOMEM. */
+/* Composes the next message, valid until the next call. One is in flight at a time, and may be sent any number of
+ * times. Errors: -ENOMEM. */
 int delegation_next_message(struct delegations *o, uint64_t now_ns, struct msg_changes *ret);
-/* Its response, unless that says `ended`. NULL: the leader takes no such message. */
+/* Takes that message's response, unless it says `ended`. NULL: the leader accepts no such message. */
 void delegation_on_response(struct delegations *o, const struct msg_changes_response *a, uint64_t now_ns);

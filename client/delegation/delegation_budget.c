@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Budgets of own directories below quotas. Each response of the leader says what is free in these quotas. We answer a change only if it
- * fits into a share of that, together with all that the leader has not heard of. Otherwise it waits for the log, and then has all
- * the room. What still does not fit goes to the leader, who refuses it.
+ * Budgets of delegated directories under quotas. Each response of the leader says what is free in these quotas. We
+ * acknowledge a change only if it fits into a share of that, together with all changes that the leader lacks. Otherwise
+ * it waits for the log, and may then use all the headroom. A change that still does not fit goes to the leader, who
+ * refuses it.
  */
 #include <errno.h>
 
@@ -32,7 +33,7 @@ struct text delegation_budgets_list(struct delegations *o)
     return (struct text){o->budget_list, n * (uint32_t)sizeof(uint64_t)};
 }
 
-/* What is untold is counted for all quotas together, and until the log is empty. So it is never too little. */
+/* Unreported use is counted for all quotas together, and until the log is empty. So the count is never too low. */
 void delegation_budgets_take(struct delegations *o, struct text headrooms)
 {
     for (uint32_t at = 0; at + DELEGATION_HEADROOM_BYTES <= headrooms.n; at += DELEGATION_HEADROOM_BYTES) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides whether a request is answered here, waits, or goes to the leader. */
+/* Decides whether a request is served by a delegation, waits, or goes to the leader. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -9,7 +9,8 @@
 #include "client/delegation/delegation_internal.h"
 #include "client/rpc/client_codec.h"
 
-#define WINDOW_SHARE 4 /* of the log. The rest is for giving back, which applications must not starve */
+/* Requests may fill this fraction of the log. The rest is for giving back, which they must not starve. */
+#define WINDOW_SHARE 4
 
 union message {
 #define OP(name, logs) struct msg_##name name;
@@ -27,7 +28,7 @@ static uint32_t terms_left_ms(const struct delegations *o, uint64_t now_ns)
     return now_ns < until_ns ? (uint32_t)min((until_ns - now_ns) / NS_PER_MS, (uint64_t)DELEGATION_SHOWN_MS) : 0;
 }
 
-/* Our clock, as far as the leader's agrees with it. */
+/* Returns the time for a change: our clock, within the range that the leader's clock can show. */
 static uint64_t next_time(struct delegations *o, const struct delegation_request *q)
 {
     uint64_t earliest = o->terms.time_ns + (q->now_ns - o->terms_ns),
@@ -92,9 +93,9 @@ static enum delegation_verdict handle_for_inode(struct delegations *o, struct de
                                                                                                 : DELEGATION_WAIT;
 }
 
-/* ---- requests that the leader takes without a call ---- */
+/* ---- requests that the leader takes without a recall ---- */
 
-/* Their closing has to be logged from now on. */
+/* Logs the reasserted handles, since their closing has to be logged from now on. */
 static enum delegation_verdict note_handles(struct delegations *o, const struct msg_reassert *m)
 {
     rec_for_each (held_handle, h, &m->handles) {
@@ -124,7 +125,7 @@ static bool concerns_us(uint16_t type)
 #undef OP
 }
 
-/* It changes nothing and is about one inode, so only what was given back has to be at the leader. */
+/* Such a request changes nothing and is about one inode. So the leader needs the log only up to the last give-back. */
 static bool may_overtake(uint16_t type, const union message *m)
 {
     return type == MSG_lookup || type == MSG_getattr || type == MSG_readdir || type == MSG_readlink ||

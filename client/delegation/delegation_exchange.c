@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What own directories exchange with the leader: the log, claims, terms and calls. */
+/* What delegations exchange with the leader: the log, claims, terms and recalls. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "client/delegation/delegation_internal.h"
 
-#define RENEW_SHARE 3 /* of the lease */
+#define RENEW_SHARE 3 /* the terms are renewed this many times per lease */
 
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid)
 {
@@ -102,7 +102,8 @@ static void give_back_unused(struct delegations *o, uint64_t now_ns)
     }
 }
 
-/* The leader repeats its calls. So we may ignore one that overtakes the response to its claim, or that the log may answer already. */
+/* The leader repeats its recalls. So we may ignore one that overtakes the response to its claim, or that the log may
+ * already satisfy. */
 void delegation_on_recall(struct delegations *o, uint64_t root)
 {
     if (!root)

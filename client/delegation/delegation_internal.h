@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside own directories. Each line calls those below it:
+ * The private state of delegations. Each file calls only those below it:
  *
- *      delegation_dispatch.c       which request goes where             delegation_exchange.c      messages, claims, terms
- *      delegation_op_name.c   names                                delegation_op_file.c   attributes, handles, content
+ *      delegation_dispatch.c  which request goes where      delegation_exchange.c  messages, claims, terms
+ *      delegation_op_name.c   names                         delegation_op_file.c   attributes, handles, content
  *      delegation_budget.c    what quotas allow
  *      delegation_tree.c      inodes in memory, logging, giving back
- *      delegation_names.c     a directory's names                  change_log.c       the ring
+ *      delegation_names.c     a directory's names           change_log.c           the ring
  *
- * An operation checks, allocates, logs, and then changes memory exactly as meta/meta_op_*.c will change rows. The leader must never
- * refuse what was logged. tests/unit/client/test_delegation_sim.c compares the two.
+ * An operation checks, allocates, logs, and then changes memory exactly as meta/op/meta_op_*.c will change rows. The
+ * leader must never refuse what was logged. tests/unit/client/test_delegation_sim.c compares the two.
  */
 #pragma once
 
@@ -46,13 +46,13 @@ struct delegation_node {
     uint32_t data_bytes;
     uint8_t block_count, block_shift;
     uint8_t name_bytes;               /* of a directory */
-    uint64_t open, writing, reported; /* a bit for each handle; told: it is in the log */
+    uint64_t open, writing, reported; /* a bit for each handle; reported: its opening is in the log */
 };
 
 struct delegation_budget {
     uint64_t quota;
-    struct quota_headroom headroom; /* by the last response */
-    uint32_t trees;                 /* that lie in it; 0: this one is unused */
+    struct quota_headroom headroom; /* from the last response */
+    uint32_t trees;                 /* trees under this quota; 0: the budget is unused */
 };
 
 /* A claimed directory with everything below it. */
@@ -62,12 +62,12 @@ struct delegation_tree {
     struct delegation_budget *budget; /* NULL: it lies below no quota */
     uint64_t used_ns;
     uint32_t attachment;
-    uint32_t entry;        /* of change_log.roots */
+    uint32_t entry;        /* its index in change_log.roots */
     uint32_t key_space;    /* as in changes_response */
     uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
     uint8_t
-        replicas; /* of the workers in the terms, so many get a new block; 0: one, and the leader takes no stale marks */
+        replicas; /* how many workers of the terms get a new block; 0: one, and the leader takes no stale marks */
 };
 
 struct delegations {
@@ -79,16 +79,17 @@ struct delegations {
     struct link_table nodes;
     struct list trees; /* least recently used first */
     uint64_t tree_count, bytes, names_made;
-    uint32_t inherited, next_entry; /* entries of change_log.roots without a tree; where a free one is looked for */
+    /* Entries of change_log.roots without a tree; where the search for a free entry starts. */
+    uint32_t inherited, next_entry;
 
     uint64_t candidates[DELEGATION_CANDIDATES]; /* by inode: directories that may be claimed */
     uint64_t claim, near;                       /* for the next message */
     struct delegation_sent {
         uint64_t at_ns, claim, near;
-    } sent, terms_sent; /* the message under way; the one that brought the terms */
+    } sent, terms_sent; /* the message in flight; the one that brought the terms */
     struct rec_delegation_terms terms;
     struct delegation_replicas replicas;
-    uint64_t terms_ns; /* when they came */
+    uint64_t terms_ns; /* when the terms came */
     uint64_t next_id, time_ns;
 
     struct delegation_budget budgets[DELEGATION_QUOTAS_MAX];
@@ -98,7 +99,7 @@ struct delegations {
     struct buf record, body, list, message; /* for encoding */
 };
 
-/* A request about an own inode. */
+/* A request about a delegated inode. */
 struct delegation_run {
     struct delegations *o;
     struct delegation_request *q;
@@ -158,13 +159,14 @@ bool delegation_tree_new(struct delegations *o, const struct msg_changes_respons
                          uint64_t now_ns);
 void delegation_tree_free(struct delegations *o, struct delegation_tree *t);
 
-/* Is the caller allowed this (R_OK, W_OK, X_OK), whatever groups it has? */
+/* Does the caller have this access (R_OK, W_OK, X_OK), whatever groups it has? */
 bool delegation_may_access(const struct delegation_run *u, const struct delegation_node *n, uint32_t mask);
 
-/* Log the request, with what we chose for it; or another message in its place. delegation_handle_request() has checked that it fits. */
+/* Log the request with the values that we chose for it, or another message in its place. delegation_handle_request()
+ * has checked that it fits. */
 void delegation_log_request(struct delegation_run *u, struct rec_change chosen);
 void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns);
-void delegation_log_note(const struct delegation_run *u, uint64_t inode); /* the next change is the request's */
+void delegation_log_note(const struct delegation_run *u, uint64_t inode); /* notes the next change as the request's */
 
 /* These return false when the log is full: try again later. */
 bool delegation_log_handles(struct delegations *o, struct delegation_node *n);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The treap of a directory's names: see delegation_names.h. */
 #include "client/delegation/delegation_names.h"
 
 struct delegation_name *delegation_names_find(struct delegation_name *root, struct text name)
@@ -24,7 +25,7 @@ static bool comes_after(const struct delegation_name *a, const struct delegation
     return text_compare(delegation_name_text(a), delegation_name_text(b)) > 0;
 }
 
-/* It takes the place that its priority asks for, and what was there is split between its sides. */
+/* e goes where its priority puts it, and the subtree that was there is split between its sides. */
 void delegation_names_add(struct delegation_name **root, struct delegation_name *e)
 {
     while (*root && (*root)->priority > e->priority)
@@ -40,7 +41,7 @@ void delegation_names_add(struct delegation_name **root, struct delegation_name 
     *ends[0] = *ends[1] = NULL;
 }
 
-/* Its sides are merged into its place. */
+/* The two subtrees of e are merged into its place. */
 void delegation_names_remove(struct delegation_name **root, struct delegation_name *e)
 {
     while (*root != e)

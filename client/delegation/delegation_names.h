@@ -5,7 +5,7 @@
 #include "base/text.h"
 
 struct delegation_name {
-    struct delegation_name *side[2]; /* before and after it */
+    struct delegation_name *side[2]; /* the subtrees of smaller and of larger names */
     struct delegation_node *node;
     uint32_t priority;
     uint8_t n;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Own inodes: attributes, open handles, and where content is. */
+/* Operations on delegated inodes: attributes, open handles, and layouts. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,7 +11,7 @@
 #include "base/bytes.h"
 #include "client/delegation/delegation_internal.h"
 
-#define BLOCKS_MAX         64u /* of an own file: they fit into one answer */
+#define BLOCKS_MAX         64u /* of a delegated file, so that they fit into one response */
 #define DELEGATED_SIZE_MAX (1ull << 40)
 
 /* The list lies in the buffer that delegation_new() has reserved. */
@@ -73,7 +73,7 @@ static bool is_owner(const struct delegation_run *u)
     return u->head->uid == 0 || u->head->uid == u->node->attr.uid;
 }
 
-/* Cutting blocks needs a new epoch, which only the leader gives. */
+/* Truncating blocks needs a new epoch, which only the leader gives. */
 static bool may_set(const struct delegation_run *u, const struct msg_setattr *m)
 {
     const struct rec_attr *a = &u->node->attr;
@@ -129,7 +129,7 @@ int delegation_op_setattr(struct delegation_run *u, const struct msg_setattr *m)
                                   m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
 }
 
-/* ---- extended attributes: an own inode has none. But ls asks, and cp -a sets modes as ACLs ---- */
+/* ---- extended attributes: a delegated inode has none. But ls asks, and cp -a sets modes as ACLs ---- */
 
 #define ACCESS_ACL  TEXT("system.posix_acl_access")
 #define DEFAULT_ACL TEXT("system.posix_acl_default")
@@ -161,7 +161,7 @@ int delegation_op_removexattr(struct delegation_run *u, const struct msg_removex
     return is_acl(m->name) && is_owner(u) && !S_ISLNK(u->node->attr.mode) ? 0 : DELEGATION_CANNOT;
 }
 
-/* Of an ACL with the entries owner, group and other alone: acl(5). -1: it is another one. */
+/* Returns the mode of an ACL with only the entries owner, group and other: acl(5). -1: it is another kind of ACL. */
 static int mode_of_acl(struct text acl)
 {
     enum { VERSION = 2, HEAD_BYTES = 4, ENTRY_BYTES = 8 };
@@ -189,7 +189,7 @@ int delegation_op_setxattr(struct delegation_run *u, const struct msg_setxattr *
     return chmod.mode == old ? 0 : set_attributes(u, &chmod);
 }
 
-/* ---- handles. The leader hears of one for reading only when it has to ---- */
+/* ---- handles. A handle for reading is logged only when the leader needs it ---- */
 
 static uint64_t bit_of(const struct delegation_node *n, uint64_t handle)
 {
@@ -247,8 +247,9 @@ int delegation_op_write_turn(struct delegation_run *u, const struct msg_write_tu
     return DELEGATION_RESPOND(u, write_turn, .granted = m->want);
 }
 
-/* Only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The workers are those of the last terms, which are
- * renewed three times a lease: newer ones would make the writer wait for the journal. */
+/* Grants only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The
+ * workers are those of the last terms, which are renewed three times a lease: waiting for newer ones would make the
+ * writer wait for the journal. */
 int delegation_op_write_grant(struct delegation_run *u, const struct msg_write_grant *m)
 {
     struct delegations *o = u->o;

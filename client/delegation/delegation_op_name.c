@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names in own directories: looking up, listing, making, removing, renaming. */
+/* Operations on names in delegated directories: looking up, listing, making, removing, renaming. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -23,8 +23,8 @@ static bool is_name(struct text name)
            !memchr(name.p, '/', name.n) && !memchr(name.p, 0, name.n);
 }
 
-/* 0 and its entry, -ENOENT, or DELEGATION_CANNOT. */
-static int find(const struct delegation_run *u, const struct delegation_node *dir, struct text name, uint32_t mask,
+/* Returns 0 with the name's entry, -ENOENT, or DELEGATION_CANNOT. */
+static int find_name(const struct delegation_run *u, const struct delegation_node *dir, struct text name, uint32_t mask,
                 struct delegation_name **ret)
 {
     *ret = NULL;
@@ -38,7 +38,7 @@ static int find(const struct delegation_run *u, const struct delegation_node *di
 static int check_free(const struct delegation_run *u, const struct delegation_node *dir, struct text name)
 {
     struct delegation_name *e;
-    int r = find(u, dir, name, W_OK, &e);
+    int r = find_name(u, dir, name, W_OK, &e);
     return r == 0 ? -EEXIST : r == -ENOENT ? 0 : r;
 }
 
@@ -70,8 +70,8 @@ static bool admit_key(const struct delegation_node *dir, struct text name, const
 int delegation_op_lookup(struct delegation_run *u, const struct msg_lookup *m)
 {
     struct delegation_name *e;
-    int r = find(u, u->node, m->name, 0, &e);
-    if (r == -ENOENT) /* without a lease: the kernel must not keep that */
+    int r = find_name(u, u->node, m->name, 0, &e);
+    if (r == -ENOENT) /* without a lease, so the kernel does not cache the miss */
         (void)DELEGATION_RESPOND(u, lookup, .parent = m->parent);
     return r ? r : DELEGATION_RESPOND(u, lookup, e->node->attr, u->lease_ms, m->parent, u->node->attr.version);
 }
@@ -146,8 +146,8 @@ static struct rec_attr new_attr(const struct delegation_run *u, uint32_t mode, u
     };
 }
 
-/* No own file has a set-id bit, so none of the rules for those is needed here. */
-static int make(struct delegation_run *u, struct text name, uint32_t mode, struct text target,
+/* No delegated file has a set-id bit, so none of the rules for those is needed here. */
+static int make_inode(struct delegation_run *u, struct text name, uint32_t mode, struct text target,
                 struct delegation_node **ret)
 {
     struct delegations *o = u->o;
@@ -176,7 +176,7 @@ int delegation_op_create(struct delegation_run *u, const struct msg_create *m)
 {
     struct delegation_node *n;
     int r = m->flags & OPEN_UNNAMED ? DELEGATION_CANNOT
-                                    : make(u, m->name, S_IFREG | (m->mode & ~m->umask & 07777), TEXT(""), &n);
+                                    : make_inode(u, m->name, S_IFREG | (m->mode & ~m->umask & 07777), TEXT(""), &n);
     if (r)
         return r == -EEXIST && !(m->flags & O_EXCL) ? DELEGATION_CANNOT : r;
     n->open = n->reported = 1;
@@ -191,7 +191,7 @@ int delegation_op_create(struct delegation_run *u, const struct msg_create *m)
 int delegation_op_mkdir(struct delegation_run *u, const struct msg_mkdir *m)
 {
     struct delegation_node *n;
-    int r = make(u, m->name, S_IFDIR | (m->mode & ~m->umask & 01777), TEXT(""), &n);
+    int r = make_inode(u, m->name, S_IFDIR | (m->mode & ~m->umask & 01777), TEXT(""), &n);
     return r ? r : DELEGATION_RESPOND(u, mkdir, n->attr, u->node->attr, u->lease_ms);
 }
 
@@ -200,7 +200,7 @@ int delegation_op_mknod(struct delegation_run *u, const struct msg_mknod *m)
     struct delegation_node *n;
     if (!S_ISREG(m->mode) && !S_ISFIFO(m->mode) && !S_ISSOCK(m->mode))
         return DELEGATION_CANNOT;
-    int r = make(u, m->name, (m->mode & S_IFMT) | (m->mode & ~m->umask & 07777), TEXT(""), &n);
+    int r = make_inode(u, m->name, (m->mode & S_IFMT) | (m->mode & ~m->umask & 07777), TEXT(""), &n);
     return r ? r : DELEGATION_RESPOND(u, mknod, n->attr, u->node->attr, u->lease_ms);
 }
 
@@ -209,7 +209,7 @@ int delegation_op_symlink(struct delegation_run *u, const struct msg_symlink *m)
     struct delegation_node *n;
     if (!m->target.n || m->target.n >= PATH_MAX || memchr(m->target.p, 0, m->target.n))
         return DELEGATION_CANNOT;
-    int r = make(u, m->name, S_IFLNK | 0777, m->target, &n);
+    int r = make_inode(u, m->name, S_IFLNK | 0777, m->target, &n);
     return r ? r : DELEGATION_RESPOND(u, symlink, n->attr, u->node->attr, u->lease_ms);
 }
 
@@ -239,7 +239,7 @@ static void detach(struct delegations *o, struct delegation_node *dir, struct de
     delegation_name_free(o, e);
 }
 
-/* The leader keeps a file without a name only if it knows a handle. */
+/* Logs the file's handles first: the leader keeps a file without a name only if it knows a handle. */
 static int prepare_removal(struct delegation_run *u, struct delegation_node *n, bool directory)
 {
     if (S_ISDIR(n->attr.mode) != directory)
@@ -259,11 +259,11 @@ static struct rec_attr drop_link(struct delegation_run *u, struct delegation_nod
     return attr;
 }
 
-/* Both answers have the same fields. */
+/* For unlink and rmdir, whose responses have the same fields. */
 static int remove_name(struct delegation_run *u, struct text name, bool directory)
 {
     struct delegation_name *e;
-    int r = find(u, u->node, name, W_OK, &e);
+    int r = find_name(u, u->node, name, W_OK, &e);
     if (r == 0)
         r = prepare_removal(u, e->node, directory);
     if (r)
@@ -304,9 +304,9 @@ int delegation_op_rename(struct delegation_run *u, const struct msg_rename *m)
 {
     struct delegation_node *from = u->node, *to = delegation_node_find(u->o, m->new_parent);
     struct delegation_name *old, *other;
-    if (m->flags & ~(uint32_t)RENAME_NOREPLACE || find(u, to, m->new_name, W_OK, &other) == DELEGATION_CANNOT)
+    if (m->flags & ~(uint32_t)RENAME_NOREPLACE || find_name(u, to, m->new_name, W_OK, &other) == DELEGATION_CANNOT)
         return DELEGATION_CANNOT;
-    int r = find(u, from, m->name, W_OK, &old);
+    int r = find_name(u, from, m->name, W_OK, &old);
     if (r)
         return r;
     struct delegation_node *moved = old->node;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Own inodes in memory, their changes in the log, and giving them back. */
+/* Keeps delegated inodes in memory, logs their changes, and gives trees back. */
 #include <assert.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -212,7 +212,7 @@ bool delegation_log_handles(struct delegations *o, struct delegation_node *n)
     return true;
 }
 
-/* Also one that we do not know: the response to its claim may have been lost. */
+/* Also gives back a directory that we do not know, since the response to its claim may have been lost. */
 bool delegation_return(struct delegations *o, uint64_t root)
 {
     const struct delegation_node *n = delegation_node_find(o, root);
