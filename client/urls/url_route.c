@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Matches URLs against the list of attachments: see url_route.h. */
 #include "client/urls/url_route.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@
 #include "wire/meta_flags.h"
 #include "attachment/store_name.h"
 
-/* Takes what comes before the separator off the text, and the separator. */
+/* Returns the text before the separator, and removes both from *rest. */
 static struct text split(struct text *rest, char separator)
 {
     const char *at = rest->n ? memchr(rest->p, separator, rest->n) : NULL;
@@ -32,7 +33,7 @@ static bool has_mode_fs(const struct rec_attachment *a)
     return a->mode == ATTACHMENT_FS && a->flags & ATTACHMENT_WRITEBACK;
 }
 
-/* A URL, and its form for the attachments that the key does not reach. That is made when the first needs it. */
+/* A URL, and its hidden form for the attachments that the key does not reach. That form is made on first use. */
 struct parsed_url {
     const char *text;
     struct store_name plain, hidden;
@@ -52,7 +53,8 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
     return true;
 }
 
-/* A hidden attachment does not tell its endpoint. NULL: no memory. */
+/* Returns the form of the URL to compare with `a`. A hidden attachment does not reveal its endpoint. NULL: no
+ * memory. */
 static const struct store_name *form_for(struct parsed_url *u, const struct rec_attachment *a)
 {
     if (a->path.n)
@@ -64,7 +66,8 @@ static const struct store_name *form_for(struct parsed_url *u, const struct rec_
     return &u->hidden;
 }
 
-/* Other keys have escaped names in the namespace (ufs/ufs_escape.h). */
+/* Returns whether the key is a valid path as it is. Other keys have escaped names in the namespace
+ * (ufs/ufs_escape.h). */
 static bool is_path(struct text key)
 {
     while (key.n) {

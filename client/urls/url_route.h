@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which attachment covers a URL, as the connectors of other programs spell it. */
+/* Finds the attachment that covers a URL, as the connectors of other programs spell it. */
 #pragma once
 
 #include "client/curvine_urls.h"

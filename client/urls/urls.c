@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The handle for reading by URLs, and its thread, which fetches the attachments and detects the end of an outage. */
 #include "client/urls/urls.h"
 
 #include <inttypes.h>
@@ -99,7 +100,8 @@ static int fetch_list(struct curvine_urls *u)
     return 0;
 }
 
-/* Without a lease we may have missed a notice. During an outage the last list has to do. */
+/* Returns whether the list may be outdated. Without a lease we may have missed a notice. During an outage the last list
+ * has to do. */
 static bool is_doubtful(const struct curvine_urls *u)
 {
     const struct curvine *cv = u->cv;
@@ -118,7 +120,7 @@ static int refresh_list(struct curvine_urls *u, bool always)
     return r;
 }
 
-/* One without a stamp says that we have reconnected. No change needs to wait for that. */
+/* A notice without a stamp says that we have reconnected. No change needs to wait for that. */
 static uint64_t on_notice(struct client_listener *l, const struct rec_notice *n)
 {
     struct curvine_urls *u = container_of(l, struct curvine_urls, listener);
@@ -131,7 +133,7 @@ static uint64_t on_notice(struct client_listener *l, const struct rec_notice *n)
 
 /* ---- the watcher ---- */
 
-/* A master that answers says nothing of the workers. */
+/* A master that responds proves nothing about the workers. */
 static int repeat_failed_read(struct curvine_urls *u)
 {
     char byte;
@@ -159,7 +161,7 @@ static int poll_attachments(struct curvine_urls *u)
     return 0;
 }
 
-static void *watch(void *arg)
+static void *run_watcher(void *arg)
 {
     struct curvine_urls *u = arg;
     client_thread.give_up = &u->watcher.stopping;
@@ -216,7 +218,7 @@ int curvine_urls_open(const struct curvine_options *options, size_t options_size
     u->knowledge = urls_saved_init(&u->saved, &u->options, &u->body);
     if (u->knowledge && msg_attachment_list_response_decode(u->body.p, u->body.n, &u->list) < 0)
         u->knowledge = URLS_NOTHING;
-    r = r < 0 ? r : thread_start(&u->watcher, "cv-urls", watch, u);
+    r = r < 0 ? r : thread_start(&u->watcher, "cv-urls", run_watcher, u);
     if (r < 0) {
         curvine_urls_close(u);
         return r;

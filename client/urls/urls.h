@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The inside of curvine_urls.h.
+ * The private state behind curvine_urls.h.
  *
  *      urls_object.c   finds the file of an object, and reads it
  *      urls.c          the handle, and its thread: it connects, fetches the attachments, and finds the end of an outage
@@ -15,10 +15,10 @@
 #include "client/curvine_urls.h"
 #include "wire/message.h"
 
-/* How much a list of attachments says. */
+/* How far a list of attachments can be trusted. */
 enum urls_knowledge {
     URLS_NOTHING,
-    URLS_EARLIER, /* a process that has ended left it: it only says where not to use the store */
+    URLS_EARLIER, /* left by a process that has ended: it only says where not to use the store */
     URLS_ALL,     /* it is from the cluster, or from a process that still runs */
 };
 
@@ -35,19 +35,19 @@ void urls_saved_fini(struct urls_saved *s);
 struct curvine_urls {
     struct curvine_options options; /* with copies of its texts */
     const char *fallback_urls;      /* a copy; may be NULL */
-    struct urls_saved saved;        /* under refreshing */
+    struct urls_saved saved;        /* guarded by `refreshing` */
     pid_t pid;
     uint64_t opened_ns;
     struct thread watcher;
     struct curvine *_Atomic cv; /* NULL until it has connected once */
-    _Atomic int trouble;        /* why the cluster is not asked now; 0: it is */
+    _Atomic int trouble;        /* the error for which the cluster is bypassed now; 0: none */
     _Atomic uint64_t fallbacks, mismatches;
     _Atomic uint64_t *matches; /* hashes of files, each with the identity that it is known to have */
     size_t match_count;
 
-    /* A new attachment in mode fs sends NOTICE_ALL, and waits until we have the list again. */
+    /* A new attachment in mode fs sends NOTICE_ALL, and waits until we have fetched the list again. */
     struct client_listener listener;
-    _Atomic uint64_t notices; /* so far. listener.finished has their number when the list was asked for */
+    _Atomic uint64_t notices; /* so far. listener.finished has the count at which the list was requested */
     pthread_mutex_t refreshing;
 
     pthread_mutex_t lock; /* guards the rest */
@@ -59,13 +59,13 @@ struct curvine_urls {
     struct urls_read {
         char path[sizeof(((struct curvine_place *)0)->path)];
         uint64_t offset;
-    } failed;           /* the outage ends when this read works; no path: when the master answers */
-    unsigned releasing; /* files on their way to be closed */
+    } failed;           /* the outage ends when this read works; without a path, when the master responds */
+    unsigned releasing; /* files that are being closed */
 };
 
 bool urls_is_outage(int error);
-/* Neither waiting nor the store is the response to it. */
+/* Returns whether the cluster refuses the caller. Neither waiting nor reading from the store is then right. */
 bool urls_is_refusal(int error);
 
-/* The cluster has not answered. path may be "". */
+/* Notes that the cluster has not responded. path may be "". */
 void urls_note_outage(struct curvine_urls *u, int error, const char *path, uint64_t offset);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Each step is one request by inode, so a silent cluster costs one deadline. */
+/* Finds the cached file of a store's object, and reads it. Each step is one request by inode, so a silent cluster costs
+ * one deadline. */
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -17,7 +18,7 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
-#define STEP_BYTES   (4u << 20) /* have a deadline of their own */
+#define STEP_BYTES   (4u << 20) /* each this many bytes have a deadline of their own */
 #define ATTR_DIRTY   16u        /* attr.flags: INODE_DIRTY */
 #define SETTLED_S    60 /* an object of this age is not replaced by one with the same time, whatever the clocks say */
 #define MATCH_PROBES 8
@@ -29,8 +30,8 @@ struct curvine_object {
     struct curvine_caller caller;
     pthread_mutex_t opening;
     struct curvine_file *_Atomic file; /* NULL: the next read opens it */
-    _Atomic bool given_up;             /* the store has to give the rest */
-    _Atomic int refusal;               /* it outlasts a later outage */
+    _Atomic bool given_up;             /* the rest has to be read from the store */
+    _Atomic int refusal;               /* a refusal outlasts a later outage */
     uint64_t ticket_version;           /* of a file that a ticket has opened; else 0 */
     struct curvine_request release;
     uint32_t groups[]; /* path and tags follow */
@@ -74,7 +75,7 @@ static bool has_tag(const char *tags, struct text etag)
     return false;
 }
 
-/* Where the hash is, or should go. */
+/* Returns the slot that has the hash, or where it should go. */
 static _Atomic uint64_t *slot_of(struct curvine_urls *u, uint64_t hash)
 {
     for (unsigned i = 0; i < MATCH_PROBES; i++) {
@@ -85,9 +86,10 @@ static _Atomic uint64_t *slot_of(struct curvine_urls *u, uint64_t hash)
     return &u->matches[hash % u->match_count];
 }
 
-/* fresh: the master has just asked the store. Without a tag only that will do, since two objects may have one size and second.
- * Errors: -CV_STALE_IDENTITY it is not; those of asking. */
-static int compare(struct curvine_object *o, const struct curvine_attr *attr, bool fresh)
+/* Checks that the file is the object. fresh: the master has just queried the store. Without a tag that is required,
+ * since two objects may have the same size and second.
+ * Errors: -CV_STALE_IDENTITY it is another object; those of client_query(). */
+static int compare_identity(struct curvine_object *o, const struct curvine_attr *attr, bool fresh)
 {
     const struct curvine_identity *id = &o->identity;
     const uint64_t file[] = {attr->inode, attr->version, *id->tags ? 0 : id->mtime_ns};
@@ -117,7 +119,7 @@ static bool is_mismatch(int error)
            (error < 0 && cv_error_errno(error) == ESTALE);
 }
 
-/* A walk passes by the names that this process has cached. */
+/* A walk bypasses the names that this process has cached. */
 static int walk(struct curvine_object *o, uint64_t from, struct text path, uint32_t flags, struct curvine_attr *ret)
 {
     struct curvine_request q cleanup(curvine_request_free) = {
@@ -129,7 +131,8 @@ static int walk(struct curvine_object *o, uint64_t from, struct text path, uint3
     return r;
 }
 
-/* The connector has seen the object, so the known directories above it are still there. Only the rest is asked for. */
+/* The connector has seen the object, so the known directories above it still exist. Only the rest is looked up in the
+ * store. */
 static int find_in_store(struct curvine_object *o, uint32_t flags, struct curvine_attr *ret)
 {
     const char *path = o->path + 1;
@@ -151,7 +154,7 @@ static int open_if_same(struct curvine_object *o, uint32_t flags)
     const bool fresh = flags == OP_FRESH;
     int r = flags == OP_KNOWN ? curvine_stat(o->urls->cv, o->path, CURVINE_NO_SYMLINKS, &attr)
                               : find_in_store(o, flags, &attr);
-    if (r < 0 || (r = compare(o, &attr, fresh)) < 0)
+    if (r < 0 || (r = compare_identity(o, &attr, fresh)) < 0)
         return r;
     struct curvine_request q cleanup(curvine_request_free) = {
         .op = CURVINE_OPEN, .inode = attr.inode, .flags = O_RDONLY | CURVINE_ONE_STATE};
@@ -203,7 +206,7 @@ static int check_ticket(void *object)
     return client_ticket_holds(o->file, o->ticket_version) ? 0 : -CV_STALE_IDENTITY;
 }
 
-/* The connector has asked the store, so a name that fits will do, however old it is. */
+/* The connector has queried the store, so a matching name is enough, however old it is. */
 static int open_file(struct curvine_object *o)
 {
     const struct client_thread before = client_thread;
@@ -245,7 +248,7 @@ int curvine_urls_fill_tickets(struct curvine_urls *u, const struct curvine_calle
 
 /* ---- reading ---- */
 
-static int judge(struct curvine_object *o, int error, uint64_t offset)
+static int handle_read_error(struct curvine_object *o, int error, uint64_t offset)
 {
     struct curvine_urls *u = o->urls;
     if (urls_is_refusal(error) || error == -CV_FORKED) {
@@ -260,7 +263,7 @@ static int judge(struct curvine_object *o, int error, uint64_t offset)
     o->given_up = true;
     if (o->identity.ticket)
         *o->identity.ticket = (struct curvine_ticket){0};
-    if (!is_mismatch(error) || !(earlier & (earlier - 1))) /* ever more rarely */
+    if (!is_mismatch(error) || !(earlier & (earlier - 1))) /* mismatches are logged ever more rarely */
         log_warn(error, "read ':%s' from the cache, reading it from the store", o->path);
     return -EREMOTE;
 }
@@ -285,7 +288,7 @@ static int prepare(struct curvine_object *o, uint64_t offset)
     pthread_mutex_lock(&o->opening);
     int r = check_usable(o);
     if (r == 0 && !o->file && (r = open_file(o)) < 0)
-        r = judge(o, r, offset);
+        r = handle_read_error(o, r, offset);
     pthread_mutex_unlock(&o->opening);
     return r;
 }
@@ -299,9 +302,9 @@ int64_t curvine_object_pread(struct curvine_object *o, void *p, size_t n, uint64
             return r;
         const int64_t got = curvine_pread(o->file, (char *)p + done, min(n - done, (size_t)STEP_BYTES), offset + done);
         if (got <= 0)
-            return judge(o, (int)got ?: -CV_STALE_IDENTITY, offset + done);
+            return handle_read_error(o, (int)got ?: -CV_STALE_IDENTITY, offset + done);
         if (o->ticket_version && loop_call(o->urls->cv->loop, check_ticket, o) < 0)
-            return judge(o, -CV_STALE_IDENTITY, offset + done);
+            return handle_read_error(o, -CV_STALE_IDENTITY, offset + done);
         done += (size_t)got;
     }
     return (int64_t)n;
