@@ -17,7 +17,7 @@
  *      request/cvfs_interrupt.c  requests whose caller was interrupted or killed
  *      coherence/cvfs_notify.c   what other hosts have changed
  *      request/cvfs_waiter.c     requests that wait outside the slots
- *      request/cvfs_reply.c      answers; attributes as the kernel has them
+ *      request/cvfs_reply.c      responses; attributes as the kernel has them
  *      coherence/cvfs_forget.c   makes the kernel forget names, attributes and pages
  *      coherence/cvfs_size.c     makes the kernel lower a size
  *      request/cvfs_activity.c   counters; when inodes were changed and listed
@@ -59,7 +59,7 @@
 #include "fuse/request/cvfs_retry.h"
 
 #define CVFS_THREADS_MAX 64
-#define CVFS_FAULTS_MAX  2 /* a request that was in so many crashes fails: it may be their cause */
+#define CVFS_FAULTS_MAX  2 /* a request that was running in this many crashes fails: it may be their cause */
 #define CVFS_GROUPS_MAX  CVFS_GROUPS_EACH
 
 struct cvfs_request;
@@ -79,8 +79,8 @@ struct cvfs_op {
  *      | ........ | in_header args | data of a WRITE, or of the response to a READ ... |
  *                 ^ request begins so that the data of a WRITE lies on a page boundary
  *
- * References: one of whoever dispatches it, one of the operation until it is answered, one of who cancels it: the request is
- * not used for the next one before all are gone.
+ * The dispatching thread holds a reference, the operation holds one until it has responded, and so does a thread that
+ * cancels it. The struct is not reused before all are gone.
  */
 struct cvfs_request {
     struct cvfs *fs;
@@ -89,10 +89,10 @@ struct cvfs_request {
     _Atomic uint32_t refs;
     _Atomic uint64_t unique;         /* 0: idle */
     _Atomic uint64_t interrupted;    /* 0, or clock_ns() when its caller wanted it ended */
-    _Atomic bool cancellable;        /* the library has it */
+    _Atomic bool cancellable;        /* it was submitted to the library */
     _Atomic bool held;               /* a write that waits for the successor */
     bool touched;                    /* the first pages of its slot have memory */
-    uint32_t response_bytes;         /* that its response takes in the slot. The handler says so before it returns */
+    uint32_t response_bytes;         /* the space that its response takes in the slot. The handler sets it before it returns */
     uint32_t resident;               /* bytes of the slot beyond its head that may have memory */
     uint32_t needed, spare, writing; /* its parts of the channel's sums */
     const struct cvfs_op *op;
@@ -103,7 +103,7 @@ struct cvfs_request {
     uint64_t start_ns;
     uint64_t advanced_ns; /* when a step last succeeded: the deadline counts from the later of the two */
     struct hops hops;
-    char program[SLOW_PROGRAM_SIZE]; /* of a slow request; otherwise empty */
+    char program[SLOW_PROGRAM_SIZE]; /* the caller's program, if the request is slow; otherwise empty */
     struct cvfs_handle *handle;
     struct list link; /* waiting in a directory, or for a write */
     struct cvfs_page_write write;
@@ -112,31 +112,31 @@ struct cvfs_request {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
     } locked;         /* cvfs_locked.c */
-    uint8_t first;    /* byte of a file that is being opened */
+    uint8_t first;    /* the first byte of a file that is being opened */
     uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
     uint64_t requested_ns;
-    bool as_root; /* what the kernel would do for the caller, whatever he may do himself */
+    bool as_root; /* the kernel would do this for the caller, whatever the caller's rights */
 
     struct curvine_caller caller;
     uint32_t groups[CVFS_GROUPS_MAX];
     struct curvine_request q;
-    void (*then)(struct cvfs_request *r); /* q is done */
+    void (*then)(struct cvfs_request *r); /* runs when q is done */
 };
 
 #define CVFS_WRITE_AT ((uint32_t)(CVFS_DATA_AT - sizeof(struct fuse_in_header) - sizeof(struct fuse_write_in)))
 
 struct cvfs_channel {
-    size_t slot_bytes, head_bytes; /* head: it always has memory */
+    size_t slot_bytes, head_bytes; /* the head of a slot always has memory */
     struct cvfs_request *requests;
     uint32_t request_count;
 
-    pthread_mutex_t lock; /* guards all from here to held */
+    pthread_mutex_t lock; /* guards all from here to `held` */
     pthread_cond_t freed;
     uint32_t *idle; /* a stack of request numbers: the last used is the next */
     uint32_t idle_count;
     uint64_t budget_bytes, needed_bytes, spare_bytes; /* of all slots, beyond their heads: cvfs_request.c */
-    uint64_t writing_bytes;                           /* of the needed ones, those of WRITEs */
-    const struct cvfs_request *_Atomic paused_by;     /* a WRITE after which nobody reads for a while */
+    uint64_t writing_bytes;                           /* the part of needed_bytes that WRITEs have */
+    const struct cvfs_request *_Atomic paused_by;     /* a WRITE after which no thread reads requests for a while */
     uint64_t paused_until_ns;
     _Atomic bool holding; /* the daemon is about to leave: writes wait */
     struct list held;
@@ -144,12 +144,12 @@ struct cvfs_channel {
     struct cvfs_thread {
         struct cvfs *fs;
         pthread_t thread;
-        struct cvfs_request *kept; /* for its next request, or NULL */
+        struct cvfs_request *kept; /* the struct for its next request, or NULL */
         bool started;
         _Atomic bool ended;
         pid_t id;
         _Atomic uint32_t dispatch_seq; /* odd from before it reads a request until it has dispatched that */
-        _Atomic uint32_t served;       /* requests */
+        _Atomic uint32_t served;       /* how many requests it has served */
     } threads[CVFS_THREADS_MAX];
     uint32_t thread_count;
     struct cvfs_readers readers;
@@ -162,7 +162,7 @@ struct cvfs_interrupts {
     pthread_t thread;
     pthread_mutex_t lock; /* guards the two below */
     pthread_cond_t changed;
-    uint32_t pending; /* requests that were interrupted since the last look */
+    uint32_t pending; /* requests that were interrupted since the last check */
     bool stopping, started;
     /* Requests whose interrupt was read before they were dispatched, by number: see cvfs_op_interrupt(). */
     _Atomic uint64_t early[CVFS_EARLY];
@@ -172,13 +172,14 @@ struct cvfs_locks {
     pthread_mutex_t lock; /* guards the next two */
     struct list waiting;  /* requests that may wait for a file lock */
     bool stopping;
-    _Atomic uint32_t dropping; /* requests that have it, and wait until the kernel has dropped its pages */
+    /* Requests that have their lock, and wait until the kernel has dropped the file's pages. */
+    _Atomic uint32_t dropping;
 };
 
 /* daemon/cvfs_closes.c */
 struct cvfs_closes {
     struct client_closes requested;
-    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it looks now */
+    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it is searching for closes now */
     uint32_t passes, background;
     uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
     uint64_t dispatched_ns;
@@ -186,8 +187,8 @@ struct cvfs_closes {
 
 struct cvfs_waiters {
     pthread_mutex_t lock;
-    struct buf free_rows;    /* u32 each: of cvfs_state.waiters */
-    _Atomic uint32_t writes; /* among the waiters */
+    struct buf free_rows;    /* u32 each: indexes into cvfs_state.waiters */
+    _Atomic uint32_t writes; /* how many waiters are writes */
 };
 
 #define CVFS_TOUCHED 4096
@@ -199,7 +200,7 @@ struct cvfs {
     struct cvfs_state *state;
     uint64_t root;               /* inode that is mounted */
     uint32_t write_max;          /* bytes of a READ or WRITE */
-    _Atomic bool passes_nothing; /* the kernel refuses our backing files */
+    _Atomic bool passes_nothing; /* the kernel refuses our backing files for passthrough */
     uint64_t features;           /* init flags in use */
     bool sync;                   /* mounted with "sync" */
     struct cvfs_channel channel;
@@ -228,31 +229,32 @@ struct cvfs {
     /* When something about an inode of this hash was last changed through this mount: attributes older than that are not
      * given to the kernel with a listing. */
     _Atomic uint64_t touched[CVFS_TOUCHED];
-    /* When a directory of this hash was last listed here, and when its names were last looked up in a row. */
+    /* When a directory of this hash was last listed here, and when its names were last looked up in sequence. */
     _Atomic uint64_t listed[CVFS_TOUCHED], scanned[CVFS_TOUCHED];
     pthread_mutex_t metrics_lock; /* guards the list of blocks */
     struct cvfs_block {
         struct cvfs_block *next;
         struct cvfs_metrics *metrics;
     } * blocks;
-    uint64_t number; /* of this struct in this process: which blocks are a thread's */
+    uint64_t number; /* unique in this process; it tells which blocks of a thread are this mount's */
 };
 
 /* ---- cvfs_request.c ------------------------------------------------------------------------------------------------ */
 
 struct cvfs_request *cvfs_request_take(struct cvfs *fs); /* waits; NULL: stopping */
-void cvfs_request_take_this(struct cvfs_request *r);     /* it is idle, and no thread runs yet */
-void cvfs_request_cool(struct cvfs_request *r);          /* its slot gives back all memory but the head's */
+void cvfs_request_take_this(struct cvfs_request *r);     /* r is idle, and no thread runs yet */
+void cvfs_request_cool(struct cvfs_request *r);          /* frees the memory of its slot, except the head */
 void cvfs_request_settle(struct cvfs_request *r,
-                         size_t n); /* n bytes were read and dispatched: it needs no whole slot */
-/* True: it is answered and was no WRITE, and its thread has the slot for the next request. That takes no lock. */
+                         size_t n); /* after n bytes were read and dispatched: r needs no whole slot */
+/* True: r has its response and was no WRITE, so its thread keeps the slot for the next request. That takes no lock. */
 bool cvfs_request_reuse(struct cvfs_request *r);
 void cvfs_request_unref(struct cvfs_request *r);
 void cvfs_request_end(struct cvfs_request *r); /* the operation drops its reference */
 bool cvfs_is_append(const struct cvfs_request *r);
-/* A reference, if it is under way and is this one. */
+/* Takes a reference, if r is running and still has this number. */
 bool cvfs_request_ref_unique(struct cvfs_request *r, uint64_t unique);
-/* Fill r->q.caller and what every call has, and hand r->q to the library; then(r) runs with the result, on its thread. */
+/* Fills in r->q.caller and the common fields, and submits r->q to the library. then(r) runs with the result, on the
+ * library's thread. */
 void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 
 /* The same for a LOOKUP or GETATTR. If the view has the response, then(r) runs at once. */
@@ -266,15 +268,17 @@ void cvfs_fill_caller(struct cvfs_request *r);
 
 /* ---- cvfs_rows.c --------------------------------------------------------------------------------------------------- */
 
-/* The request has opened this handle. Call it before the response; of a file, on the library's thread. */
+/* Records that the request has opened this handle. Call it before the response, and for a file on the library's
+ * thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
-int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the one before */
-void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number means nothing from now on */
-/* Changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
+int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the previous one */
+void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number is invalid from now on */
+/* Returns a mark that changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 
-/* Where the next response of this listing is to be noted; NULL: there is no place left. cvfs_place_commit() makes it count. */
+/* Returns where to record the next response of this listing; NULL: no place is left. cvfs_place_commit() makes the
+ * record valid. */
 struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);
 void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place *p);
 /* After all handles were restored. Errors: -ENOMEM. */
@@ -282,7 +286,7 @@ int cvfs_places_restore(struct cvfs *fs);
 
 /* ---- cvfs_interrupt.c ---------------------------------------------------------------------------------------------- */
 
-/* r->unique has been set: was its interrupt faster? */
+/* Call when r->unique has been set: checks whether its interrupt came first. */
 void cvfs_interrupts_check(struct cvfs_request *r);
 void cvfs_op_interrupt(struct cvfs_request *r);
 int cvfs_interrupts_start(struct cvfs *fs);
@@ -293,11 +297,12 @@ bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
 
 /* ---- cvfs_waiter.c ------------------------------------------------------------------------------------------------- */
 
-/* A request that takes the place of r, which the caller ends with cvfs_request_end(). NULL: no row or no memory. */
+/* Makes a request that takes the place of r, which the caller ends with cvfs_request_end(). NULL: no row or no
+ * memory. */
 struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union cvfs_waiter_arg *arg);
 struct cvfs_request *cvfs_waiter_of_row(struct cvfs *fs, uint32_t index); /* of the predecessor; NULL: no memory */
 void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index);
-/* With data if n is not 0. r may also be in a slot. */
+/* Responds, with data if n is not 0. r may also be in a slot. */
 void cvfs_waiter_reply(struct cvfs_request *r, int error, const void *p, size_t n);
 
 static inline bool cvfs_writes_content(const struct fuse_in_header *in)
@@ -310,7 +315,7 @@ static inline uint64_t cvfs_inode_of(const struct cvfs *fs, uint64_t node)
     return node == CVFS_ROOT_NODE ? fs->root : node & ~CVFS_NODE_LIFE;
 }
 
-/* shown: the kernel gets it in an entry. */
+/* shown: the kernel gets the node id in an entry. */
 static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 {
     return inode == fs->root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
@@ -318,31 +323,31 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 
 /* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */
 
-void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else negative, any of ours */
+void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else any of our negative codes */
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);        /* with the data of its slot: cvfs_eof.h */
-void cvfs_reply_none(struct cvfs_request *r);                          /* it needs no response, or has one */
+void cvfs_reply_none(struct cvfs_request *r);                          /* r needs no response, or already has one */
 void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);
-int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count); /* but this does not */
+int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count); /* does not end r */
 void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);
 
-/* If these attributes, asked for at that time, say that the inode has no extended ones, remember it. */
+/* If these attributes, requested at requested_ns, say that the inode has no extended attributes, remembers that. */
 void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns, uint32_t lease_ms);
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);
-/* For a name in the request's directory. The kernel does not cache an empty one. */
+/* Fills the entry for a name in the request's directory. With an empty name the kernel does not cache it. */
 void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
                      uint64_t requested_ns, uint32_t lease_ms, struct fuse_entry_out *out);
 
 /* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
 
-/* Something about inode changed through this mount. */
+/* Notes that the inode was changed through this mount. */
 void cvfs_touch(struct cvfs *fs, uint64_t inode);
 uint64_t cvfs_touched_ns(struct cvfs *fs, uint64_t inode);
 
-/* A directory is listed; its names are looked up one after the other. Both are remembered for a while. */
+/* Note that a directory is listed, or that its names are looked up in sequence. Both are remembered for a while. */
 void cvfs_listed(struct cvfs *fs, uint64_t inode);
 void cvfs_scanned(struct cvfs *fs, uint64_t inode);
 bool cvfs_was_listed(struct cvfs *fs, uint64_t inode);

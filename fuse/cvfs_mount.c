@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks the mount point, mounts and unmounts: see cvfs_mount.h. */
 #define FUSE_USE_VERSION 35
 #include "fuse/cvfs_mount.h"
 
@@ -24,7 +25,7 @@
 #include "base/text.h"
 #include "fuse/cvfs_options.h"
 
-#define PROBE_MS   2000 /* a mount that takes longer to answer is not dead */
+#define PROBE_MS   2000 /* a mount that takes longer to respond is not dead */
 #define DYING_MS   200
 #define FUSE_MAJOR 10 /* of /dev/fuse */
 #define FUSE_MINOR 229
@@ -38,7 +39,7 @@ struct cvfs_mount {
     _Atomic bool mounted;
 };
 
-/* ---- is the mount point good? ---------------------------------------------------------------------------------------- */
+/* ---- checking the mount point ---- */
 
 /* What is mounted at the directory, from /proc/self/mounts; false: nothing. */
 static bool mounted_at(const char *point, char *source, size_t source_size, char *type, size_t type_size)
@@ -58,8 +59,8 @@ static bool mounted_at(const char *point, char *source, size_t source_size, char
     return found;
 }
 
-/* Does systemd, or another automounter, wait there for what we mount (x-systemd.automount)? Then it is not to be looked into:
- * what is there now is nothing. */
+/* Does systemd, or another automounter, wait there for our mount (x-systemd.automount)? Then we must not look into the
+ * directory, and treat it as empty. */
 static bool is_awaited(const char *point)
 {
     char source[512], type[64];
@@ -84,13 +85,13 @@ static int unmount(const char *point)
     return umount2(point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ? 0 : run_fusermount(point);
 }
 
-/* A daemon died and left its mount: whoever looks into it gets ENOTCONN. */
+/* Has a daemon died and left its mount? Any access then gets ENOTCONN. */
 static bool is_dead(const char *point)
 {
     return !is_awaited(point) && mount_probe(point, PROBE_MS) == -ENOTCONN;
 }
 
-/* Unmount what daemons that died have left, one above the other perhaps. */
+/* Unmounts dead mounts, of which several may be stacked. */
 static int clean_dead(const char *point)
 {
     for (int i = 0; i < 8 && is_dead(point); i++) {
@@ -123,7 +124,7 @@ static int check_point(const struct cvfs_mount_options *o)
     if (!full)
         return log_error(-errno, errno == ENOENT ? "mount point '%s' (make it first: mkdir -p)" : "mount point '%s'",
                          o->point);
-    /* Before anything asks the file system there, which may hang. */
+    /* Check this before any access to the file system there, which may hang. */
     if (mounted_at(full, source, sizeof(source), type, sizeof(type)) && strcmp(type, "fuse.curvine") == 0)
         return log_error(-EBUSY, "'%s' is a mount of %s already (cv umount %s)", full, source, SHELL(full));
     if (stat(full, &st) < 0)
@@ -184,8 +185,8 @@ static int add_escaped(struct buf *b, const char *text)
     return r;
 }
 
-/* default_permissions: the kernel checks every step of a path with the caller's whole identity, from attributes it may
- * believe; the master checks again what it is asked. */
+/* default_permissions: the kernel checks every step of a path with the caller's whole identity, from cached attributes.
+ * The master checks each request again. */
 static int mount_arguments(const struct cvfs_mount_options *o, struct buf *b)
 {
     int r =
@@ -211,7 +212,7 @@ static int open_private_fusectl(void)
     return (int)syscall(SYS_fsmount, context, CLOEXEC, 0);
 }
 
-/* The open file stays with our connection, even when a later mount gets its number. -1: there is no way to it. */
+/* The open file stays with our connection, even when a later mount gets its number. -1: no access. */
 static int open_abort(const char *point)
 {
     static const char connections[] = "/sys/fs/fuse/connections/";
@@ -267,7 +268,7 @@ int cvfs_mount_new(const struct cvfs_mount_options *o, struct cvfs_mount **ret)
     fuse_opt_free_args(&args);
     if (!m->session)
         return log_error(-EINVAL, "mount '%s'", o->point);
-    if (fuse_session_mount(m->session, o->point) != 0) /* it has said why on stderr */
+    if (fuse_session_mount(m->session, o->point) != 0) /* libfuse has printed the reason */
         return log_error(-EPERM, "mount '%s'%s", o->point,
                          o->allow_other && geteuid() ? " (allow_other needs user_allow_other in /etc/fuse.conf)" : "");
     m->mounted = true;
@@ -287,7 +288,7 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
         return;
     snprintf(path, sizeof(path), "/sys/class/bdi/%u:%u/read_ahead_kb", st.stx_dev_major, st.stx_dev_minor);
     int fd cleanup(closep) =
-        st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC); /* a disk's: it was unmounted meanwhile */
+        st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC); /* a disk's device: we were unmounted meanwhile */
     if (fd < 0 || dprintf(fd, "%u\n", bytes >> 10) < 0)
         log_info("no access to %s: the kernel reads ahead by its default", path);
 }
@@ -342,20 +343,20 @@ void cvfs_mount_abandon(struct cvfs_mount *m)
         log_warn(-errno, "end the kernel's connection");
 }
 
-/* Has somebody unmounted it? Then another mount may be at its place, which is not ours to touch. */
-static bool is_over(const struct cvfs_mount *m)
+/* Has somebody unmounted us? Then another mount may be in our place, which we must not touch. */
+static bool was_unmounted(const struct cvfs_mount *m)
 {
     struct pollfd p = {.fd = cvfs_mount_fd(m)};
     return poll(&p, 1, 0) == 1 && p.revents & POLLERR;
 }
 
-/* Not by libfuse: it closes the descriptor first, which would abort what is under way. */
+/* Does not use libfuse, which closes the descriptor first and so would abort running requests. */
 void cvfs_mount_detach(struct cvfs_mount *m)
 {
     if (!m->mounted)
         return;
     m->mounted = false;
-    if (is_over(m))
+    if (was_unmounted(m))
         return;
     int r = unmount(m->point);
     if (r < 0)

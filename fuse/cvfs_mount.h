@@ -24,23 +24,25 @@ struct cvfs_mount_options {
 
 /* If the mount point is /dev/fd/N, another program has mounted, and N is its descriptor of /dev/fuse. Returns N, or -1. */
 int cvfs_mount_given_fd(const char *point);
-/* Can we serve that descriptor with these options? Logs why not. Errors: -EBADF, -EINVAL. */
+/* Checks that we can serve that descriptor with these options, and logs why not. Errors: -EBADF, -EINVAL. */
 int cvfs_mount_check_given(int fd, const struct cvfs_options *options);
 
-/* Is the mount point good? What a daemon that died left there is. Changes nothing; logs why not.
+/* Checks the mount point. A dead mount there is acceptable. Changes nothing; logs the reason of a refusal.
  * Errors: -ENOENT, -ENOTDIR; -EBUSY something of ours is mounted there; -ENOTEMPTY. */
 int cvfs_mount_check(const struct cvfs_mount_options *options);
 
-/* Unmount what a daemon that died left there, check once more, and mount. Logs errors. From here on whoever looks into the mount
- * point waits for us. (Until then a dead mount stays: its errors are better than files written into the directory below it.) */
+/* Unmounts a dead mount, checks once more, and mounts. Logs errors. From here on, any access to the mount point waits
+ * for us. A dead mount stays until this call, since its errors are better than files written into the directory below
+ * it. */
 int cvfs_mount_new(const struct cvfs_mount_options *options, struct cvfs_mount **ret);
-/* Instead: what another daemon has mounted. Takes the descriptors when it succeeds; abort_fd may be -1. Errors: -ENOMEM. */
+/* Instead of mounting: adopts the mount of another daemon. Takes the descriptors when it succeeds; abort_fd may be -1.
+ * Errors: -ENOMEM. */
 int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount **ret);
 int cvfs_mount_fd(const struct cvfs_mount *m);
 int cvfs_mount_abort_fd(const struct cvfs_mount *m);      /* of /sys/fs/fuse/connections/N/abort; -1: no access */
 const char *cvfs_mount_point(const struct cvfs_mount *m); /* absolute */
 
-/* Let the kernel read so far ahead, instead of 128 KiB. Only root can, and only after INIT was answered. */
+/* Sets how far the kernel reads ahead, instead of 128 KiB. Only root can, and only after the response to INIT. */
 void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes);
 
 /* Make the kernel's file system read-only or writable, also for its bind mounts. A mount with the option ro stays read-only. Any thread.
@@ -50,7 +52,7 @@ int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only);
 /* Leave it as a dead mount, so that nobody writes into the directory below it. Any thread. */
 void cvfs_mount_abandon(struct cvfs_mount *m);
 
-/* The mount is gone from the name space; processes with open files in it keep it until the descriptor is closed.
+/* Removes the mount from the namespace. Processes with open files in it keep it until the descriptor is closed.
  * Harmless when somebody else has unmounted it. */
 void cvfs_mount_detach(struct cvfs_mount *m);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Of a memory_bytes of 128 MiB, 48 go to read-ahead and gathered writes (12 at most), 40 to the kernel's requests, 24 to writes on their way,
- * and 16 to mapped pages. If only client.memory_bytes is set, it replaces the 48.
+ * The section "fuse" of the configuration. Of a memory_bytes of 128 MiB, 48 go to read-ahead and gathered writes (12 at
+ * most), 40 to the kernel's requests, 24 to writes in flight, and 16 to mapped pages. If only client.memory_bytes is
+ * set, it replaces the 48.
  */
 #include "fuse/cvfs_options.h"
 
@@ -21,8 +22,8 @@ static const struct option_def rows[] = {
 #include "conf/option_rows.h"
 };
 
-/* What fuse.mount_options may have. kernel: every libfuse3 and its fusermount3 know it and give it to the kernel; the others are
- * about access times, which are ours to keep. */
+/* What fuse.mount_options may have. kernel: every libfuse3 and its fusermount3 know it and give it to the kernel; the
+ * others are about access times, which we maintain ourselves. */
 static const struct {
     const char *name;
     bool kernel;

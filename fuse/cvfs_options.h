@@ -12,7 +12,8 @@ struct cvfs_options {
 };
 extern const struct option_section cvfs_section;
 
-/* From now on memory_bytes and requests_max follow the host, unless this configuration sets them. Before other threads ask. */
+/* From now on memory_bytes and requests_max depend on the host, unless this configuration sets them. Call before other
+ * threads read them. */
 struct config;
 void cvfs_options_follow_host(const struct config *config);
 uint32_t cvfs_requests_max(const struct cvfs_options *o);
@@ -21,16 +22,17 @@ uint32_t cvfs_requests_max(const struct cvfs_options *o);
 struct cvfs_budget {
     uint64_t request_bytes; /* data of the kernel's requests */
     uint64_t library_bytes; /* read-ahead from other hosts, and gathered writes */
-    uint64_t write_bytes;   /* twice: for copies on their way to a worker, and for the memory shared with it */
-    uint64_t mapped_bytes;  /* pages of its files */
+    uint64_t write_bytes;   /* counts twice: for copies in flight to a worker, and for the memory shared with it */
+    uint64_t mapped_bytes;  /* mapped pages of the worker's files */
 };
 struct cvfs_budget cvfs_budget(const struct cvfs_options *o);
 
-/* The mount option "sync": every write is on disk before it is answered. (Through the page cache the kernel sees to that.) */
+/* The mount option "sync": every write is on disk before it is acknowledged. For the page cache the kernel ensures
+ * that. */
 bool cvfs_option_sync(const struct cvfs_options *o);
 
-/* May the mount have own directories? Not if any option asks for the master's word on each change. */
+/* May the mount use delegations? Not if any option requires the master's confirmation of each change. */
 bool cvfs_option_delegations(const struct cvfs_options *o);
 
-/* Of one of mount_options: whether libfuse gives it to the kernel. */
+/* Returns whether libfuse passes this entry of mount_options to the kernel. */
 bool cvfs_option_of_kernel(const char *name);

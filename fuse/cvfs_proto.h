@@ -35,7 +35,7 @@ struct cvfs_backing_map {
 #define CVFS_IOC_BACKING_OPEN  _IOW(229, 1, struct cvfs_backing_map)
 #define CVFS_IOC_BACKING_CLOSE _IOW(229, 2, uint32_t)
 
-/* FUSE_INIT as of 5.17, whose flags2 older headers have among what is unused: Red Hat 9's may. */
+/* FUSE_INIT as of 5.17. Older headers, perhaps Red Hat 9's, have flags2 among the unused fields. */
 struct cvfs_init_in {
     uint32_t major, minor;
     uint32_t max_readahead;
@@ -61,7 +61,7 @@ _Static_assert(sizeof(struct cvfs_init_in) == 64 && sizeof(struct cvfs_init_out)
 
 #define FUSE_TMPFILE 51 /* since 6.1 */
 
-/* STATX, since 6.6: only asked when somebody wants the time of birth. The struct is that of statx(2). */
+/* STATX, since 6.6: sent only when somebody wants the time of birth. The struct is that of statx(2). */
 #define FUSE_STATX 52
 struct cvfs_statx_in {
     uint32_t getattr_flags, reserved;
@@ -81,7 +81,7 @@ _Static_assert(sizeof(struct cvfs_statx_in) == 24 && sizeof(struct cvfs_statx_ou
 #define CVFS_FATTR_KILL_SUIDGID (1u << 11)
 
 /* write_in.write_flags */
-#define CVFS_WRITE_CACHE        (1u << 0) /* from the page cache: nobody in particular asks */
+#define CVFS_WRITE_CACHE        (1u << 0) /* from the page cache, so there is no particular caller */
 #define CVFS_WRITE_KILL_SUIDGID (1u << 2)
 
 /* Node id of the root: the directory that is mounted, whatever its inode number. */

@@ -27,11 +27,11 @@
 #define CVFS_LOG_BYTES         (9u << 19) /* at least change_log_size() */
 #define CVFS_PROVISIONAL_BYTES (1u << 19) /* at least PROVISIONAL_LOG_BYTES */
 
-/* What has become of the request in a slot. */
+/* The progress of the request in a slot. */
 struct cvfs_record {
-    _Atomic uint64_t unique; /* another one than in the slot: nothing has */
-    _Atomic uint64_t handle; /* that it has opened; 0: none */
-    uint32_t faults;         /* of daemons that had it */
+    _Atomic uint64_t unique; /* if it differs from that in the slot, nothing has happened yet */
+    _Atomic uint64_t handle; /* the handle that it has opened; 0: none */
+    uint32_t faults;         /* crashes of daemons that ran it */
     uint32_t append_mark;    /* cvfs_row_mark() when an append began; 0: it is no append, or the daemon was older */
     struct resume_change change;
 };
@@ -76,8 +76,8 @@ struct cvfs_state {
     uint64_t slot_bytes;
     uint64_t root, features; /* the mounted inode; the result of FUSE_INIT, like write_max */
     uint32_t write_max;
-    uint32_t shown_ms;                                       /* for so long the kernel may keep what a daemon gave it */
-    uint32_t has_log;                                        /* some daemon has had own directories */
+    uint32_t shown_ms;                                       /* for this long the kernel may cache what a daemon gave it */
+    uint32_t has_log;                                        /* some daemon has used delegations */
     _Atomic uint32_t slots_used, handles_used, waiters_used; /* none above these was ever used */
     char point[PATH_MAX], masters[PATH_MAX], config[PATH_MAX];
 
@@ -100,7 +100,7 @@ struct cvfs_state {
 _Static_assert(CVFS_SLOTS_AT == (offsetof(struct cvfs_state, drops_begun) | 0xffff) + 1,
                "the slots of layout 1 stay in place");
 
-/* Make an empty one; *ret_fd is the caller's. Errors: errno. */
+/* Makes an empty state file; *ret_fd is the caller's. Errors: errno. */
 int cvfs_state_new(const struct cvfs_options *options, int *ret_fd, struct cvfs_state **ret);
 /* Errors: -CV_FORMAT_TOO_NEW another layout; -CV_BAD_FORMAT; errno. */
 int cvfs_state_open(int fd, struct cvfs_state **ret);
@@ -122,7 +122,7 @@ static inline uint8_t *cvfs_state_slot(struct cvfs_state *s, uint32_t number)
     return (uint8_t *)s + CVFS_SLOTS_AT + s->slot_bytes * number;
 }
 
-/* Row `index` is about to be used. */
+/* Raises *used before row `index` is used. */
 static inline void cvfs_state_use(_Atomic uint32_t *used, uint32_t index)
 {
     for (uint32_t was = atomic_load_explicit(used, memory_order_relaxed); was <= index;)
