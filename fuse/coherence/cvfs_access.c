@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the kernel's read-only flag in step with the mount's attachment: see cvfs_access.h. */
 #include "fuse/coherence/cvfs_access.h"
 
 #include <unistd.h>
@@ -16,8 +17,8 @@ static bool was_mounted_read_only(const struct cvfs_options *o)
     return is;
 }
 
-/* A notice without an attachment says that we have missed others, as after each failover. Then only the mounts ask that might refuse
- * a valid write. */
+/* A notice without an attachment says that we have missed others, as after each failover. Then only the mounts that
+ * might refuse a valid write ask the leader. */
 bool cvfs_access_is_in_doubt(const struct cvfs *fs, const struct rec_notice *n)
 {
     const enum cvfs_access now = fs->notify.access;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes a mount read-only while its top directory lies in a read-only attachment. The kernel answers access(2) and the flags of
- * statvfs(2) without asking us, so only its own read-only flag gives programs the truth.
+ * Makes a mount read-only while its top directory lies in a read-only attachment. The kernel serves access(2) and the
+ * flags of statvfs(2) without asking us, so only its own read-only flag gives programs the truth.
  *
  * Only root can change that flag. Another user's mount stays writable, because it could not follow `cv mount update --rw`.
  */
@@ -22,5 +22,6 @@ enum cvfs_access {
 
 /* May this NOTICE_ALL stand for a change that the mount has to follow? Any thread. */
 bool cvfs_access_is_in_doubt(const struct cvfs *fs, const struct rec_notice *n);
-/* Ask the leader, and tell the kernel. It waits for the leader. One thread at a time. */
+/* Asks the leader whether the top directory is writable, and sets the kernel's flag. It blocks. One thread at a
+ * time. */
 void cvfs_access_follow(struct cvfs *fs);

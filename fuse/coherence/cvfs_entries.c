@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks when the kernel's directory entries expire: see cvfs_entries.h. */
 #include "fuse/coherence/cvfs_entries.h"
 
 #include "base/clock.h"
@@ -45,7 +46,7 @@ void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t 
     t->missed_expire_ns = t->inherited_until_ns = end_of(timeout_ms, now_ns);
 }
 
-/* We note the entry before we look for changes, and a change does the reverse. So one of us sees the other. */
+/* We note the entry before we check for changes, and a change does the reverse. So one of us sees the other. */
 uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
                            uint64_t requested_ns, uint64_t now_ns)
 {
@@ -97,7 +98,7 @@ void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t n
         t->uncached_until_ns = now_ns + UNCACHED_MOUNT_NS;
 }
 
-/* The kernel renews an entry without the directory's lock. That must not prolong it while it moves. */
+/* The kernel renews an entry without the directory's lock. That must not extend the entry while it is being renamed. */
 void cvfs_entries_move_begin(struct cvfs_entries *t, struct cvfs_name from, struct cvfs_name to)
 {
     directory_of(t, from.directory)->moves++;

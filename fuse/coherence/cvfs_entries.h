@@ -31,15 +31,15 @@ struct cvfs_entries {
     uint64_t seed;               /* so hosts do not share their collisions */
     uint64_t inherited_until_ns; /* the kernel may have any entry from a predecessor */
     _Atomic uint64_t uncached_until_ns;
-    _Atomic uint64_t missed_ns;                       /* any name that was asked for until then may be old */
+    _Atomic uint64_t missed_ns;                       /* any name that was requested until then may be old */
     _Atomic uint64_t all_expire_ns, missed_expire_ns; /* of all entries; of those from before missed_ns */
     _Atomic uint64_t expires_ns[CVFS_ENTRIES];        /* the empty name stands for all entries of its directory */
     struct cvfs_entry_directory {
         _Atomic uint64_t locked_ns;   /* when our last change began */
         _Atomic uint64_t notified_ns; /* of another host's last change */
-        _Atomic uint64_t outdated_ns; /* names that were asked for until then may be old */
+        _Atomic uint64_t outdated_ns; /* names that were requested until then may be old */
         _Atomic uint64_t uncached_until_ns;
-        _Atomic uint32_t moves; /* under way */
+        _Atomic uint32_t moves; /* our renames in progress */
     } directories[CVFS_ENTRY_DIRECTORIES];
 };
 
@@ -49,16 +49,16 @@ void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t 
 /* The kernel is about to get a name that was current at requested_ns. Returns its timeout: timeout_ms, or 0. */
 uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
                            uint64_t requested_ns, uint64_t now_ns);
-/* From then on, the kernel asks before it uses this name. */
+/* Returns when the kernel's entry of this name expires. From then on it asks us before it uses the name. */
 uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n);
 /* We may have missed changes of any name. Returns when all entries from before have expired. */
 uint64_t cvfs_entries_missed(struct cvfs_entries *t, uint64_t now_ns);
 /* Until then, this entry may be outdated by a change that we have missed. */
 uint64_t cvfs_entries_doubtful_until_ns(struct cvfs_entries *t, struct cvfs_name n);
 
-/* We begin to change a name in this directory. */
+/* Notes that we begin to change a name in this directory. */
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
-/* Another host has changed one. Call it before cvfs_entries_expire_ns(). */
+/* Notes that another host has changed a name in it. Call it before cvfs_entries_expire_ns(). */
 void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
 /* The kernel has dropped an entry that another host changed at notified_ns. */
 void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t notified_ns, uint64_t now_ns);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The bookkeeping of a file's end in the kernel's page cache: see cvfs_eof.h. */
 #include "fuse/coherence/cvfs_eof.h"
 
 #include <assert.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The end of one open file in the kernel's page cache. The kernel pads a short response to a READ with zeros, and only its idea of the
- * file's size hides them from programs. When another host changes the size, that can fail in two ways (fs/fuse/file.c and inode.c):
+ * Tracks the end of one open file in the kernel's page cache. The kernel pads a short response to a READ with zeros,
+ * and only its idea of the file's size hides them from programs. When another host changes the size, that can fail in
+ * two ways (fs/fuse/file.c and inode.c):
  *
  *  1. The kernel's size is too large. So we refuse a short READ until a probe has lowered that size (cvfs_size.h).
  *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So they must not pass the padding.
@@ -37,18 +38,18 @@ struct cvfs_call {
 
 struct cvfs_eof {
     uint64_t size_due;           /* the next drop raises the kernel's size to this; 0: it does not */
-    uint64_t raising;            /* that size, while it is on its way to the kernel */
+    uint64_t raising;            /* that size, while it is being sent to the kernel */
     uint64_t size_min;           /* the kernel's size is at least this, since a raise */
     uint64_t size_max;           /* the kernel's size is at most this */
     uint64_t size_sent;          /* the kernel has this size, unless it has ignored our attributes */
-    uint64_t written_max;        /* a writer may yet wake up and raise it to this. Only a probe waits for that */
+    uint64_t written_max;        /* a writer may yet wake up and raise the size to this. Only a probe waits for that */
     uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
-    uint64_t old_reads_until_ns; /* size_max was lowered. Until then, read-ahead beyond it is from before that */
+    uint64_t old_reads_until_ns; /* size_max was lowered. Until then, read-ahead beyond it predates the lowering */
     uint64_t probe_max;          /* the size may have risen to this, although the probe finds less */
     uint64_t probe_goal;         /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
     uint64_t truncation;         /* the number of the last request that truncates */
-    bool drop_queued;            /* for the padding */
+    bool drop_queued;            /* a drop of the padding is queued */
     bool dropping, truncating;
     bool size_is_late; /* size_due is that of a change that is acknowledged already */
     bool probing;
@@ -56,11 +57,11 @@ struct cvfs_eof {
     /* A READ that arrives before one of these two times may be older than an update of the attributes. */
     uint64_t updated_until_ns;     /* by a call of this host */
     uint64_t invalidated_until_ns; /* by us. A drop of all pages ends that, since it waits for the older READs */
-    uint64_t full_drop_until_ns;   /* what the running drop of all pages has made of invalidated_until_ns */
+    uint64_t full_drop_until_ns;   /* the value that the running drop of all pages gave invalidated_until_ns */
     struct cvfs_call updater;      /* the last of those calls, if its thread has made them all */
     uint64_t paused_until_ns;
     bool is_lowering;                   /* a reader has its short response, and lowers the size when it wakes up */
-    uint32_t reader_tid, reader_handle; /* it as two kinds of caller (cvfs_node.h) */
+    uint32_t reader_tid, reader_handle; /* that reader, as two kinds of caller (cvfs_node.h) */
 };
 
 /* The file's first descriptor is opened. keeps_pages: the kernel still has the pages of earlier ones. */
@@ -69,7 +70,7 @@ void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages);
 /* The kernel is about to get attributes with this size. Returns false if they would uncover padding. */
 bool cvfs_eof_report_size(struct cvfs_eof *e, uint64_t size);
 
-/* The kernel's size may rise to this. */
+/* Notes that the kernel's size may rise to this. */
 void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size);
 
 /* A write is about to raise the kernel's size to `end`. Returns whether that would uncover padding. */
@@ -94,14 +95,15 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 /* A probe has found this size, without waiting for writes or truncations. */
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
 
-/* A READ of pages has found fewer bytes than it asked for. Returns 0: respond before unlocking. Errors: -EINTR: refuse it so. */
+/* A READ of pages has found fewer bytes than it requested. Returns 0: respond before unlocking. Errors: -EINTR: refuse
+ * the READ with that. */
 int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested, uint32_t got, uint64_t now_ns);
 
 /* ---- without a probe ---- */
 
 /* A call of this host gets its response, and then makes the kernel update the attributes. */
 void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns);
-/* We invalidate the attributes. */
+/* Notes that we invalidate the attributes. */
 void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns);
 
 bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns);
@@ -110,7 +112,8 @@ bool cvfs_eof_is_lowering(const struct cvfs_eof *e, uint64_t now_ns);
 
 /* Pauses the file for a READ. It can lower the size if it has arrived at the returned time or later. */
 uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_ns);
-/* Such a READ lowers the size to `end`. Read-ahead does so within our response, and has no handle here. Otherwise the pause goes on. */
+/* Such a READ lowers the size to `end`. Read-ahead does so within our response, and has no handle here. Otherwise the
+ * pause continues. */
 void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, uint32_t tid, uint32_t handle, uint64_t now_ns);
 /* This thread makes another call, or this handle is closed. So its READ has returned. */
 void cvfs_eof_returned(struct cvfs_eof *e, uint32_t caller);

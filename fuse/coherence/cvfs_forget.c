@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The queues and threads that invalidate the kernel's names, attributes and pages: see cvfs_forget.h. */
 #include <errno.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -16,21 +17,22 @@
 #define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
 #define READS_NS        NS_PER_S          /* well within a lease */
 
-/* The kernel does not say when it has taken a response. It has taken one of these, unless as many callers wait at once. */
+/* The kernel does not say when it has applied a response. It has applied one of this many, unless as many callers wait
+ * at once. */
 #define UNCACHED_RESPONSES 256
 
 struct work {
     struct list link;
     uint64_t inode, offset, number;
-    uint64_t queued_ns, partial_ns; /* partial: a drop that skips locked pages may begin */
-    uint64_t expires_ns;            /* of an entry. Without a name, the request only waits for that */
+    uint64_t queued_ns, partial_ns; /* partial_ns: when a drop that skips locked pages may begin */
+    uint64_t expires_ns;            /* of an entry. Without a name, the request only waits until then */
     bool begun;
     bool follows_access;          /* cvfs_access.h; it drops nothing */
-    bool only_waits;              /* for the end of a pause, without a drop */
-    bool lowers;                  /* the size, after the drop */
+    bool only_waits;              /* it waits for the end of a pause, and drops nothing */
+    bool lowers;                  /* it lowers the size after the drop */
     bool passed;                  /* a partial drop has left no old page readable */
-    struct cvfs_request *request; /* waits for it; may be NULL */
-    uint32_t name_bytes;          /* 0: pages */
+    struct cvfs_request *request; /* waits for this work; may be NULL */
+    uint32_t name_bytes;          /* 0: the work is about pages */
     char name[];
 };
 
@@ -44,7 +46,7 @@ static int relay(int fd, const struct iovec *iov, size_t count)
     return result;
 }
 
-/* ENOENT: the kernel does not have it. */
+/* -ENOENT: the kernel has not cached the inode or name. */
 static int notify_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
                          int relay_fd)
 {
@@ -79,7 +81,7 @@ static void notify_size(const struct cvfs *fs, uint64_t inode, uint64_t size, in
         log_debug("the kernel refused a size: %s", strerror(-r));
 }
 
-/* As cvfs_node_lock(), as soon as the file is not in that state. */
+/* As cvfs_node_lock(), but waits until is_so() is false for the file. */
 static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode,
                                     bool (*is_so)(const struct cvfs_eof *e, uint64_t now_ns))
 {
@@ -91,7 +93,7 @@ static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode
     }
 }
 
-/* Returns whether it has told the kernel a size. That leaves an empty page, for whose READ the kernel would make no second try. */
+/* Returns whether it has sent the kernel a size. That leaves an empty page, whose READ the kernel would not retry. */
 static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 {
     struct cvfs *fs = t->fs;
@@ -105,7 +107,7 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
     return true;
 }
 
-/* Returns whether a READ was answered with padding meanwhile. */
+/* Returns whether a READ got a response with padding meanwhile. */
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
@@ -124,7 +126,7 @@ static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t of
     return padded;
 }
 
-/* Its caller may keep the inode locked. */
+/* Returns whether a request waits for work on this inode. That request's caller may keep the inode locked. */
 static bool has_waiting_request(struct cvfs *fs, uint64_t inode)
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[LISTEN_PAGES];
@@ -174,7 +176,7 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         w->request->then(w->request);
 }
 
-/* Locked. With inode 0: the first idle one. */
+/* Under the queue's lock. With inode 0: the first idle thread. */
 static struct cvfs_forget_thread *thread_of(const struct cvfs_forget_queue *q, uint64_t inode)
 {
     for (unsigned i = 0; i < q->thread_count; i++)
@@ -183,7 +185,7 @@ static struct cvfs_forget_thread *thread_of(const struct cvfs_forget_queue *q, u
     return NULL;
 }
 
-/* Locked. */
+/* Under the queue's lock. Returns the first work whose inode no thread is working on. */
 static struct work *first_free(const struct cvfs_forget_queue *q)
 {
     list_for_each (e, &q->work) {
@@ -194,8 +196,8 @@ static struct work *first_free(const struct cvfs_forget_queue *q)
     return NULL;
 }
 
-/* Locked. */
-static void call_thread(const struct cvfs_forget_queue *q)
+/* Under the queue's lock. */
+static void wake_idle_thread(const struct cvfs_forget_queue *q)
 {
     struct cvfs_forget_thread *idle = thread_of(q, 0);
     if (idle && first_free(q))
@@ -208,7 +210,7 @@ static bool is_harmless(const struct work *w, uint64_t now)
     return w->name_bytes ? now >= w->expires_ns : w->passed;
 }
 
-/* Locked. */
+/* Under the queue's lock. */
 static void report_progress(struct cvfs_notify *s, const struct cvfs_forget_queue *q)
 {
     const struct list *e = q->work.next;
@@ -232,8 +234,8 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
     if (w) {
         w->begun = true;
         t->inode = w->inode;
-        if (!done || done->inode != w->inode) /* or nothing has become free, and the queue may be long */
-            call_thread(q);
+        if (!done || done->inode != w->inode) /* otherwise nothing has become free, and the queue may be long */
+            wake_idle_thread(q);
     }
     report_progress(&t->fs->notify, q);
     pthread_mutex_unlock(&q->lock);
@@ -283,7 +285,7 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
     return true;
 }
 
-/* Locked. */
+/* Under the queue's lock. */
 static void note_partial(struct cvfs_forget_queue *q, uint64_t inode, uint64_t passed, uint64_t next_ns)
 {
     list_for_each (e, &q->work) {
@@ -295,7 +297,7 @@ static void note_partial(struct cvfs_forget_queue *q, uint64_t inode, uint64_t p
     }
 }
 
-/* Locked. */
+/* Under the queue's lock. */
 static const struct work *first_slow(const struct cvfs_forget_queue *q, uint64_t now)
 {
     list_for_each (e, &q->work) {
@@ -307,7 +309,7 @@ static const struct work *first_slow(const struct cvfs_forget_queue *q, uint64_t
     return NULL;
 }
 
-/* The first of these threads looks often. The others stand in for it. */
+/* The first thread for partial drops polls often. The others stand in for it. */
 static void *run_partial(void *arg)
 {
     struct cvfs_forget_thread *t = arg;
@@ -333,8 +335,8 @@ static void *run_partial(void *arg)
     return NULL;
 }
 
-/* Locked. */
-static void call_partial(const struct cvfs_forget_queue *q)
+/* Under the queue's lock. */
+static void wake_partial_threads(const struct cvfs_forget_queue *q)
 {
     for (unsigned i = q->thread_count; i < q->thread_count + PARTIAL_THREADS; i++) {
         if (q->threads[i].is_parked)
@@ -345,7 +347,8 @@ static void call_partial(const struct cvfs_forget_queue *q)
 
 /* ---- callers ---- */
 
-/* Returns its number, or 0 when it is not done. Only names are left out for the bound: they run out by themselves. */
+/* Returns the work's number, or 0 if it is not queued. Only names are left out when the queue is full, since they
+ * expire by themselves. */
 static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name)
 {
     struct cvfs_forget_queue *q = &fs->notify.queues[name.n ? LISTEN_NAMES : LISTEN_PAGES];
@@ -362,9 +365,9 @@ static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name
         w->partial_ns = w->queued_ns + POLL_NS;
         list_push_back(&q->work, &w->link);
         if (!thread_of(q, w->inode))
-            call_thread(q);
+            wake_idle_thread(q);
         if (!name.n)
-            call_partial(q);
+            wake_partial_threads(q);
     } else {
         q->left_out_ns = max(q->left_out_ns, what->expires_ns);
     }

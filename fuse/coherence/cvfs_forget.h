@@ -20,7 +20,7 @@ struct cvfs_forget_thread {
     struct cvfs_forget_queue *queue;
     struct thread thread;
     const int *relay_fd;
-    uint64_t inode; /* that it works on; 0: it is idle. Under the queue's lock */
+    uint64_t inode; /* the inode that it works on; 0: it is idle. Under the queue's lock */
     bool is_parked; /* it waits for the next work without a timer. Under that lock */
 };
 
@@ -29,8 +29,8 @@ struct cvfs_forget_queue {
     unsigned thread_count;
     pthread_mutex_t lock;   /* guards all below */
     struct list work;       /* in order, until it is finished */
-    uint64_t queued, ended; /* so far */
-    uint64_t left_out_ns;   /* when the names expire that it had no space for */
+    uint64_t queued, ended; /* counts of work so far */
+    uint64_t left_out_ns;   /* when the names expire for which the queue had no space */
     bool stopping;
 };
 
@@ -39,24 +39,26 @@ void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thr
 
 /* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
-/* The attributes too. size: the new one, or CVFS_EOF_NONE if it is not known. */
+/* Drops pages and attributes. size: the new one, or CVFS_EOF_NONE if it is not known. */
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
-/* expires_ns: of its entry. If the queue is full, the number is one that never finishes. */
+/* expires_ns: when the name's entry expires. If the queue is full, the number is one that never finishes. */
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
-/* Whether the mount is read-only: see cvfs_access_follow(). */
+/* Queues a check of whether the mount is read-only: see cvfs_access_follow(). */
 uint64_t cvfs_forget_access(struct cvfs *fs);
-/* When the kernel's entry expires, if another host may have changed this name without the kernel's knowing. Otherwise a past time. */
+/* Returns when the kernel's entry expires, if another host may have changed this name without the kernel's knowing.
+ * Otherwise a past time. */
 uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, struct text name);
-/* then(r) follows at that time. */
+/* Runs then(r) at until_ns. */
 void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r));
 
 /* Does the kernel have this directory in memory? It then also forgets the directory's attributes. */
 bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t directory);
 
-/* The attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
+/* Invalidates the attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);
 
-/* The file is being opened, and the kernel may have an older size. It must be about to drop the file's pages. */
+/* For a file that is being opened, of which the kernel may have an older size. The kernel must be about to drop the
+ * file's pages. */
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size);
 
 /* Drop the pages of the request's inode from this offset on; then(r) follows. r must hold no page. */

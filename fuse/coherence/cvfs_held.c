@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that reports which directories the kernel holds: see cvfs_held.h. */
 #include "fuse/coherence/cvfs_held.h"
 
 #include "base/bytes.h"

@@ -17,5 +17,5 @@ struct cvfs_held {
 int cvfs_held_start(struct cvfs *fs);
 void cvfs_held_stop(struct cvfs *fs);
 
-/* The leader's last query has this stamp. Any thread. */
+/* Wakes the thread for the leader's last query, which has this stamp. Any thread. */
 void cvfs_held_wake(struct cvfs *fs, uint64_t stamp);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the pages that waiting requests keep locked: see cvfs_locked.h. */
 #include "fuse/coherence/cvfs_locked.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A hash table of inodes in shards, each with its lock. */
+/* The mount's table of inodes (cvfs_node.h): a hash table in shards, each with its lock. */
 #include "fuse/coherence/cvfs_node.h"
 
 #include <assert.h>
@@ -28,17 +28,17 @@ struct cvfs_node {
     uint64_t checked_ns;
     struct cvfs_eof *eof; /* while it has readers, unless it is read-only */
     uint64_t inode, version;
-    uint64_t readers_version; /* when the first of its present readers opened it */
+    uint64_t readers_version; /* the version when the first of its present readers opened it */
     uint32_t mode;            /* 0: it was never open */
     uint32_t opens, readers;
-    uint32_t both;   /* of the opens: for reading and writing, as a shared mapping needs it */
-    int32_t backing; /* while it is open and has chosen */
+    uint32_t both;   /* opens for both reading and writing, as a shared mapping needs */
+    int32_t backing; /* valid while it is open and has_chosen */
     bool has_chosen;
-    bool has_older_pages;     /* perhaps: no open of this version is known to have dropped them */
+    bool has_older_pages;     /* possibly: no open of this version is known to have dropped them */
     uint16_t life;            /* of a directory: how often it was removed here */
     bool is_back;             /* the kernel has seen a later life than the first */
-    uint8_t truncations;      /* of this host, that have no response yet */
-    uint16_t uncached;        /* of a directory: so many more answers with its attributes may not be cached */
+    uint8_t truncations;      /* by this host, without a response yet */
+    uint16_t uncached;        /* of a directory: this many more responses with its attributes may not be cached */
     uint32_t truncator;       /* the caller of the last truncation; 0: it is unknown, or there are several */
     uint64_t truncated_by_ns; /* see cvfs_node_truncated_by_ns() */
 };
@@ -97,7 +97,7 @@ static struct cvfs_node **find(struct cvfs_node_shard *s, uint64_t inode)
     return at;
 }
 
-/* Locked. A new row has size 0, and replaces the least recently used of its set. */
+/* Under the shard's lock. A new row has size 0, and replaces the least recently used of its set. */
 static uint64_t *size_max_of(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_size_row *set = &shard_of(n, inode)->sizes[(hash_u64(inode) >> 8) % n->size_sets * SIZE_WAYS];
@@ -115,7 +115,7 @@ static void grow(struct cvfs_node_shard *s)
     uint32_t count = s->bucket_count * 2;
     struct cvfs_node **old = s->buckets, **fresh = calloc(count, sizeof(struct cvfs_node *));
     if (!fresh)
-        return; /* longer chains, then */
+        return; /* the chains just get longer */
     uint32_t old_count = s->bucket_count;
     s->buckets = fresh;
     s->bucket_count = count;
@@ -293,7 +293,7 @@ uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown)
     return inode | life << CVFS_NODE_LIFE_SHIFT;
 }
 
-/* Locked. */
+/* Under the shard's lock. */
 static void set_uncached(struct cvfs_node_shard *s, struct cvfs_node *node, uint16_t responses)
 {
     s->uncached += responses != 0;
@@ -466,7 +466,8 @@ void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode)
     cvfs_node_unlock(n, inode);
 }
 
-/* A raise must not come after the truncation. One that takes long has raised the size, and waits for a page, perhaps for our answer. */
+/* Waits for a running raise, which must not come after the truncation. A raise that takes long has set the size
+ * already, and waits for a page, perhaps for our response. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique)
 {
     struct cvfs_node_shard *s = shard_of(n, inode);
@@ -486,7 +487,7 @@ void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique)
     cvfs_node_unlock(n, inode);
 }
 
-/* A SETATTR holds the inode's lock, so the one before it has returned. An OPEN with O_TRUNC takes no lock. */
+/* A SETATTR holds the inode's lock, so the previous one has returned. An OPEN with O_TRUNC takes no lock. */
 static bool overlaps_truncation(const struct cvfs_node *node, uint32_t caller)
 {
     const bool both_lock = !((node->truncator | caller) & CVFS_CALLER_OPENS);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is known of inodes that are open here, or were and the kernel still has them:
+ * The mount's table of inodes that are open here, or were open and are still cached by the kernel. It has:
  *
  *  - the version of the content at the last open: when it has not changed, the kernel keeps the pages it has;
  *  - where the kernel believes the file to end, while it is open for reading;
@@ -55,32 +55,35 @@ struct cvfs_nodes {
 int cvfs_nodes_init(struct cvfs_nodes *n);
 void cvfs_nodes_fini(struct cvfs_nodes *n);
 
-/* A file with these attributes was opened, with flags as of open(2). Sets *ret_keep when the kernel's pages are still good.
+/* Notes the open of a file with these attributes, with flags as for open(2). Sets *ret_keep when the kernel's pages are
+ * still valid.
  *
- * Not so for who reads a file with holes that somebody else may have mapped for writing: nobody tells us of a page that is
- * changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are not kept, the kernel writes
- * such ones back first. Errors: -ENOMEM. Any thread, like all below. */
+ * They are not kept for a reader of a file with holes that somebody else may have mapped for writing. Nobody tells us
+ * of a page that is changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are
+ * not kept, the kernel first writes such ones back. Errors: -ENOMEM. Any thread, like all below. */
 int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
 /* A request has come for a descriptor that was opened at this version, so the kernel has dropped the older pages. Until then each open
  * drops them: a second program could read them before the first has woken up. */
 void cvfs_node_opened(struct cvfs_nodes *n, uint64_t inode, uint64_t version);
-/* A worker has given the first byte of this open inode; and when it last did that, or 0. */
+/* Set and get when a worker last delivered the first byte of this open inode; 0: never. */
 void cvfs_node_set_checked(struct cvfs_nodes *n, uint64_t inode, uint64_t now_ns);
 uint64_t cvfs_node_checked_ns(struct cvfs_nodes *n, uint64_t inode);
 /* Returns the backing id that nobody uses any more, or 0. */
 int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags);
 
-/* The kernel wants all opens of an inode to have the same backing id, or none (0). The first to offer one decides. Returns the decision. */
+/* The kernel requires all opens of an inode to have the same backing id, or none (0). The first offer decides. Returns
+ * the decision. */
 int32_t cvfs_node_choose(struct cvfs_nodes *n, uint64_t inode, int32_t backing, bool overrule);
 bool cvfs_node_is_passed(struct cvfs_nodes *n, uint64_t inode);
 
 /* The kernel is about to mark this directory as dead. */
 void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
 
-/* The inode with its life. shown: the kernel gets this id in an entry. */
+/* Returns the node id: the inode with its life. shown: the kernel gets this id in an entry. */
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
-/* The kernel may not cache the attributes of this directory from so many answers (cvfs_notify.h). shown: count one of them. */
+/* The kernel may not cache this directory's attributes from the next `responses` responses (cvfs_notify.h). shown:
+ * count one of them. */
 void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t responses);
 bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
@@ -99,16 +102,16 @@ void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
 /* This caller makes another request, so its truncation or read has returned. */
 void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
 
-/* A write went around the kernel's pages. True: a reader has the inode open. The next one to open it drops the pages anyway. */
+/* A write has bypassed the kernel's pages. True: a reader has the inode open. The next open drops the pages anyway. */
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
 
 /* The mode of an inode was changed. */
 void cvfs_node_note_mode(struct cvfs_nodes *n, const struct curvine_attr *attr);
 
-/* The mode as last seen of an open inode; 0: not open. */
+/* The last known mode of an open inode; 0: not open. */
 uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 
-/* The end of a file that is open for reading, or NULL. Unlock in either case. */
+/* Locks the inode's shard. Returns the cvfs_eof of a file that is open for reading, or NULL. Unlock in either case. */
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Hears what other hosts have changed, and decides what the kernel must forget.
+ * Receives the notices of other hosts' changes, and decides what the kernel must forget.
  *
- * The kernel ignores attributes that an invalidation has overtaken, and then checks the caller against the permissions that it had before.
- * So a directory is uncached while the kernel may lack its permissions: answers forbid caching its attributes, and changes of its
- * times need no invalidation. That begins with a NOTICE_INODE that has the name ".". It also holds for the root of a new mount.
+ * The kernel ignores attributes that an invalidation has overtaken, and then checks the caller against the permissions
+ * that it had before. So a directory is uncached while the kernel may lack its permissions: responses forbid caching
+ * its attributes, and changes of its times need no invalidation. That begins with a NOTICE_INODE that has the name ".".
+ * It also holds for the root of a new mount.
  */
 #pragma once
 
@@ -32,8 +33,8 @@ void cvfs_notify_fini(struct cvfs *fs);
  * Close-to-open must hold without a lease, too: if the file has just changed, the kernel may have an old size. Returns whether it has changed. */
 bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 
-/* May another host's change of this inode have been announced since then? */
+/* May a notice of another host's change of this inode have come since since_ns? */
 bool cvfs_notify_received_since(struct cvfs *fs, uint64_t inode, uint64_t since_ns);
 
-/* The kernel gets these attributes, which were asked for at that time. May it cache them? */
+/* May the kernel cache these attributes, which were requested at requested_ns? */
 bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns);

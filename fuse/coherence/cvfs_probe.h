@@ -5,8 +5,9 @@
  * For the same reason a probe would keep the daemon's container from ending. So the supervisor starts it, from its own program.
  * The daemon starts one itself only if the supervisor does not, as one of version 0.5, or if that probe may not enter the mount.
  *
- * The daemon sends a relay (supervisor/cvfs_relay.h) one packet: CVFS_PROBE_ORDER and the mount point, with the descriptors below.
- * A supervisor meets every later daemon. So another form of question or answer needs another CVFS_PROBE_ORDER.
+ * The daemon sends a relay (supervisor/cvfs_relay.h) one packet: CVFS_PROBE_ORDER and the mount point, with the
+ * descriptors below. A supervisor meets every later daemon. So another form of query or response needs another
+ * CVFS_PROBE_ORDER.
  */
 #pragma once
 
@@ -14,7 +15,7 @@
 #include <stdint.h>
 
 #define CVFS_PROBE_PROGRAM "cv-probe"
-#define CVFS_PROBE_XATTR   "curvine.probe" /* it tries to remove this, and the daemon refuses */
+#define CVFS_PROBE_XATTR   "curvine.probe" /* the probe tries to remove this attribute, and the daemon refuses */
 #define CVFS_PROBE_NAME    256             /* bytes: one more than a file's name can have */
 #define CVFS_PROBE_ORDER   "probe 1 "      /* as a fuse_out_header, it is invalid */
 
@@ -23,11 +24,11 @@ enum { CVFS_PROBE_SOCKET, CVFS_PROBE_ROOT, CVFS_PROBE_FDS };
 
 struct cvfs_probe {
     int relay_fd; /* 0: there is no supervisor */
-    int fd;       /* -1: it has not started. It ends when this is closed */
+    int fd;       /* the probe's socket; -1: not started. The probe ends when this is closed */
     bool is_own, has_responded;
-    bool is_refused; /* by the supervisor: the daemon starts the next one */
-    bool is_busy;    /* with a question that has timed out */
-    uint64_t inode;  /* of that question. The caller sets it */
+    bool is_refused; /* the supervisor's probe was refused, so the daemon starts the next one */
+    bool is_busy;    /* with a query that has timed out */
+    uint64_t inode;  /* of that query. The caller sets it */
 };
 
 struct cvfs_probe_question {

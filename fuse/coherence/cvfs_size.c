@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The threads that run probes, and the rules for short READs: see cvfs_size.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -10,8 +11,8 @@
 #include "fuse/cvfs_internal.h"
 #include "fuse/cvfs_mount.h"
 
-#define FOR_READS 0 /* a thread of their own: the other probes may wait for the pages of a READ */
-#define TRIES     8 /* each further change can make the kernel ignore one */
+#define FOR_READS 0 /* READs have their own thread: the other probes may wait for the pages of a READ */
+#define TRIES     8 /* each further change can make the kernel ignore one probe */
 #define POLL_NS   (5 * NS_PER_MS)
 #define WAIT_NS   NS_PER_S /* well within a lease */
 
@@ -19,10 +20,10 @@ struct job {
     struct list link;
     uint64_t inode;
     bool *done;                   /* of a thread that waits, or NULL */
-    struct cvfs_request *request; /* waits for it; may be NULL */
+    struct cvfs_request *request; /* waits for this job; may be NULL */
 };
 
-/* Returns the question's inode, or 0. */
+/* Returns the inode of the probe with this name, or 0. The name is then used up. */
 static uint64_t take_name(struct cvfs_sizes *s, const char *name)
 {
     uint64_t inode = 0;
@@ -36,7 +37,7 @@ static uint64_t take_name(struct cvfs_sizes *s, const char *name)
     return inode;
 }
 
-/* The invalidation makes the kernel ignore this look-up's attributes, and all that it has asked for before. */
+/* The invalidation makes the kernel ignore this lookup's attributes, and all that it has requested before. */
 uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
 {
     const uint64_t inode = take_name(&fs->sizes, name);
@@ -62,7 +63,7 @@ static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
     return false;
 }
 
-/* Locked. */
+/* Under sizes.lock. */
 static bool may_probe(const struct cvfs_size_thread *t)
 {
     const struct cvfs_sizes *s = &t->fs->sizes;
@@ -81,7 +82,7 @@ static int64_t probe_size(struct cvfs_size_thread *t, struct cvfs_probe *probes,
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
     int64_t size = -EBUSY;
-    if (refreshes && waits_for(probes, t->inode)) /* a second one would wait too, and other files need it */
+    if (refreshes && waits_for(probes, t->inode)) /* a second probe would wait too, and other files need it */
         return size;
     for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
         snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
@@ -108,8 +109,8 @@ bool cvfs_size_is_unreachable(const struct cvfs *fs)
     return fs->sizes.has_failed || !has_path(fs);
 }
 
-/* Does its caller hold the lock of the file, or that of the root? */
-static bool locks(const struct fuse_in_header *in, uint64_t inode)
+/* Does the caller of this request hold the lock of the file, or that of the root? */
+static bool caller_holds_lock(const struct fuse_in_header *in, uint64_t inode)
 {
     switch (in->opcode) {
     case FUSE_OPEN: return in->nodeid == inode && ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
@@ -142,7 +143,7 @@ static bool has_slow_request(struct cvfs *fs, uint64_t inode)
         const uint64_t unique = r->unique;
         if (!unique || !cvfs_request_ref_unique(r, unique))
             continue;
-        found = r->start_ns <= time_ns && locks(r->in, inode);
+        found = r->start_ns <= time_ns && caller_holds_lock(r->in, inode);
         cvfs_request_unref(r);
     }
     return found;
@@ -165,7 +166,7 @@ static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool
 }
 
 /* Returns whether the kernel has ignored the new size. */
-static bool lower(struct cvfs_size_thread *t, struct cvfs_probe *probes)
+static bool lower_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 {
     struct cvfs_nodes *nodes = &t->fs->nodes;
     struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
@@ -197,7 +198,7 @@ static uint64_t end_of(const struct cvfs_request *r)
     return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
 }
 
-/* A READ that ends below the file's present size is merely outdated. A truncation under way sets the size by itself.
+/* A READ that ends below the file's present size is merely outdated. A running truncation sets the size by itself.
  * Another host's change waits for a running drop, which may wait for the READ. */
 static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
 {
@@ -230,7 +231,7 @@ bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
            must_lower(r, e);
 }
 
-/* Unlike lower(), it does not wait for the file's lock, whose holder may wait for the READ's pages. */
+/* Unlike lower_size(), this does not wait for the file's lock, whose holder may wait for the READ's pages. */
 static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 {
     struct cvfs_nodes *nodes = &t->fs->nodes;
@@ -249,7 +250,7 @@ static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
     cvfs_node_unlock(nodes, t->inode);
 }
 
-/* Returns whether the READ has to wait on. */
+/* Returns whether the READ has to keep waiting. */
 static bool holds_read(struct cvfs_request *r)
 {
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->handle->inode);
@@ -294,11 +295,11 @@ static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const 
 {
     if (t == &t->fs->sizes.threads[FOR_READS])
         return delay_read(t, probes, j->request);
-    for (int i = 0; i < TRIES && lower(t, probes); i++)
+    for (int i = 0; i < TRIES && lower_size(t, probes); i++)
         ;
 }
 
-/* Locked. With inode 0: the first idle one. */
+/* Under sizes.lock. With inode 0: the first idle thread. */
 static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
 {
     for (size_t i = FOR_READS + 1; i < CVFS_PROBES; i++)
@@ -307,7 +308,7 @@ static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
     return NULL;
 }
 
-/* Locked. */
+/* Under sizes.lock. */
 static struct job *first_free(struct cvfs_sizes *s)
 {
     list_for_each (e, &s->jobs)
@@ -318,14 +319,14 @@ static struct job *first_free(struct cvfs_sizes *s)
 
 static void *run(void *arg);
 
-/* Locked. Most mounts never need a thread. */
+/* Under sizes.lock. Starts the thread on first use, since most mounts never need it. */
 static bool is_started(struct cvfs_size_thread *t)
 {
     return t->thread.running || thread_start(&t->thread, "probe", run, t) == 0;
 }
 
-/* Locked. */
-static void call_thread(struct cvfs_sizes *s)
+/* Under sizes.lock. */
+static void wake_idle_thread(struct cvfs_sizes *s)
 {
     struct cvfs_size_thread *t = thread_of(s, 0);
     if (t && first_free(s) && is_started(t))
@@ -353,7 +354,7 @@ static struct job *next_job(struct cvfs_size_thread *t, struct job *done)
     if (j) {
         list_remove(&j->link);
         t->inode = j->inode;
-        call_thread(s);
+        wake_idle_thread(s);
     }
     pthread_mutex_unlock(&s->lock);
     free(done);
@@ -376,8 +377,9 @@ static void *run(void *arg)
 
 /* ---- callers ---- */
 
-/* Locked. A job that has not begun also serves later changes of its file. So a slow probe cannot make the queue grow. */
-static struct job *join(struct cvfs_sizes *s, const struct job *what)
+/* Under sizes.lock. A job that has not begun also serves later changes of its file. So a slow probe cannot make the
+ * queue grow. */
+static struct job *join_queued_job(struct cvfs_sizes *s, const struct job *what)
 {
     list_for_each (e, &s->jobs) {
         struct job *j = list_entry(e, struct job, link);
@@ -396,7 +398,7 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
     struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
     pthread_mutex_lock(&s->lock);
     const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
-    struct job *j = r ? NULL : join(s, what);
+    struct job *j = r ? NULL : join_queued_job(s, what);
     if (!j && may_probe(first) && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
         *j = *what;
         s->requests += r != NULL;
@@ -404,7 +406,7 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
         list_push_back(is_read ? &s->reads : &s->jobs, &j->link);
         if (is_read)
             thread_wake(&first->thread);
-        call_thread(s);
+        wake_idle_thread(s);
     }
     pthread_mutex_unlock(&s->lock);
     return j;
@@ -459,7 +461,7 @@ void cvfs_sizes_init(struct cvfs *fs)
         fs->sizes.threads[i].fs = fs;
 }
 
-/* Locked. Is there a job of a kind that may no longer start? */
+/* Under sizes.lock. Is there a job of a kind that may no longer start? */
 static bool is_probing(const struct cvfs_sizes *s)
 {
     uint32_t for_reads = s->threads[FOR_READS].inode != 0;

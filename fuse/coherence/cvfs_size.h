@@ -13,7 +13,7 @@
 #include "base/thread.h"
 #include "fuse/coherence/cvfs_probe.h"
 
-#define CVFS_PROBES 4 /* threads, and processes of each: one that waits for a lock cannot be stopped */
+#define CVFS_PROBES 4 /* threads, and processes for each: a probe that waits for a lock cannot be stopped */
 
 struct cvfs;
 struct cvfs_eof;
@@ -26,22 +26,23 @@ struct cvfs_sizes {
     bool is_old_kernel;      /* before Linux 5.16: it rarely follows a short READ, and reads the page behind the end */
     _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
     _Atomic bool has_failed; /* the last probe has not reached the mount */
-    _Atomic bool has_warned; /* of that */
+    _Atomic bool has_warned; /* that failure was logged */
     pthread_mutex_t lock;    /* guards all below */
     pthread_cond_t finished;
     struct list jobs, reads;
-    uint32_t unfinished, requests; /* jobs; those for which a request waits */
+    uint32_t unfinished, requests; /* all jobs; those for which a request waits */
     enum cvfs_probing probing;
     struct cvfs_size_thread {
         struct cvfs *fs;
         struct thread thread;
-        uint64_t inode; /* that it works on; 0: it is idle */
+        uint64_t inode; /* the inode that it works on; 0: it is idle */
         struct cvfs_probe_question question;
     } threads[CVFS_PROBES];
 };
 
 void cvfs_sizes_init(struct cvfs *fs);
-/* Waits for the running probes, and starts only these. An own probe that waited for the next daemon could keep our container from ending. */
+/* Waits for the running probes, and from now on starts only those that `probing` allows. A probe of our own that waited
+ * for the next daemon could keep our container from ending. */
 void cvfs_sizes_pause(struct cvfs *fs, enum cvfs_probing probing);
 void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
 
@@ -53,11 +54,11 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
 
 /* These two need the node's lock. The READ has found r->scratch bytes, fewer than it has requested. */
 bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e);
-/* Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse it so. */
+/* Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse the READ with that. */
 int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e);
 
-/* Waits for up to a second. It gives up earlier if a request that may wait for the caller holds the probe up.
- * is_awaited() says so of requests that wait for a drop. */
+/* Lowers the size, and waits for that up to a second. It gives up earlier if the probe is held up by a request that may
+ * wait for the caller. is_awaited() says whether a request waits for a drop. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
 
 bool cvfs_size_is_unreachable(const struct cvfs *fs); /* as far as we know */
