@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * In whose name a request goes to the master. The kernel has checked its permissions, and knows more than the master does:
- * capabilities, user namespaces, id maps, and the groups of processes that we cannot see. So we say that it has, if the master heeds
- * that. The user then only matters for owners, set-id bits, the trash and the records of who did what.
+ * Determines the user in whose name a request goes to the master. The kernel has checked the request's permissions, and
+ * knows more than the master does: capabilities, user namespaces, id maps, and the groups of processes that we cannot
+ * see. So we tell the master that the kernel has checked, if it accepts that. The user then only matters for owners,
+ * set-id bits, the trash and the records of who did what.
  */
 #include <fcntl.h>
 
@@ -12,7 +13,8 @@
 #define FATTR_CLEARS_SETID (1u << 11) /* FATTR_KILL_SUIDGID */
 #define OPEN_CLEARS_SETID  1u         /* FUSE_OPEN_KILL_SUIDGID, in the second word of fuse_open_in */
 
-/* A process may have changed its user a moment ago. For these requests it does no harm to miss that. */
+/* Returns whether cached ids will do. A process may have changed its user a moment ago, but for most requests missing
+ * that is harmless. */
 static bool may_be_earlier_user(const struct cvfs_request *r)
 {
     switch (r->in->opcode) {

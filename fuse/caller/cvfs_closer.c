@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Classifies each FLUSH and FSYNC by the process that sends it: see cvfs_closer.h. */
 #include "fuse/caller/cvfs_closer.h"
 
 #include <dirent.h>
@@ -26,7 +27,7 @@ static bool is_other_process(uint32_t thread, uint32_t earlier)
     return access(path, F_OK) == 0;
 }
 
-/* The writing thread may end before the next FLUSH, so we look at it now. */
+/* The writing thread may end before the next FLUSH, so we identify its process now. */
 void cvfs_closer_write(struct cvfs_closer *c, uint32_t thread, enum cvfs_write_kind kind, uint64_t end)
 {
     const bool by_mapping = kind == CVFS_WRITES_MAPPING;
@@ -54,7 +55,7 @@ static const char *read_about(uint32_t thread, const char *file, char *out, size
     return out;
 }
 
-/* With this flag, FUSE sends us no request. fdinfo names the inode only from Linux 5.14. */
+/* With AT_STATX_DONT_SYNC, FUSE sends us no request. fdinfo names the inode only from Linux 5.14. */
 static bool is_descriptor_of(uint32_t thread, const char *number, uint64_t inode)
 {
     char path[48];
@@ -64,7 +65,7 @@ static bool is_descriptor_of(uint32_t thread, const char *number, uint64_t inode
 }
 
 #define ANY_POSITION    UINT64_MAX
-#define GENERATIONS_MAX 3 /* of child processes that are searched for a descriptor */
+#define GENERATIONS_MAX 3 /* levels of child processes that are searched for a descriptor */
 
 static uint64_t number_after(const char *text, const char *label, int base)
 {
@@ -94,7 +95,8 @@ static int has_descriptor(uint32_t thread, uint64_t inode, uint64_t position)
     return found;
 }
 
-/* A shell keeps a copy of the descriptor, and a launcher has given one to its child. True if we cannot tell. */
+/* May the process or a child still have a writing descriptor? A shell keeps a copy, and a launcher has given one to its
+ * child. True if we cannot tell. */
 static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
 {
     char children[1024], file[48];
@@ -110,7 +112,8 @@ static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
     return false;
 }
 
-/* To stretch a file finishes it as little as a truncation does. But with --rw, the program's last close has to wait for the store. */
+/* A STRETCH write does not finalize a file, just as a truncation does not. But with --rw, the program's last close has
+ * to wait for the store. */
 uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inode)
 {
     c->unflushed = false;
@@ -120,7 +123,8 @@ uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inod
     c->closed = true;
     const uint64_t size = atomic_exchange(&c->stretched_to, 0);
     if (size &&
-        (!c->follows_writers || has_descriptor(thread, inode, size) > 0)) /* Python keeps one for each mapping */
+        /* Python keeps a descriptor for each mapping. */
+        (!c->follows_writers || has_descriptor(thread, inode, size) > 0))
         return CLIENT_FLUSH_BY_OTHER;
     c->mapped = false;
     if (c->follows_writers && c->truncated && !c->has_written && !may_stay_open(thread, inode, 0))

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the ids and groups of a process from /proc, and caches them: see cvfs_groups.h. */
 #include "fuse/caller/cvfs_groups.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #include "base/file.h"
 #include "base/hash.h"
 
-#define FIRST_PID_NAMESPACE 0xeffffffcu /* its inode: PROC_PID_INIT_INO */
+#define FIRST_PID_NAMESPACE 0xeffffffcu /* the inode of the initial pid namespace: PROC_PID_INIT_INO */
 
 void cvfs_groups_init(struct cvfs_groups *g)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Supplementary groups of the process that asks. The kernel's requests carry uid and gid only; the rest is read from
- * /proc/PID/status and kept for a second. A process that changes its groups is seen with the old ones until then.
- * On a mount that allows id maps, most requests lack uid and gid, too.
+ * Supplementary groups of the calling process. The kernel's requests carry uid and gid only; the rest is read from
+ * /proc/PID/status and kept for a second. A process that changes its groups is seen with the old ones until then. On a
+ * mount that allows id maps, most requests lack uid and gid, too.
  */
 #pragma once
 
@@ -28,8 +28,8 @@ struct cvfs_groups {
 void cvfs_groups_init(struct cvfs_groups *g);
 void cvfs_groups_fini(struct cvfs_groups *g);
 
-/* Any thread. Fills up to CVFS_GROUPS_EACH ids and returns how many; none when the process is not to be seen.
- * If *uid is CVFS_NO_ID, it and *gid become those that the process uses for files, or CVFS_NOBODY. anew: not from the cache. */
+/* Any thread. Fills in up to CVFS_GROUPS_EACH ids and returns how many; none if the process is not visible. If *uid is
+ * CVFS_NO_ID, it and *gid become the ids that the process uses for files, or CVFS_NOBODY. anew: bypass the cache. */
 uint32_t cvfs_groups_of(struct cvfs_groups *g, uint32_t pid, uint32_t *uid, uint32_t *gid, bool anew, uint32_t *out);
 
 /* Are all processes of the host in our /proc, under the numbers that the kernel tells us? */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The probe process, and the daemon's side of its socket: see cvfs_probe.h. */
 #include "fuse/coherence/cvfs_probe.h"
 
 #include <errno.h>
@@ -56,14 +57,14 @@ static int make_timer(timer_t *ret)
     return timer_create(CLOCK_MONOTONIC, &event, ret) < 0 ? -errno : 0;
 }
 
-/* 0: never. */
+/* period_ms 0: never. */
 static void interrupt_each(timer_t timer, uint64_t period_ms)
 {
     const struct timespec period = ns_to_timespec(period_ms * NS_PER_MS);
     timer_settime(timer, 0, &(struct itimerspec){period, period}, NULL);
 }
 
-/* It forks, so that its parent need never wait for its end. Its first descriptors are those of the order. */
+/* The probe forks, so that its parent need never wait for its end. Its first descriptors are those of the order. */
 int cvfs_probe_main(const char *point)
 {
     struct cvfs_probe_question q;
@@ -102,8 +103,9 @@ int cvfs_probe_spawn(char *point, const int fds[CVFS_PROBE_FDS])
     return -r;
 }
 
-/* A supervisor that starts no probe closes its socket. One of version 0.5 also answers on the relay, which we do not read. */
-static int order(int relay_fd, char *point, const int fds[CVFS_PROBE_FDS])
+/* Asks the supervisor to start a probe. One that starts none closes the probe's socket. One of version 0.5 also
+ * responds on the relay, which we do not read. */
+static int order_from_supervisor(int relay_fd, char *point, const int fds[CVFS_PROBE_FDS])
 {
     static char word[] = CVFS_PROBE_ORDER;
     enum { FD_BYTES = CVFS_PROBE_FDS * sizeof(int) };
@@ -128,7 +130,7 @@ static int start(struct cvfs_probe *p, char *point)
         return -errno;
     int ours cleanup(closep) = ends[0], theirs cleanup(closep) = ends[1];
     const int fds[] = {[CVFS_PROBE_SOCKET] = theirs, [CVFS_PROBE_ROOT] = root};
-    const bool is_own = !p->relay_fd || p->is_refused || order(p->relay_fd, point, fds) < 0;
+    const bool is_own = !p->relay_fd || p->is_refused || order_from_supervisor(p->relay_fd, point, fds) < 0;
     const int r = is_own ? cvfs_probe_spawn(point, fds) : 0;
     if (r == 0)
         *p = (struct cvfs_probe){.relay_fd = p->relay_fd, .fd = take_fd(ours), .is_own = is_own};
