@@ -16,7 +16,7 @@
 #include "fuse/directory/cvfs_dir.h"
 #include "fuse/ops/cvfs_copy.h"
 
-#define LET_GO_MS       1000 /* the kernel's last requests after unmounting */
+#define LET_GO_MS       1000 /* for the kernel's last requests after unmounting */
 #define LAST_CHANGES_MS 5000 /* then cvfs_finish.h takes over */
 #define RELEASES_MAX    1024u
 
@@ -84,7 +84,7 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     cvfs_ahead_init(&fs->ahead);
     cvfs_sizes_init(fs);
     int r = cvfs_nodes_init(&fs->nodes);
-    int plain = cvfs_plain_init(&fs->plain), channel = cvfs_channel_init(fs); /* all, so that all can be freed */
+    int plain = cvfs_plain_init(&fs->plain), channel = cvfs_channel_init(fs); /* both run, so that both can be freed */
     r = r ? r : plain ? plain : channel;
     if (r == 0 && config->metrics)
         r = metrics_set_gauges(config->metrics, &cvfs_metric_set, fill_gauges, fs);
@@ -99,7 +99,7 @@ static uint32_t shown_ms(const struct cvfs_options *o)
     return (uint32_t)max(o->entry_timeout_ms, o->attr_timeout_ms);
 }
 
-/* All but the channel. */
+/* Starts everything but the channel. */
 static int start_parts(struct cvfs *fs)
 {
     bool claims = cvfs_option_delegations(fs->options);
@@ -188,8 +188,8 @@ static void release_end(struct cvfs *fs, struct release *r)
     cvfs_row_close(fs, r->number);
 }
 
-/* What is still open is released, so that what was written to it is kept. Many at once: without a cluster, each waits
- * for its deadline. */
+/* Releases all files that are still open, so that what was written to them is kept. Many at once, since without a
+ * cluster each waits for its deadline. */
 static void release_all(struct cvfs *fs)
 {
     struct release *many cleanup(freep) = calloc(RELEASES_MAX, sizeof(*many));

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The descriptor of /dev/fuse. Each thread reads it into a free slot and dispatches the request. The slots lie in the state file, so a
- * successor finds a request as soon as the kernel has copied it. The threads use no clones: the kernel ends a clone's requests with it.
+ * The threads that read /dev/fuse. Each reads a request into a free slot and dispatches it. The slots lie in the state
+ * file, so a successor finds a request as soon as the kernel has copied it. The threads use no clones: the kernel ends
+ * a clone's requests with it.
  *
  * Without a free slot, or without memory for one (cvfs_request.c), nobody reads, and the kernel holds callers back.
  */
@@ -25,8 +26,8 @@
 
 /* ---- threads ----------------------------------------------------------------------------------------------------------- */
 
-/* Nothing more will come. */
-static void over(struct cvfs *fs, int error)
+/* Notes that the kernel will send nothing more. */
+static void connection_ended(struct cvfs *fs, int error)
 {
     if (!atomic_exchange(&fs->channel.over, true) && !atomic_load(&fs->channel.stopping) && fs->config.ended)
         fs->config.ended(fs->config.arg, error);
@@ -34,7 +35,7 @@ static void over(struct cvfs *fs, int error)
 
 static void dispatch(struct cvfs_request *r, size_t n)
 {
-    atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* the operation's */
+    atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* the operation's reference */
     cvfs_dispatch(r, n);
     cvfs_request_settle(r, n);
 }
@@ -76,7 +77,7 @@ static bool serve(struct cvfs_thread *t)
         cvfs_request_unref(r);
         if (error == -EINTR || error == -EAGAIN || error == -ENOENT) /* ENOENT: it was aborted while being read */
             return !atomic_load(&fs->channel.stopping);
-        over(fs, error == -ENODEV ? 0 : error);
+        connection_ended(fs, error == -ENODEV ? 0 : error);
         return false;
     }
     if (n > BULK_BYTES) {
@@ -120,7 +121,7 @@ static void on_kick(int signal)
 
 static uint32_t thread_count(const struct cvfs *fs)
 {
-    /* Each takes a whole slot's memory while it waits for a request. */
+    /* Each thread takes a whole slot's memory while it waits for a request. */
     const uint64_t fit = max(fs->channel.budget_bytes / fs->channel.slot_bytes / 4, UINT64_C(8));
     const uint32_t n = fs->options->threads ?: (uint32_t)min((uint64_t)host_defaults()->fuse_threads, fit);
     return min(min(n, max(fs->channel.request_count / 2, 1u)), (uint32_t)CVFS_THREADS_MAX);
@@ -142,7 +143,7 @@ int cvfs_channel_start(struct cvfs *fs)
         int r = thread_spawn(name, 0, thread_main, t, &t->thread);
         if (r < 0) {
             if (i > 0)
-                break; /* fewer, then */
+                break; /* continue with fewer threads */
             return log_error(r, "start a thread");
         }
         t->started = true;

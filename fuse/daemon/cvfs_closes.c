@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds out when all closes up to some moment have been served. The last close(2) of a file queues a RELEASE and does
- * not wait for it (fuse_file_release() in Linux). A pass follows the way of such a request, and so cannot miss it:
+ * not wait for it (fuse_file_release() in Linux). A pass follows the path of such a request, and so cannot miss it:
  *
  *      the kernel      its queue is empty. It holds more back only while it has max_background requests under way
  *      the threads     each has dispatched what it was reading then
- *      the slots       the requests for files with locks have been answered
+ *      the slots       the requests for files with locks have their responses
  *
- * While read-ahead or a mapping's write uses the file, the kernel queues the RELEASE only with our answer to that. So
+ * While read-ahead or a mapping's write uses the file, the kernel queues the RELEASE only with our response to that. So
  * it takes two passes. All runs on the library's thread.
  */
 #include <poll.h>
@@ -42,7 +42,7 @@ static uint32_t count_requests(struct cvfs_channel *c, bool (*counts)(const stru
     return n;
 }
 
-/* This and the next make `background` an upper bound of such requests at the moment of the poll. */
+/* This function and the next make `background` an upper bound of the background requests at the moment of the poll. */
 static bool kernel_is_empty(struct cvfs *fs)
 {
     struct cvfs_closes *s = &fs->closes;

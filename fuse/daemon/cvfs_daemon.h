@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The daemon of a mount. Each line calls those below it.
+ * The daemon of a mount. Each file calls only those below it.
  *
  *      cvfs_link.c       its link to the supervisor           cvfs_finish.c     the last changes of a mount that has ended
  *      cvfs_report.c     counters for cv stats
@@ -18,19 +18,19 @@
 
 int cvfs_channel_init(struct cvfs *fs);
 int cvfs_channel_start(struct cvfs *fs);
-void cvfs_channel_halt(struct cvfs *fs); /* threads end */
-void cvfs_channel_stop(struct cvfs *fs); /* threads end, then every request has been answered */
+void cvfs_channel_halt(struct cvfs *fs); /* ends the threads */
+void cvfs_channel_stop(struct cvfs *fs); /* the same, and waits until every request has a response */
 void cvfs_channel_fini(struct cvfs *fs);
-/* Its read(2) returns. It must have had a turn, and may have ended. */
+/* Interrupts the thread's read(2). The thread must have begun to run, and may have ended. */
 void cvfs_channel_kick(const struct cvfs_thread *t);
 /* A request of n bytes is in the slot: dispatch it, and drop the caller's reference. */
 void cvfs_channel_serve(struct cvfs_request *r, size_t n);
 
 /* ---- cvfs_resume.c ------------------------------------------------------------------------------------------------- */
 
-/* Rebuild what the predecessor had. Its unanswered requests go to *pending. Errors: -ENOMEM. */
+/* Rebuilds the predecessor's state. Its requests without a response go to *pending. Errors: -ENOMEM. */
 int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending);
-/* Serve those, and have the kernel forget what may have changed meanwhile. */
+/* Serves those requests, and has the kernel forget what may have changed meanwhile. */
 void cvfs_repeat(struct cvfs *fs, struct list *pending);
 
 /* ---- cvfs_closes.c ---- */
@@ -40,9 +40,10 @@ void cvfs_closes_stop(struct cvfs *fs);
 
 /* ---- cvfs_init.c --------------------------------------------------------------------------------------------------- */
 
-/* So many requests the kernel sends at once for which no program waits. */
+/* How many background requests, for which no program waits, the kernel may send at once. */
 uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_max);
-/* What to answer. possible: CVFS_CITES_KERNEL and CVFS_ALLOW_IDMAP, as far as cluster and host allow them. Errors: -EPROTO. */
+/* Composes the response to FUSE_INIT. possible: CVFS_CITES_KERNEL and CVFS_ALLOW_IDMAP, as far as cluster and host
+ * allow them. Errors: -EPROTO. */
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
                    uint64_t possible, struct cvfs_init_out *out, uint64_t *ret_features);
-int cvfs_init_respond(struct cvfs *fs); /* wait for FUSE_INIT and answer it */
+int cvfs_init_respond(struct cvfs *fs); /* waits for FUSE_INIT and responds */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends the last changes of a mount that has ended: see cvfs_finish.h. */
 #include "fuse/daemon/cvfs_finish.h"
 
 #include <string.h>
@@ -31,7 +32,7 @@ static int send_some(struct curvine *cv, struct change_log *log, uint64_t *sent)
     return a.ended != 0;
 }
 
-/* Without changes to tell, one try is enough: the session also ends by itself. */
+/* Without changes to send, one try is enough: the session also ends by itself. */
 static uint64_t send_all(struct cvfs_state *state)
 {
     struct change_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);

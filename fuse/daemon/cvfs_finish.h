@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The last job for a mount that has ended: tell the rest of its log of own directories, and end its session. So nothing is lost that was
- * answered, and other hosts get its directories and locks at once.
+ * The last job for a mount that has ended: send the rest of its log of delegated changes, and end its session. So no
+ * acknowledged change is lost, and other hosts get its directories and locks at once.
  */
 #pragma once
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * FUSE_INIT. What we use is an allow-list: a feature the kernel offers and we do not know stays off. Left off on purpose:
- * WRITEBACK_CACHE (it excludes passthrough, and sizes would be the kernel's to decide), AUTO_INVAL_DATA (every write here would
- * drop all pages of its file; cvfs_notify.c drops them when others write), SPLICE_* (buffers are mapped).
+ * Negotiates FUSE_INIT. Our features are an allow-list: a feature the kernel offers and we do not know stays off. Left
+ * off on purpose: WRITEBACK_CACHE (it excludes passthrough, and sizes would be the kernel's to decide), AUTO_INVAL_DATA
+ * (every write here would drop all pages of its file; cvfs_notify.c drops them when others write), SPLICE_* (buffers
+ * are mapped).
  */
 #include <errno.h>
 #include <poll.h>
@@ -94,7 +95,7 @@ static void log_features(const struct cvfs *fs, const struct cvfs_init_in *in)
         log_warn(0, "fuse.passthrough has no effect: it needs Linux 6.9, built with CONFIG_FUSE_PASSTHROUGH");
 }
 
-/* The first request, on the mount's descriptor, before any thread reads there. */
+/* Reads the first request from the mount's descriptor, before any thread reads there. */
 static int read_init(struct cvfs *fs, struct cvfs_request *r, size_t *ret)
 {
     struct pollfd p = {.fd = fs->config.fd, .events = POLLIN};
@@ -122,7 +123,7 @@ static int respond(struct cvfs *fs, uint64_t unique, int error, const struct cvf
     return writev(fs->config.fd, iov, out ? 2 : 1) < 0 ? -errno : 0;
 }
 
-/* With id maps the kernel alone can judge a request, and only /proc tells whose it is. */
+/* With id maps only the kernel can check a request's permissions, and only /proc tells its user. */
 static uint64_t possible_features(const struct cvfs *fs)
 {
     if (!client_may_cite_kernel(fs->config.client))
@@ -145,7 +146,7 @@ int cvfs_init_respond(struct cvfs *fs)
         const struct cvfs_init_in *in = (const void *)(head + 1);
         if (n >= sizeof(*head) + 2 * sizeof(uint32_t) && in->major > FUSE_KERNEL_VERSION) {
             out = (struct cvfs_init_out){.major = FUSE_KERNEL_VERSION, .minor = FUSE_KERNEL_MINOR_VERSION};
-            error = respond(fs, head->unique, 0, &out); /* it asks again, in our version */
+            error = respond(fs, head->unique, 0, &out); /* the kernel asks again, in our version */
             if (error < 0)
                 return log_error(error, "answer FUSE_INIT");
             continue;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The daemon's link to its supervisor: see cvfs_link.h. */
 #include "fuse/daemon/cvfs_link.h"
 
 #include <errno.h>
@@ -15,9 +16,9 @@
 #define ALIVE_MS 500
 #define LEAVE_MS 5000
 
-static void say(const struct cvfs_link *l, enum supervisor_type type)
+static void send_to_supervisor(const struct cvfs_link *l, enum supervisor_type type)
 {
-    (void)supervisor_send(l->fd, type, 0, NULL, NULL, 0); /* its end shows on the link */
+    (void)supervisor_send(l->fd, type, 0, NULL, NULL, 0); /* a dead supervisor shows when we receive */
 }
 
 int cvfs_link_relay(const struct cvfs_link *l)
@@ -36,7 +37,7 @@ int cvfs_link_leave(struct cvfs_link *l)
     int r = l->stopping || l->ending ? -CV_STOPPING : cvfs_leave(l->fs, LEAVE_MS);
     if (r == 0) {
         log_info("handing over to the next daemon");
-        say(l, SUPERVISOR_LEAVING);
+        send_to_supervisor(l, SUPERVISOR_LEAVING);
         client_exit(l->client, DAEMON_OK);
     }
     pthread_mutex_unlock(&l->lock);
@@ -49,7 +50,7 @@ static void end_mount(struct cvfs_link *l)
     daemon_stop(l->daemon);
 }
 
-static void obey(struct cvfs_link *l, uint32_t order)
+static void execute_order(struct cvfs_link *l, uint32_t order)
 {
     if (order == SUPERVISOR_STOP) {
         end_mount(l);
@@ -84,7 +85,7 @@ static void *link_main(void *arg)
     while (!l->over) {
         struct supervisor_message m;
         if (l->healthy(NULL) == 0)
-            say(l, SUPERVISOR_ALIVE);
+            send_to_supervisor(l, SUPERVISOR_ALIVE);
         if (poll(&(struct pollfd){.fd = l->fd, .events = POLLIN}, 1, ALIVE_MS) <= 0)
             continue;
         if (supervisor_receive(l->fd, &m) < 0) {
@@ -92,7 +93,7 @@ static void *link_main(void *arg)
             break;
         }
         supervisor_message_fini(&m);
-        obey(l, m.type);
+        execute_order(l, m.type);
     }
     return NULL;
 }
@@ -108,7 +109,7 @@ void cvfs_link_stopping(struct cvfs_link *l)
 {
     pthread_mutex_lock(&l->lock);
     l->stopping = true;
-    say(l, SUPERVISOR_STOPPING);
+    send_to_supervisor(l, SUPERVISOR_STOPPING);
     pthread_mutex_unlock(&l->lock);
 }
 

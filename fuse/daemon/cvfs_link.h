@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The daemon's side of the link to its supervisor (rpc/rpc_supervisor.h): a thread that says that we are alive, and takes orders. */
+/* The daemon's side of the link to its supervisor (rpc/rpc_supervisor.h): a thread that sends heartbeats and takes
+ * orders. */
 #pragma once
 
 #include <pthread.h>
@@ -19,7 +20,7 @@ struct cvfs_link {
 
     _Atomic bool ending; /* the mount ends, as opposed to a signal for this process alone */
 
-    pthread_mutex_t lock; /* initialised by the owner. Held while it tries to leave; guards stopping */
+    pthread_mutex_t lock; /* initialised by the owner. Held while the daemon tries to leave; guards `stopping` */
 
     /* Private. */
     pthread_t thread;
@@ -30,12 +31,12 @@ struct cvfs_link {
 /* Returns the daemon's end of a new relay. Errors: errno. */
 int cvfs_link_relay(const struct cvfs_link *l);
 
-/* The fields above are set, and the mount is served. Errors: errno. */
+/* Call when the fields above are set and the mount is served. Errors: errno. */
 int cvfs_link_start(struct cvfs_link *l);
 
-/* Commit, and end the process for a successor. Returns why not, and the daemon serves on. */
+/* Commits, and ends the process for a successor. Returns only with an error, and the daemon then keeps serving. */
 int cvfs_link_leave(struct cvfs_link *l);
 
-/* The mount ends. From here on the thread only says that we are alive. */
+/* Reports that the mount ends. From here on the thread only sends heartbeats. */
 void cvfs_link_stopping(struct cvfs_link *l);
 void cvfs_link_stop(struct cvfs_link *l);

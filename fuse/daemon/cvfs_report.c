@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reports a mount's figures to the leader, and on its unix socket: see cvfs_report.h. */
 #include "fuse/daemon/cvfs_report.h"
 
 #include <errno.h>
@@ -13,7 +14,7 @@
 #include "fuse/cvfs_metrics.h"
 #include "rpc/rpc_supervisor.h"
 
-#define PAUSE_US 10000 /* after each response: bounds the time that other users' questions take */
+#define PAUSE_US 10000 /* after each response: bounds the time that other users' queries take */
 
 struct cvfs_report {
     struct client_report_mount mount;
@@ -33,7 +34,7 @@ static void add_rows(const struct client_report_mount *m, struct reporter *r)
     struct cvfs_metrics *sums cleanup(freep) = metrics_sum(p->metrics, &cvfs_metric_set);
     for (unsigned op = 0; sums && op < CVFS_OP_COUNT; op++)
         reporter_op(r, LAYER_MOUNT, cvfs_op_names[op], &sums->op_ns[op],
-                    op != CVFS_OP_SETLKW); /* it waits for others */
+                    op != CVFS_OP_SETLKW); /* SETLKW waits for others */
 }
 
 static void add_cells(const struct client_report_mount *m, struct reporter *r)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A mount's figures: for the leader, in the client's reports; and for cv stats and cv profile, on a unix socket. That
- * socket has a thread of its own, so it answers while the cluster is down or the mount hangs. It tells no file names.
+ * socket has a thread of its own, so it responds while the cluster is down or the mount hangs. It reveals no file
+ * names.
  */
 #pragma once
 
@@ -11,7 +12,8 @@
 
 struct cvfs_report;
 
-/* path: what is mounted; all three are borrowed. Takes fd, of cvfs_report_listen(). Logs what fails: the mount works without. May return NULL. */
+/* path: what is mounted; the pointers are borrowed. Takes fd, from cvfs_report_listen(). Failures are only logged,
+ * since the mount works without reports. May return NULL. */
 struct cvfs_report *cvfs_report_start(struct cvfs *fs, struct curvine *client, struct metrics *metrics,
                                       const char *path, int fd);
 struct cvfs_report *cvfs_report_stop(struct cvfs_report *p);

@@ -10,11 +10,10 @@
  * - A third process aborts the connection if a killed supervisor cannot end (`cvfs_sentry.h`). Otherwise such a
  *   notification keeps the device open, and programs hang.
  * - A successor starts only when its predecessor's link has ended. Otherwise two processes write the state.
- * - A request counts as waiting if the kernel does not answer ENOENT to a refused interrupt. Otherwise answered or
+ * - A request counts as waiting if the kernel does not return ENOENT for a refused interrupt. Otherwise finished or
  *   half-copied requests would run again.
- * - A change records its slot and sequence before it is sent, and its result before the slot is free. In an own
- *   directory it records its number in the log. Otherwise a repeated `mkdir` gives EEXIST.
- * - A file's row is marked before a write is answered, and until all is committed. Otherwise a program continues
+ * - A change records its slot and sequence before it is sent, and its result before the slot is free. In a delegated directory it records its number in the log. Otherwise a repeated `mkdir` gives EEXIST.
+ * - A file's row is marked before a write is acknowledged, and until all is committed. Otherwise a program continues
  *   behind a hole.
  * - An append is repeated only if that mark has not changed since it began. Otherwise it lands twice.
  * - A lock is journaled after its grant, and removed before its release. Otherwise the successor drops a held lock, or
@@ -23,7 +22,7 @@
  * - Sequences, lock rounds and `block_open` orders start at 2^40 times the number of restarts. Otherwise new requests
  *   pass for old ones.
  * - The leader refuses connections of earlier daemons, and ends their grants. Otherwise late commits and writes land.
- * - Changes whose notices nobody took wait until the kernel's names have run out. Otherwise the mount shows old names
+ * - Changes whose notices nobody took wait until the kernel's names have expired. Otherwise the mount shows old names
  *   after another host's call has returned.
  * - A request that was in two crashes gets EIO. A kill from outside does not count. Otherwise it crashes every
  *   successor.
@@ -41,8 +40,9 @@
 /* ---- requests ---- */
 
 /*
- * Does the kernel still wait for a response? We refuse an interrupt of the request, whose number is the next one. ENOENT means that the
- * request is over: it was answered, or the daemon died while it was being copied. If it was interrupted, the kernel says so again.
+ * Does the kernel still wait for a response? We refuse an interrupt of the request, whose number is the next one.
+ * ENOENT means that the request is over: it has its response, or the daemon died while it was being copied. If it was
+ * interrupted, the kernel says so again.
  */
 static bool is_pending(const struct cvfs *fs, uint64_t unique)
 {
@@ -64,7 +64,7 @@ static bool has_moved_to_a_row(const struct cvfs_state *s, const struct fuse_in_
     return false;
 }
 
-/* The kernel has not seen the handle that it has opened. */
+/* Closes a handle that the request has opened, since the kernel has not seen it. */
 static void restore_record(struct cvfs_request *r, bool fault)
 {
     struct cvfs_record *record = r->record;
@@ -161,7 +161,7 @@ int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending)
     return r < 0 ? r : client_restore_locks(fs->client, file_of, fs);
 }
 
-/* Objects of read-only attachments get another inode when they change. */
+/* Objects of read-only attachments need no drop: they get another inode when they change. */
 static void forget_open_files(struct cvfs *fs)
 {
     for (uint32_t i = 0; i < fs->state->handles_used; i++) {
@@ -214,7 +214,7 @@ static bool has_writes_under_way(struct cvfs *fs)
     return found || fs->waiters.writes;
 }
 
-static void hold_no_more(struct cvfs *fs)
+static void release_held_writes(struct cvfs *fs)
 {
     struct cvfs_channel *c = &fs->channel;
     struct list held = LIST_INIT(held);
@@ -225,20 +225,20 @@ static void hold_no_more(struct cvfs *fs)
     for (struct list *e; (e = list_pop_front(&held));) {
         struct cvfs_request *r = list_entry(e, struct cvfs_request, link);
         r->held = false;
-        atomic_fetch_add(&r->refs, 1); /* of whoever dispatches it */
+        atomic_fetch_add(&r->refs, 1); /* the dispatcher's reference */
         cvfs_run(r);
         cvfs_request_unref(r);
     }
 }
 
-/* Other requests are served meanwhile: a write under way may need a page that one of them holds. Whatever of them is unanswered in the
- * end, the successor repeats. */
+/* Other requests are served meanwhile, since a running write may need a page that one of them holds. The successor
+ * repeats those that have no response in the end. */
 static bool commit_all(struct cvfs *fs, uint64_t until_ms)
 {
     fs->channel.holding = true;
     while (has_writes_under_way(fs) || client_commit_all(fs->client)) {
         if (clock_ms() >= until_ms) {
-            hold_no_more(fs);
+            release_held_writes(fs);
             return false;
         }
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
@@ -259,7 +259,7 @@ int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
     cvfs_sizes_pause(fs, CVFS_PROBE_NONE);
     cvfs_channel_halt(fs);
     cvfs_atimes_flush(&fs->atimes);
-    /* The successor would tell these, but it may never come. */
+    /* The successor would send these changes, but it may never come. */
     client_provisional_settle(fs->client, (uint32_t)(until_ms - min(until_ms, clock_ms())));
     for (uint64_t logged = client_delegation_state(fs->client).logged;
          client_delegation_state(fs->client).committed < logged && clock_ms() < until_ms;)
