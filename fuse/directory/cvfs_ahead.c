@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects lookups in listing order, and serves them from a prefetched page: see cvfs_ahead.h. */
 #include "fuse/directory/cvfs_ahead.h"
 
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 
-#define ROW       3  /* look-ups in order that make a page worth its while */
+#define ROW       3  /* after this many lookups in order, a page pays */
 #define NAMES_MIN 32 /* of the first page; later ones grow */
 
 void cvfs_ahead_init(struct cvfs_ahead *a)
@@ -42,7 +43,7 @@ static void begin(struct cvfs_ahead_slot *s, uint64_t directory, uint32_t thread
     s->names = NAMES_MIN;
 }
 
-/* The page is used up, or too old. */
+/* Drops a page that is used up or too old, and adapts the next one to how much of it was used. */
 static void drop_page(struct cvfs_ahead_slot *s)
 {
     uint32_t count = s->page.count;

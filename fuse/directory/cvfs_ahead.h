@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Look-ups ahead. `ls -l`, `du`, `find` and `rsync` list a directory and then look up each name, in the order of the names. After
- * a few such look-ups of one thread the next names come as a page, with attributes, and the look-ups that follow need no master.
- * A page that was hardly used is followed by as many single look-ups as it had names.
+ * Prefetches lookups. `ls -l`, `du`, `find` and `rsync` list a directory and then look up each name, in the order of
+ * the names. After a few such lookups of one thread the next names come as a page, with attributes, and the lookups
+ * that follow need no master. A page that was hardly used is followed by as many single lookups as it had names.
  *
- *      cvfs_ahead_lookup()   ALONE: ask for the name;  PAGE: ask for ret->names names from cvfs_ahead_from() on, then cvfs_ahead_take()
- *                          HIT: *ret is the response, if it still holds
+ *      cvfs_ahead_lookup()   ALONE: look the name up;  PAGE: list ret->names names from cvfs_ahead_from() on, then cvfs_ahead_take()
+ *                            HIT: *ret is the response, if it is still valid
  */
 #pragma once
 
@@ -21,9 +21,9 @@ struct cvfs_ahead {
         pthread_mutex_t lock;
         uint64_t directory;
         uint32_t thread;
-        int32_t row;    /* look-ups in order since the last page; below 0: pages do not pay */
+        int32_t row;    /* lookups in order since the last page; below 0: pages do not pay */
         uint32_t used;  /* names of the page that were looked up */
-        uint32_t names; /* of the next page */
+        uint32_t names; /* the size of the next page */
         uint32_t last_n;
         char last[CVFS_NAME_MAX];
         struct cvfs_page page;
@@ -42,11 +42,13 @@ struct cvfs_ahead_response {
 void cvfs_ahead_init(struct cvfs_ahead *a);
 void cvfs_ahead_fini(struct cvfs_ahead *a);
 
-/* name: at most CVFS_NAME_MAX bytes. changed_ns: a page asked for before that does not hold any more. Any thread, like the next. */
+/* name: at most CVFS_NAME_MAX bytes. changed_ns: a page that was requested before then is invalid. Any thread, like the
+ * next. */
 enum cvfs_ahead_how cvfs_ahead_lookup(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
                                       uint64_t changed_ns, struct cvfs_ahead_response *ret);
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
                      uint64_t requested_ns);
 
-/* A text right before name, as names are ordered: a listing after it begins with name. out: CVFS_NAME_MAX bytes. */
+/* Makes a text that sorts right before `name`, so that a listing after it begins with `name`. out: CVFS_NAME_MAX
+ * bytes. */
 uint32_t cvfs_ahead_from(struct text name, char *out);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The pages and cookies of an open directory: see cvfs_dir.h. */
 #include "fuse/directory/cvfs_dir.h"
 
 #include <assert.h>
@@ -85,7 +86,7 @@ static const struct cvfs_dir_mark *mark_before(const struct cvfs_dir *d, uint64_
     return later ? &d->marks[later - 1] : NULL;
 }
 
-/* The logged name whose cookie is nearest before or at cookie. NULL: none. */
+/* Finds the logged name whose cookie is nearest before or at `cookie`. False: none. */
 static bool log_find(const struct cvfs_dir *d, uint64_t cookie, uint64_t *ret_cookie, struct curvine_text *ret)
 {
     const struct cvfs_dir_mark *m = mark_before(d, cookie);
@@ -146,7 +147,7 @@ static bool page_repeats_log(const struct cvfs_dir *d, uint64_t cookie)
     return true;
 }
 
-/* The names of the page that have new cookies, or, when the log is full, the last one. */
+/* Logs the names of the page that have new cookies, or only the last one if the log is full. */
 static int log_page(struct cvfs_dir *d, bool follows)
 {
     bool full = d->log.n >= d->log_bytes_max;
@@ -161,7 +162,7 @@ static int log_page(struct cvfs_dir *d, bool follows)
     return r;
 }
 
-/* The page is the one that was fetched for cookie. */
+/* Assigns cookies to the page that was fetched for `cookie`. */
 static int number_page(struct cvfs_dir *d, uint64_t cookie)
 {
     uint64_t found_cookie = CVFS_DOT_COOKIE;
@@ -314,7 +315,7 @@ void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struc
     memcpy(was, (char *)d + from, n);
     memcpy((char *)d + from, (char *)old + from, n);
     memcpy((char *)old + from, was, n);
-    d->valid &= clock_ns() - d->page.requested_ns < NS_PER_S; /* a later request fetches anew */
+    d->valid &= clock_ns() - d->page.requested_ns < NS_PER_S; /* a later request fetches the page again */
     cvfs_dir_free(old);
 }
 

@@ -40,17 +40,17 @@
 #define CVFS_DOT_COOKIE    2u
 
 struct cvfs_dir {
-    pthread_mutex_t lock; /* guards the two below */
+    pthread_mutex_t lock; /* guards `busy` and `waiting` */
     bool busy;
     struct list waiting; /* cvfs_request.link */
 
     /* the page: entry i has cookie cookie + 1 + i */
     struct cvfs_page page;
-    uint64_t from; /* the cookie it was asked for ... */
-    uint32_t skip; /* ... is in front of this entry */
+    uint64_t from; /* the cookie for which the page was fetched */
+    uint32_t skip; /* the index of the entry that follows `from` */
     uint64_t cookie;
     bool valid, end;
-    struct cvfs_lister *lister; /* has the pages after it; may be NULL */
+    struct cvfs_lister *lister; /* has the following pages; may be NULL */
     struct cvfs_page early;     /* count 0: there was none. Its cookies follow CVFS_DOT_COOKIE */
     char passed[UINT8_MAX];     /* see cvfs_dir_passes() */
 
@@ -75,16 +75,17 @@ static inline uint64_t cvfs_dir_page_end(const struct cvfs_dir *d)
     return d->cookie + d->page.count;
 }
 
-/* Where the entry after cookie is in the page: its index (count at the end of the last page), or -1: fetch. */
+/* Returns the index in the page of the entry after cookie: `count` at the end of the last page, or -1 if it has to be
+ * fetched. */
 int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie);
 
-/* What to fetch for cookie: the name to list from ("" for the start). The name borrows until the page is taken. */
+/* Returns the name after which to list for cookie ("" for the start). The name is borrowed until the page is taken. */
 struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie);
 
-/* The page that was fetched for cookie is q's result. Errors: -ENOMEM. */
+/* Takes q's result as the page for cookie. Errors: -ENOMEM. */
 int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t requested_ns);
 
-/* The first page, which was just taken, is an early one. Errors: -ENOMEM. */
+/* Keeps the first page, which was just taken, as the early page. Errors: -ENOMEM. */
 int cvfs_dir_keep_early(struct cvfs_dir *d);
 
 /* Has q brought only names of the early page? Then do not take it, but fetch the page after *ret_after. */
@@ -101,10 +102,11 @@ bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);
 
 /* ---- for a successor ---- */
 
-/* A response for cookie begins with this entry of the page. add: false if the name does not fit any more. */
+/* Record the names of a response for cookie, which begins with this entry of the page. add: false if the name does not
+ * fit any more. */
 void cvfs_dir_place_begin(const struct cvfs_dir *d, uint64_t cookie, uint32_t index, struct cvfs_place *p);
 bool cvfs_dir_place_add(const struct cvfs_dir *d, uint32_t index, struct cvfs_place *p);
-/* A new one knows these cookies. Errors: -ENOMEM. */
+/* Gives a new cvfs_dir the cookies of this place. Errors: -ENOMEM. */
 int cvfs_dir_restore(struct cvfs_dir *d, const struct cvfs_place *p);
 
 /* ---- listings that were closed. Any thread ---- */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prefetches the pages of a long listing: see cvfs_lister.h. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,7 +9,7 @@
 #include "fuse/directory/cvfs_lister.h"
 
 #define AHEAD_MAX  32u /* pages of one listing */
-#define TIMEOUT_MS 500 /* nobody can interrupt a request that waits for it */
+#define TIMEOUT_MS 500 /* short, since a request that waits for the page cannot be interrupted */
 #define FRESH_NS   NS_PER_S
 
 struct page {
@@ -59,7 +60,7 @@ static void note_last_name(struct cvfs_lister *l, const struct curvine_request *
 
 static void on_page(struct curvine_request *q);
 
-/* Ask for the next page if it is time. Releases the lock. */
+/* Requests the next page if it is due. Releases the lock. */
 static void request_page_and_unlock(struct cvfs_lister *l)
 {
     bool due = !l->requesting && !l->ended && l->count <= min(l->taken, AHEAD_MAX) &&

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Copies and searches a page of a listing: see cvfs_page.h. */
 #include "fuse/directory/cvfs_page.h"
 
 #include <errno.h>

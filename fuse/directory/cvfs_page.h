@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A page of a directory's listing, copied from the library's answer: names in the master's order (bytewise), each with its inode. */
+/* A page of a directory's listing, copied from the library's response: names in the master's order (bytewise), each
+ * with its inode. */
 #pragma once
 
 #include <stdint.h>
@@ -15,11 +16,11 @@ struct cvfs_page {
     } * entries;
     struct buf names;
     uint32_t count, capacity;
-    uint64_t requested_ns; /* clock_ns() before it was asked for */
+    uint64_t requested_ns; /* clock_ns() before it was requested */
     uint32_t lease_ms;
 };
 
-/* Take what q has brought, in place of what was there. Errors: -ENOMEM. */
+/* Replaces the page by q's entries. Errors: -ENOMEM. */
 int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns);
 int cvfs_page_copy(struct cvfs_page *p, const struct cvfs_page *from); /* likewise */
 /* Remove the entries whose names the other page has. */
