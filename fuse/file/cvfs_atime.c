@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects access times, and sends them to the master in batches: see cvfs_atime.h. */
 #include "fuse/file/cvfs_atime.h"
 
 #include <errno.h>
@@ -18,13 +19,13 @@
 
 #define REPORT_AFTER_MS 3000
 #define REPORT_TIME_MS  5000
-#define REPORT_LAST_MS  1000 /* nobody ends later because of these */
+#define REPORT_LAST_MS  1000 /* for the last report, which must not delay an unmount much */
 #define DAY_NS          (24 * 3600 * (int64_t)NS_PER_S)
 
 /* ---- which reads count --------------------------------------------------------------------------------------------- */
 
-/* The last word counts, as mount(8) has it. */
-static void choose(struct cvfs_atimes *a, const struct option_list *options, bool read_only)
+/* The last option counts, as in mount(8). */
+static void apply_mount_options(struct cvfs_atimes *a, const struct option_list *options, bool read_only)
 {
     a->files = a->directories = true;
     for (uint32_t i = 0; i < options->n; i++) {
@@ -55,7 +56,7 @@ bool cvfs_atime_moves(const struct cvfs_atimes *a, const struct curvine_attr *at
 
 /* ---- the table ------------------------------------------------------------------------------------------------------- */
 
-/* Locked: where the inode is, or would be. There is always a free place. */
+/* Under the lock. Returns the slot where the inode is, or would be. There is always a free slot. */
 static struct cvfs_atime *place(const struct cvfs_atimes *a, uint64_t inode)
 {
     uint64_t i = hash_u64(inode) % CVFS_ATIMES;
@@ -64,7 +65,7 @@ static struct cvfs_atime *place(const struct cvfs_atimes *a, uint64_t inode)
     return &a->table[i];
 }
 
-/* Locked: those after it may have been put there because this place was taken. */
+/* Under the lock. Reinserts the following entries, which may have been put there because this slot was taken. */
 static void clear(struct cvfs_atimes *a, struct cvfs_atime *t)
 {
     a->count--;
@@ -76,7 +77,7 @@ static void clear(struct cvfs_atimes *a, struct cvfs_atime *t)
     }
 }
 
-/* Too many to wait any longer. */
+/* True if there are too many times to wait any longer. */
 static bool is_many(const struct cvfs_atimes *a)
 {
     return a->count > bound(cvfs_atimes) / 3 * 2;
@@ -120,9 +121,10 @@ uint64_t cvfs_atime_of(struct cvfs_atimes *a, const struct curvine_attr *attr)
     return read_ns && cvfs_atime_moves(a, attr, read_ns) ? read_ns : attr->atime_ns;
 }
 
-/* ---- telling ----------------------------------------------------------------------------------------------------------- */
+/* ---- reporting ---- */
 
-/* Locked, left meanwhile: one message, of inodes from *position on. They stay in the table until it is answered. */
+/* Sends one message, with the inodes from *position on. They stay in the table until the response. Call under the lock,
+ * which it releases meanwhile. */
 static int send_some(struct cvfs_atimes *a, uint32_t *position)
 {
     struct cvfs_atime batch[ACCESSED_MAX];
@@ -176,7 +178,7 @@ int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struc
                       bool read_only)
 {
     a->client = client;
-    choose(a, mount_options, read_only);
+    apply_mount_options(a, mount_options, read_only);
     if (!a->files)
         return 0;
     a->table = calloc(CVFS_ATIMES, sizeof(*a->table));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Access times. Reads are noted here, in memory, and a thread tells the master every few seconds, many inodes in a
- * message. So reading waits for nothing. Until the master knows, answers with attributes are corrected here.
+ * message. So reading waits for nothing. Until the master knows, responses with attributes are corrected here.
  *
  * The mount's options say which reads count, as on other file systems: relatime (the default), strictatime, noatime,
  * nodiratime. Read-only mounts change no times. Of a file that the kernel reads from its page cache, only the opening
@@ -17,11 +17,11 @@
 #include "client/curvine.h"
 #include "conf/options.h"
 
-#define CVFS_ATIMES 4096u /* places of the table: always more than bound(cvfs_atimes) */
+#define CVFS_ATIMES 4096u /* slots of the table: always more than bound(cvfs_atimes) */
 
 struct cvfs_atimes {
     struct curvine *client;
-    bool files, directories, strict; /* which count */
+    bool files, directories, strict; /* which reads count */
     pthread_t thread;
     pthread_mutex_t lock; /* guards all below */
     pthread_cond_t changed;
@@ -36,15 +36,16 @@ struct cvfs_atimes {
 /* Errors: -ENOMEM. mount_options: fuse.mount_options. */
 int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struct option_list *mount_options,
                       bool read_only);
-/* Tells the master what it does not know yet, for the last time. stop also frees the table. Not started: they do nothing. */
+/* Both send the remaining times to the master, for the last time. stop also frees the table. If not started, they do
+ * nothing. */
 void cvfs_atimes_flush(struct cvfs_atimes *a);
 void cvfs_atimes_stop(struct cvfs_atimes *a);
 
-/* Would reading it now move its atime? Any thread, like all below. */
+/* Would reading the inode now move its atime? Any thread, like all below. */
 bool cvfs_atime_moves(const struct cvfs_atimes *a, const struct curvine_attr *attr, uint64_t now_ns);
-/* It is being read. */
+/* Notes that the inode is being read. */
 void cvfs_atime_note(struct cvfs_atimes *a, uint64_t inode);
-/* Its atime was set by somebody: what was read before does not count any more. */
+/* Call when somebody has set the inode's atime: earlier reads no longer count. */
 void cvfs_atime_forget(struct cvfs_atimes *a, uint64_t inode);
-/* The atime as it is by now, from what the master said. */
+/* Returns the current atime: the master's, or a later read here. */
 uint64_t cvfs_atime_of(struct cvfs_atimes *a, const struct curvine_attr *attr);

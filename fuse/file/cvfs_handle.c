@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of open files and directories: see cvfs_handle.h. */
 #include "fuse/file/cvfs_handle.h"
 
 #include <assert.h>
@@ -43,7 +44,7 @@ static int make(struct cvfs_handles *h, uint32_t *ret)
     return 0;
 }
 
-/* Locked: an index nobody uses. */
+/* Under the lock. Finds an unused index. */
 static int find_free(struct cvfs_handles *h, uint32_t *ret)
 {
     if (h->free == NONE)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open files and directories by number. The kernel gets generation << 32 | index: a number of something that was closed
- * finds nothing. Chunks of handles are never given back, so looking one up takes no lock.
+ * Open files and directories by number. The kernel gets generation << 32 | index: the number of a closed handle finds
+ * nothing. Chunks of handles are never freed, so looking one up takes no lock.
  */
 #pragma once
 
@@ -26,10 +26,10 @@ struct cvfs_handle {
     uint64_t inode;
     uint32_t flags;                    /* open(2) */
     uint32_t place;                    /* of a directory: 1 + its pair of cvfs_state.places; 0: none */
-    int32_t backing;                   /* the kernel reads it by itself, from the file of this id; 0: no */
+    int32_t backing;                   /* the id of the backing file from which the kernel reads by itself; 0: none */
     bool read_only;                    /* its file never changes */
     bool around_pages;                 /* it bypasses the page cache, though the program did not ask for that */
-    _Atomic bool moves_atime;          /* the next read does */
+    _Atomic bool moves_atime;          /* the next read moves the atime */
     struct curvine_file *_Atomic file; /* of a file; NULL from its RELEASE on */
     struct cvfs_dir *dir;              /* of a directory */
     struct cvfs_closer closer;
@@ -52,10 +52,11 @@ void cvfs_handles_fini(struct cvfs_handles *h); /* what handles point at is the 
 int cvfs_handle_new(struct cvfs_handles *h, uint64_t *ret_number, struct cvfs_handle **ret);
 /* Any thread. NULL: no such handle is open. */
 struct cvfs_handle *cvfs_handle_get(struct cvfs_handles *h, uint64_t number);
-/* Any thread. The number means nothing from now on. */
+/* Any thread. The number is invalid from now on. */
 void cvfs_handle_release(struct cvfs_handles *h, uint64_t number);
 
-/* Before any other use, for each index from 0 on: the next one has this generation. *ret is NULL if that is even. Errors: -ENOMEM. */
+/* Restores the next handle with this generation. Call it for each index from 0 on, before any other use. *ret is NULL
+ * if the generation is even. Errors: -ENOMEM. */
 int cvfs_handle_restore(struct cvfs_handles *h, uint32_t generation, struct cvfs_handle **ret);
 
 uint32_t cvfs_handles_open(struct cvfs_handles *h);

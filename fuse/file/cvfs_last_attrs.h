@@ -21,7 +21,7 @@
 struct cvfs_last_attrs {
     pthread_mutex_t locks[CVFS_LAST_ATTRS_LOCKS]; /* row i has lock i % CVFS_LAST_ATTRS_LOCKS */
     struct curvine_attr rows[CVFS_LAST_ATTRS_ROWS];
-    _Atomic uint64_t directories[CVFS_LAST_ATTRS_WORDS]; /* of two inodes with one bit, the later one decides */
+    _Atomic uint64_t directories[CVFS_LAST_ATTRS_WORDS]; /* if two inodes share a bit, the later one decides */
 };
 
 void cvfs_last_attrs_init(struct cvfs_last_attrs *t); /* t is all zero */

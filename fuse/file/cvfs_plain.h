@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inodes that have no extended attributes, or no ACLs, as the master said a moment ago. `ls -l` asks for some of each name, and the kernel
- * before the first write to a file: those questions end here. The table has a fixed size; an inode that lost its place is asked
- * for again.
+ * A cache of the inodes that have no extended attributes, or no ACLs, as the master said a moment ago. `ls -l` asks for
+ * some of those for each name, and so does the kernel before the first write to a file. This cache serves those
+ * requests. It has a fixed size; for an evicted inode the master is asked again.
  */
 #pragma once
 
@@ -24,7 +24,8 @@ struct cvfs_plain {
 int cvfs_plain_init(struct cvfs_plain *p);
 void cvfs_plain_fini(struct cvfs_plain *p);
 
-/* It has none; believed until then (clock_ns()). 0: not any more. Any thread, like the next. */
+/* Notes that the inode has no extended attributes, until until_ns (clock_ns()); 0 withdraws that. Any thread, like the
+ * next. */
 void cvfs_plain_set(struct cvfs_plain *p, uint64_t inode, uint64_t until_ns);
 bool cvfs_plain_is(struct cvfs_plain *p, uint64_t inode, uint64_t now_ns);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Open files and listings in the state file. A handle has the row of its index. */
+/* Records open files and listings in the state file. A handle has the row of its index. */
 #include <assert.h>
 #include <errno.h>
 
@@ -13,7 +13,7 @@ static struct cvfs_handle_row *row_of(struct cvfs *fs, uint64_t number)
     return &fs->state->handles[(uint32_t)number];
 }
 
-/* The record comes first. If the request is repeated, the kernel has never seen this handle. */
+/* The request's record is written first. If the request is repeated, the kernel has never seen this handle. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode)
 {
     struct cvfs_handle_row *row = row_of(r->fs, number);
@@ -56,11 +56,12 @@ void cvfs_row_close(struct cvfs *fs, uint64_t number)
     if (!place)
         return;
     pthread_mutex_lock(&fs->places.lock);
-    (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t)); /* or it is not used again */
+    /* Without memory the pair is not used again. */
+    (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t));
     pthread_mutex_unlock(&fs->places.lock);
 }
 
-/* ---- where listings stand ---- */
+/* ---- the positions of listings ---- */
 
 static uint32_t take_pair(struct cvfs_places *s)
 {
