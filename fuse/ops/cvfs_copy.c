@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Copies pieces of a worker's files, and turns SIGBUS into an error: see cvfs_copy.h. */
 #include "fuse/ops/cvfs_copy.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@
 #include "base/crash.h"
 #include "base/hole.h"
 
-/* Where this thread continues after a SIGBUS; NULL: it looks at no mapping. */
+/* Where this thread continues after a SIGBUS; NULL: it is reading no mapping. */
 static _Thread_local sigjmp_buf *volatile way_out;
 
 static void on_bus(int number, siginfo_t *info, void *context)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads pieces of files that may become unreadable at any time, because a sector is bad or the file is cut. In a mapping the
- * processor reports that as SIGBUS; here it becomes an error.
+ * Reads pieces of files that may become unreadable at any time, because a sector is bad or the file is truncated. In a
+ * mapping the processor reports that as SIGBUS; here it becomes an error.
  */
 #pragma once
 
@@ -9,10 +9,10 @@
 
 #include "client/curvine.h"
 
-/* Take SIGBUS for this process. One that does not come from cvfs_copy_finds_hole() still ends it. */
+/* Installs a handler of SIGBUS. A signal that does not come from cvfs_copy_finds_hole() still ends the process. */
 int cvfs_copy_start(void);
 
-/* A file is read by its descriptor. Errors: -EIO: not all of the piece can be read. */
+/* Copies a piece; a file is read by its descriptor. Errors: -EIO: not all of the piece can be read. */
 int cvfs_copy(void *to, const struct curvine_piece *piece);
 
 /* Does a mapped piece have a hole (base/hole.h), or a page that cannot be read? Copies nothing. Any thread that does not block SIGBUS. */

@@ -22,7 +22,7 @@ static const struct cvfs_op ops[] = {
 #include "fuse/cvfs_ops.def"
 };
 
-/* A zero-terminated text at *p, which moves after it. */
+/* Takes a zero-terminated text at *p, and moves *p past it. */
 static bool take_name(const char **p, const char *end, struct curvine_text *ret)
 {
     const char *zero = memchr(*p, '\0', (size_t)(end - *p));
@@ -97,7 +97,8 @@ void cvfs_run(struct cvfs_request *r)
     r->op->run(r);
 }
 
-/* Its unique is set before we look, and cvfs_leave() does the reverse. So one of us sees the other. */
+/* Holds a write back while the daemon prepares to leave. r->unique is set before we check `holding`, and cvfs_leave()
+ * does the reverse. So one of us sees the other. */
 static bool hold(struct cvfs_request *r)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -122,7 +123,7 @@ void cvfs_dispatch(struct cvfs_request *r, size_t n)
     cvfs_interrupts_check(r);
     int error = parse(r, n);
     if (error < 0 && n < sizeof(*r->in))
-        cvfs_reply_none(r); /* from the kernel this cannot come, and there is nobody to answer */
+        cvfs_reply_none(r); /* the kernel never sends this, and there is no request to respond to */
     else if (error < 0)
         cvfs_reply_error(r, error);
     else if (!hold(r))

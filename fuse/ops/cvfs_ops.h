@@ -4,7 +4,7 @@
  *
  *      cvfs_ops.c        opcode -> handler; checks what arrives
  *      cvfs_ops_*.c      names, inodes, files, reading, directories, locks
- *      cvfs_splice.c     answers from the pages of a worker's file
+ *      cvfs_splice.c     responses from the pages of a worker's file
  *      cvfs_copy.c       copies from those pages
  */
 #pragma once
@@ -13,21 +13,21 @@
 
 /* ---- cvfs_ops.c ---------------------------------------------------------------------------------------------------- */
 
-/* A request of n bytes has arrived in the slot. */
+/* Dispatches the request of n bytes that has arrived in the slot. */
 void cvfs_dispatch(struct cvfs_request *r, size_t n);
-/* Run its handler, now that it is held no longer. */
+/* Runs the handler of a request that is not held, or no longer. */
 void cvfs_run(struct cvfs_request *r);
 
 /* ---- cvfs_ops_lock.c ----------------------------------------------------------------------------------------------- */
 
 void cvfs_locks_stop(struct cvfs *fs);        /* ends all waits */
-void cvfs_locks_wait(struct cvfs_request *w); /* a waiter that is a SETLK or SETLKW */
+void cvfs_locks_wait(struct cvfs_request *w); /* w is a waiter for a SETLK or SETLKW */
 
 /* ---- cvfs_ops_file.c ------------------------------------------------------------------------------------------------- */
 
-/* The open file of that number, also as r->handle. NULL: there is none, and r has been answered. */
+/* Returns the open file of that number, and sets r->handle. NULL: there is none, and r has got its error. */
 struct cvfs_handle *cvfs_file_handle(struct cvfs_request *r, uint64_t number);
-void cvfs_write_drop_pages(struct cvfs_request *w); /* a waiter that is a WRITE */
+void cvfs_write_drop_pages(struct cvfs_request *w); /* w is a waiter for a WRITE */
 
 /* ---- handlers: named in cvfs_ops.def ---------------------------------------------------------------------------------- */
 
@@ -37,7 +37,8 @@ void cvfs_write_drop_pages(struct cvfs_request *w); /* a waiter that is a WRITE 
 /* As cvfs_reply_error(), for a request that may be an append and may have taken place. */
 void cvfs_write_fail(struct cvfs_request *r, int code);
 
-/* What a write by others than root takes away: set-uid, and set-gid where it means anything (group may execute). */
+/* Returns the mode after a write by another user than root: without set-uid, and without set-gid if the group may
+ * execute. */
 static inline uint32_t cvfs_without_setid(uint32_t mode)
 {
     mode &= ~(uint32_t)S_ISUID;

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Listing directories. The kernel trusts attributes in READDIRPLUS entries like those of a look-up. So they are sent
- * only while they are valid: younger than the lease, and with no change through this mount (an unlink or a write that
- * finished after the page was asked for) since. Otherwise the entry is sent without attributes: node 0.
+ * The handlers for listing directories. The kernel trusts attributes in READDIRPLUS entries like those of a look-up. So
+ * they are sent only while they are valid: younger than the lease, and with no change through this mount (an unlink or
+ * a write that finished after the page was requested) since. Otherwise the entry is sent without attributes: node 0.
  *
- * Attributes cost the master, us and the kernel's memory. So a listing has them for its first names, and after those only while
- * somebody looks up names in the directory. find and du read 100,000 names before they look at the first, and then go by inode number:
- * the kernel's own way (READDIRPLUS_AUTO) would leave them a request for each. The kernel does not tell us when it uses attributes.
- * So the last name of each page goes without, and its look-up tells.
+ * Attributes cost the master, us and the kernel's memory. So a listing has them for its first names, and after those
+ * only while somebody looks up names in the directory. find and du read 100,000 names before they look at the first,
+ * and then go by inode number: the kernel's own way (READDIRPLUS_AUTO) would leave them a request for each. The kernel
+ * does not tell us when it uses attributes. So the last name of each page goes without attributes, and its look-up
+ * shows that they are used.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -64,7 +65,7 @@ void cvfs_op_releasedir(struct cvfs_request *r)
     cvfs_reply_error(r, 0);
 }
 
-/* A removed directory is synced with its removal. */
+/* For a removed directory, syncing the root makes its removal durable. */
 static void synced(struct cvfs_request *r)
 {
     if (r->q.result != -ESTALE || r->q.inode == r->fs->root)
@@ -73,7 +74,7 @@ static void synced(struct cvfs_request *r)
     cvfs_submit(r, synced);
 }
 
-/* The names, and all else that was acknowledged before. */
+/* Syncs the names, and everything else that was acknowledged before. */
 void cvfs_op_fsyncdir(struct cvfs_request *r)
 {
     r->q.op = CURVINE_FSYNC;
@@ -91,7 +92,7 @@ struct listing {
     uint64_t now;
 };
 
-/* False: it does not fit any more. */
+/* False: the entry does not fit any more. */
 static bool add(struct listing *l, const char *name, uint32_t name_bytes, uint64_t inode, uint32_t type,
                 uint64_t cookie, const struct fuse_entry_out *entry)
 {
@@ -128,7 +129,7 @@ static bool add_entry(struct listing *l, const struct cvfs_dir *d, uint32_t i)
     return add(l, name.p, name.n, e->inode, e->type, d->cookie + 1 + i, good ? &out : NULL);
 }
 
-/* The response in the slot, from what the page has after offset. Returns its bytes: none at the end. */
+/* Builds the response in the slot from the page's entries after offset. Returns its size: 0 at the end. */
 static size_t fill(struct cvfs_request *r, const struct cvfs_dir *d, uint64_t offset, uint32_t index)
 {
     struct listing l = {
@@ -156,11 +157,11 @@ static size_t fill(struct cvfs_request *r, const struct cvfs_dir *d, uint64_t of
     return l.n;
 }
 
-/* ---- one at a time ------------------------------------------------------------------------------------------------------------- */
+/* ---- one request at a time ---- */
 
 static void got_page(struct cvfs_request *r);
 
-/* 1: with attributes. */
+/* Returns 1 if the page is to have attributes. */
 static uint32_t page_flags(const struct cvfs_request *r)
 {
     bool wanted = r->scratch < bound(cvfs_listed_attrs) || cvfs_was_scanned(r->fs, r->handle->inode);
@@ -182,8 +183,9 @@ static void fetch(struct cvfs_request *r, struct cvfs_dir *d, struct curvine_tex
     cvfs_submit(r, got_page);
 }
 
-/* End r, and let the next in. Once r is answered the directory may be closed: it is left before. */
-static struct cvfs_request *end(struct cvfs_request *r, struct cvfs_dir *d, int error, int64_t index)
+/* Responds to r, and returns the next waiting request. The directory is unlocked first, since it may be closed once r
+ * has its response. */
+static struct cvfs_request *respond_and_take_next(struct cvfs_request *r, struct cvfs_dir *d, int error, int64_t index)
 {
     size_t n = error < 0 ? 0 : fill(r, d, r->scratch, (uint32_t)index);
     d->finished = error == 0 && n == 0;
@@ -198,7 +200,7 @@ static struct cvfs_request *end(struct cvfs_request *r, struct cvfs_dir *d, int 
     return e ? list_entry(e, struct cvfs_request, link) : NULL;
 }
 
-/* Answer from the page, until one has to be fetched or nobody waits. */
+/* Serves requests from the page, until a page has to be fetched or no request waits. */
 static void serve(struct cvfs_request *r)
 {
     while (r) {
@@ -214,11 +216,11 @@ static void serve(struct cvfs_request *r)
             index = cvfs_dir_find(d, r->scratch);
         if (index < 0 && early >= 0)
             return fetch(r, d, cvfs_dir_after(d, r->scratch));
-        r = end(r, d, min(early, 0), index);
+        r = respond_and_take_next(r, d, min(early, 0), index);
     }
 }
 
-/* From its beginning, its names are being read. A master of version 0.1 does not send the attributes. */
+/* A listing from the start counts as an access. A master of version 0.1 does not send the attributes. */
 static void note_access(struct cvfs_request *r)
 {
     struct cvfs_atimes *a = &r->fs->atimes;
@@ -241,11 +243,11 @@ static void got_page(struct cvfs_request *r)
     if (error == 0)
         note_access(r);
     if (error == 0 && !d->end && r->scratch >= d->last &&
-        d->skip == d->page.count) /* it counts its way to the cookie */
+        d->skip == d->page.count) /* an unknown cookie: keep counting names */
         return serve(r);
     if (error == 0 && !d->end && r->scratch > CVFS_DOT_COOKIE && !cvfs_dir_overlaps_early(d))
         d->lister = cvfs_lister_new(r);
-    serve(end(r, d, error, d->skip));
+    serve(respond_and_take_next(r, d, error, d->skip));
 }
 
 void cvfs_op_readdir(struct cvfs_request *r)

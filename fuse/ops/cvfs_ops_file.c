@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files: opening, writing, closing. A WRITE goes to the library from the slot, where the kernel put it. */
+/* The handlers that open, write and close files. A WRITE goes to the library from the slot, where the kernel put it. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -37,22 +37,23 @@ static bool writes(uint32_t flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-/* Through its pages the kernel would cut an append in two at a page's end, and another host's could land between. It would also keep
- * the bytes where it believes the end to be. The price before Linux 6.6: such a descriptor has no shared mappings. */
+/* Appends bypass the page cache. There the kernel would split an append at a page's end, and another host's could land
+ * between. It would also keep the bytes where it believes the end to be. The price before Linux 6.6: such a descriptor
+ * has no shared mappings. */
 static bool appends_directly(uint32_t flags)
 {
     return flags & O_APPEND && writes(flags);
 }
 
-/* Nobody would read the pages of a new, write-only file: the next open drops them. Set-id bits and capabilities need the kernel's
- * usual path, which removes them. */
+/* A new, write-only file bypasses the page cache, since the next open would drop its pages anyway. Set-id bits and
+ * capabilities need the kernel's usual path, which removes them. */
 static bool fills_directly(uint32_t flags, const struct curvine_attr *attr)
 {
     return (flags & O_ACCMODE) == O_WRONLY && !(flags & O_DIRECT) && attr->size == 0 &&
            !(attr->mode & (S_ISUID | S_ISGID)) && !(attr->flags & CURVINE_HAS_XATTR);
 }
 
-/* What the kernel may do with its pages. O_DIRECT goes around them both ways, so that reads do not fill them. */
+/* Returns how the kernel may use its page cache. O_DIRECT bypasses it both ways, so that reads do not fill it. */
 static uint32_t open_flags(const struct cvfs *fs, const struct cvfs_handle *h, bool keep)
 {
     uint32_t flags = h->flags;
@@ -64,12 +65,12 @@ static uint32_t open_flags(const struct cvfs *fs, const struct cvfs_handle *h, b
     if ((flags & O_DIRECT && fs->features & CVFS_DIRECT_IO_ALLOW_MMAP) || h->around_pages)
         out |= CVFS_FOPEN_DIRECT_IO;
     if (out & CVFS_FOPEN_DIRECT_IO && writes(flags) &&
-        !h->around_pages) /* those that extend the file still go one by one */
+        !h->around_pages) /* writes that extend the file still go one by one */
         out |= CVFS_FOPEN_PARALLEL_DIRECT_WRITES;
     return out;
 }
 
-/* Who reads a file from pages that the kernel has kept does not come here again: opening it for reading only counts as reading. */
+/* Reads from pages that the kernel has kept never reach us. So a read-only open of such a file counts as a read. */
 static void note_access(struct cvfs_request *r, struct cvfs_handle *h, bool keep)
 {
     struct cvfs_atimes *a = &r->fs->atimes;
@@ -87,7 +88,7 @@ static void close_backing(const struct cvfs *fs, int32_t id)
         log_warn(-errno, "close backing file %d", id);
 }
 
-/* 0: the kernel does not take it. */
+/* Returns the backing id; 0: the kernel refuses the file. */
 static int32_t open_backing(struct cvfs *fs, int fd)
 {
     int id = ioctl(fs->config.fd, CVFS_IOC_BACKING_OPEN, &(struct cvfs_backing_map){.fd = fd});
@@ -97,7 +98,8 @@ static int32_t open_backing(struct cvfs *fs, int fd)
     return max(id, 0);
 }
 
-/* whole_fd: a file with all of its content, or -1. Through a backing file a writer would change the worker's file, whatever its mode. */
+/* whole_fd: a file with the whole content, or -1. A writer is refused: through a backing file it would change the
+ * worker's file, whatever its mode. */
 static int choose_backing(struct cvfs *fs, struct cvfs_handle *h, int whole_fd)
 {
     int32_t offered = whole_fd < 0 ? 0 : open_backing(fs, whole_fd);
@@ -115,7 +117,7 @@ static uint32_t truncator_of_open(const struct cvfs_request *r)
     return (uint32_t)r->in->unique | CVFS_CALLER_OPENS;
 }
 
-/* A handle for what r->q opened. */
+/* Makes a handle for the file that r->q has opened. */
 static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, struct fuse_open_out *out)
 {
     struct cvfs *fs = r->fs;
@@ -169,7 +171,7 @@ static void given_up(struct cvfs_request *r)
     cvfs_reply_error(r, -(int)r->scratch);
 }
 
-/* The library opened it, we cannot keep it. */
+/* Releases a file that the library has opened, and fails the request with `error`. */
 static void give_up(struct cvfs_request *r, int error)
 {
     r->scratch = (uint64_t)-error;
@@ -183,7 +185,8 @@ static void send_opened(struct cvfs_request *r)
     cvfs_reply_data(r, &r->opened, sizeof(r->opened));
 }
 
-/* If no probe has lowered the size, the first READ will. A drop spares it the wait for earlier invalidations (cvfs_eof.h). */
+/* If no probe has lowered the size, the first READ will. A drop of the pages spares it the wait for earlier
+ * invalidations (cvfs_eof.h). */
 static void size_checked(struct cvfs_request *r)
 {
     cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -205,8 +208,8 @@ static bool doubts_size(struct cvfs_request *r)
     return doubts;
 }
 
-/* The response to an OPEN or CREATE that the kernel does not take (its caller was killed) is followed by a RELEASE from it all
- * the same: the kernel does that itself. */
+/* If the kernel does not take the response to an OPEN or CREATE, because its caller was killed, it still sends a
+ * RELEASE by itself. */
 static void reply_opened(struct cvfs_request *r)
 {
     struct fuse_open_out out = {0};
@@ -265,8 +268,9 @@ static void force_kernel_lookup(struct cvfs_request *r)
     give_up(r, -ESTALE);
 }
 
-/* The object behind the name was replaced or removed: ESTALE has the kernel look the name up again, and open what is there now.
- * It does so only once. So we first ask the leader, whose response follows its notice of the change. Other errors are for who reads. */
+/* If the object behind the name was replaced or removed, ESTALE makes the kernel look the name up again, and open the
+ * new one. It does so only once. So we first ask the leader, whose response follows its notice of the change. Other
+ * errors are left for the program's reads. */
 static void on_first_read(struct cvfs_request *r)
 {
     if (r->q.result != -CV_STALE_IDENTITY)
@@ -298,7 +302,8 @@ static void open_ordinarily(struct cvfs_request *r)
     }
     r->q.op = CURVINE_READ;
     r->q.flags =
-        r->q.attr.size > CHECKED_BYTES && was_read_lately(r) ? 0 : CLIENT_READ_FIRST; /* the kernel may have it */
+        /* The kernel may have the pages. */
+        r->q.attr.size > CHECKED_BYTES && was_read_lately(r) ? 0 : CLIENT_READ_FIRST;
     r->q.offset = 0;
     r->q.length = 1;
     r->q.buffer = &r->first;
@@ -313,7 +318,8 @@ static void whole_known(struct cvfs_request *r)
         respond_to_open(r);
 }
 
-/* Passthrough cannot be revoked, so it is for what never changes. Of an inode that is open it has been decided. */
+/* Passthrough cannot be revoked, so it is only for files that never change. For an inode that is already open, the
+ * choice is made. */
 static bool may_pass(struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;
@@ -341,7 +347,7 @@ void cvfs_op_open(struct cvfs_request *r)
     begin(r, CURVINE_OPEN);
     if (r->fs->features & CVFS_PASSTHROUGH && (writes(in->flags) || in->flags & O_TRUNC) &&
         cvfs_node_is_passed(&r->fs->nodes, r->q.inode))
-        return cvfs_reply_error(r, -ETXTBSY); /* before anything is cut off */
+        return cvfs_reply_error(r, -ETXTBSY); /* before O_TRUNC takes effect */
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
     if (in->flags & O_TRUNC)
@@ -349,8 +355,8 @@ void cvfs_op_open(struct cvfs_request *r)
     cvfs_submit(r, opened);
 }
 
-/* The kernel asks for a name that it believes free. Where another host made a symlink, fifo or device since, there is nothing for
- * us to open: ESTALE has the kernel look again, and do what is to be done with such a thing. */
+/* The kernel creates a name that it believes free. If another host has made a symlink, fifo or device there since, we
+ * have nothing to open. ESTALE makes the kernel look the name up again, and handle that kind of file itself. */
 static void created(struct cvfs_request *r)
 {
     struct {
@@ -387,7 +393,7 @@ void cvfs_op_create(struct cvfs_request *r)
 
 static void created_unnamed(struct cvfs_request *r)
 {
-    if (r->q.result == -ENOENT) /* an older master misses the name. Programs fall back on this */
+    if (r->q.result == -ENOENT) /* an older master needs a name. Programs have a fallback for this error */
         r->q.result = -EOPNOTSUPP;
     created(r);
 }
@@ -485,7 +491,7 @@ void cvfs_write_fail(struct cvfs_request *r, int code)
     const bool was_refused = r->q.op == CURVINE_WRITE && (error == ENOSPC || error == EDQUOT || error == EFBIG ||
                                                           error == EPERM || error == ESTALE);
     struct cvfs_handle *h = cvfs_is_append(r) && !was_refused ? cvfs_handle_get(&r->fs->handles, in->fh) : NULL;
-    if (h && error != ECANCELED) /* then its caller is dead */
+    if (h && error != ECANCELED) /* with ECANCELED the caller is dead */
         (void)cvfs_row_swap_append_error(r->fs, in->fh, code);
     cvfs_reply_error(r, code);
 }
@@ -496,7 +502,7 @@ static bool is_through_pages(const struct cvfs_request *r)
     return !r->handle->around_pages && !(in->flags & O_DIRECT) && !(in->write_flags & CVFS_WRITE_CACHE);
 }
 
-/* A write around the pages may be asynchronous. */
+/* Returns the thread that waits for the write, or 0. A write that bypasses the page cache may be asynchronous. */
 static uint32_t waiting_writer(const struct cvfs_request *r)
 {
     return r->slot && is_through_pages(r) ? r->in->pid : 0;
@@ -540,7 +546,8 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
     cvfs_forget_pages(w, arg->written.offset, dropped);
 }
 
-/* r->scratch bytes are written. After a write around the pages, a reader of this host may have old ones, or zeros where the new bytes are. */
+/* r->scratch bytes are written. After a write that bypassed the page cache, a reader on this host may have old pages,
+ * or zeros where the new bytes are. */
 static void drop_old_pages(struct cvfs_request *r)
 {
     const struct fuse_write_in *in = r->arg;
@@ -568,10 +575,10 @@ static void respond_to_write(struct cvfs_request *r)
 }
 
 /*
- * Is it for us to sync this write before we answer it? O_SYNC, O_DSYNC, RWF_DSYNC and RWF_SYNC come with every WRITE, the mount
- * option "sync" does not. After a write through the page cache the kernel sends an FSYNC. It sends none after a write around the
- * page cache: not when the file was opened with FOPEN_DIRECT_IO, and, on any file, not for asynchronous ones (io_uring,
- * io_submit).
+ * Do we have to sync this write before we respond? O_SYNC, O_DSYNC, RWF_DSYNC and RWF_SYNC come with every WRITE; the
+ * mount option "sync" does not. After a write through the page cache the kernel sends an FSYNC. It sends none after a
+ * write that bypasses the cache: not when the file was opened with FOPEN_DIRECT_IO, and, on any file, not for
+ * asynchronous writes (io_uring, io_submit).
  */
 static bool syncs_itself(const struct cvfs_request *r)
 {
@@ -601,7 +608,7 @@ static void written_through_pages(struct cvfs_request *r)
     cvfs_node_write_end(&r->fs->nodes, &r->write);
     for (struct list *e; (e = list_pop_front(&r->write.reads));) {
         struct cvfs_request *read = list_entry(e, struct cvfs_request, link);
-        atomic_fetch_add(&read->refs, 1); /* of whoever dispatches it */
+        atomic_fetch_add(&read->refs, 1); /* the dispatcher's reference */
         read->then(read);
         cvfs_request_unref(read);
     }
@@ -621,14 +628,14 @@ static void write_now(struct cvfs_request *r)
         cvfs_locked_begin(r, in->offset, end, false);
     if (!is_through_pages(r))
         return cvfs_submit(r, written);
-    if (end % page || in->size < page) /* only a last page that it fills in part: fuse_fill_write_pages() */
+    if (end % page || in->size < page) /* only a partly filled last page stays locked: fuse_fill_write_pages() */
         cvfs_locked_begin(r, end - 1, end, false);
     r->write = (struct cvfs_page_write){.inode = r->q.inode, .offset = in->offset, .end = end};
     cvfs_node_write_begin(&r->fs->nodes, &r->write, r->in->pid);
     cvfs_submit(r, written_through_pages);
 }
 
-/* Set-id bits are gone: now the content. */
+/* The set-id bits are cleared, so the content can be written. */
 static void bits_cleared(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
@@ -640,7 +647,7 @@ static void bits_cleared(struct cvfs_request *r)
     write_now(r);
 }
 
-/* The mode as it is, not as it was when the file was opened: its owner may have taken away more than these bits since. */
+/* Uses the current mode, not that of the open: the owner may have removed more than these bits since. */
 static void mode_known(struct cvfs_request *r)
 {
     if (r->q.result < 0) {

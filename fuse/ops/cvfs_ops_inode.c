@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Inodes: attributes, symlink targets, extended attributes, the file system as a whole. */
+/* The handlers for inodes: attributes, symlink targets, extended attributes, and statfs. */
 #include <errno.h>
 #include <linux/limits.h>
 
@@ -87,7 +87,8 @@ static void changed_attr(struct cvfs_request *r)
 {
     if (r->q.valid & CURVINE_SET_SIZE)
         cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->in->pid, r->q.result < 0 ? NULL : &r->q.attr);
-    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns)) /* the kernel takes this answer even if it is old */
+    /* The kernel takes this response even if it is old. */
+    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns))
         r->q.lease_ms = 0;
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
@@ -98,7 +99,7 @@ static void changed_attr(struct cvfs_request *r)
     got_attr(r);
 }
 
-/* The bits of valid are FUSE's own; clearing set-id bits when a size changes is the master's. */
+/* The bits of `valid` are those of FUSE. The master clears set-id bits when the size changes. */
 static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct cvfs_request *))
 {
     const struct fuse_setattr_in *in = r->arg;
@@ -119,7 +120,7 @@ static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct
     cvfs_submit(r, done);
 }
 
-/* A commit or another writer may have cleared them meanwhile. */
+/* A commit or another writer may have cleared the set-id bits meanwhile. */
 static void retry_if_clears_setid(struct cvfs_request *r)
 {
     const struct fuse_setattr_in *in = r->arg;
@@ -181,7 +182,7 @@ static bool is_acl(const struct cvfs_request *r)
     return r->fs->features & FUSE_POSIX_ACL && begins_with(r, "system.posix_acl_");
 }
 
-/* Answered without asking anybody, since ls asks for each file. */
+/* Attributes in system.* other than ACLs are refused without a request, since ls asks for them for each file. */
 static bool is_foreign(const struct cvfs_request *r)
 {
     return begins_with(r, "system.") && !is_acl(r);
@@ -194,7 +195,7 @@ static void got_value(struct cvfs_request *r)
         r->q.result = -ENODATA; /* an older master: the kernel would deny all access */
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
-    } else if (size == 0) { /* how long is it? */
+    } else if (size == 0) { /* the caller asks for the length */
         struct fuse_getxattr_out out = {.size = r->q.data.n};
         cvfs_reply_data(r, &out, sizeof(out));
     } else if (r->q.data.n > size) {
@@ -204,8 +205,8 @@ static void got_value(struct cvfs_request *r)
     }
 }
 
-/* The kernel and ls ask for some of these for each file. All others are asked for each time: what another host set a moment ago is
- * seen. */
+/* The kernel and ls ask for security.* attributes of each file, so their absence is cached. Others are fetched each
+ * time, so that another host's change shows at once. */
 static bool is_of_system(const struct cvfs_request *r)
 {
     return begins_with(r, "security.");
@@ -233,8 +234,8 @@ void cvfs_op_listxattr(struct cvfs_request *r)
     cvfs_submit(r, got_value);
 }
 
-/* From its beginning to its end it may or may not have them. */
-static void no_more_plain(struct cvfs_request *r)
+/* Call before and after a SETXATTR: during it, the inode may or may not have extended attributes. */
+static void forget_plain(struct cvfs_request *r)
 {
     cvfs_touch(r->fs, r->q.inode);
     cvfs_plain_set(&r->fs->plain, r->q.inode, 0);
@@ -242,19 +243,19 @@ static void no_more_plain(struct cvfs_request *r)
 
 static void xattr_set(struct cvfs_request *r)
 {
-    no_more_plain(r);
+    forget_plain(r);
     cvfs_reply_error(r, r->q.result);
 }
 
 void cvfs_op_setxattr(struct cvfs_request *r)
 {
-    const struct fuse_setxattr_in *in = r->arg; /* its first two fields: SETXATTR_EXT is not in use */
+    const struct fuse_setxattr_in *in = r->arg; /* only its first two fields: SETXATTR_EXT is not in use */
     if (is_foreign(r) || in->size > r->b.n) {
         cvfs_reply_error(r, is_foreign(r) ? -EOPNOTSUPP : -EINVAL);
         return;
     }
     begin(r, CURVINE_SETXATTR);
-    no_more_plain(r);
+    forget_plain(r);
     r->q.name = r->a;
     r->q.value = (struct curvine_text){r->b.p, in->size};
     r->q.flags = in->flags;
@@ -270,7 +271,8 @@ void cvfs_op_removexattr(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_REMOVEXATTR);
-    /* The kernel's own removal before a write, perhaps by a descriptor that outlived the permission. For any other it demands CAP_SETFCAP. */
+    /* The kernel removes this attribute itself before a write, perhaps by a descriptor that outlived the permission.
+     * From any other caller it demands CAP_SETFCAP. */
     r->as_root = strcmp(r->a.p, "security.capability") == 0;
     r->q.name = r->a;
     cvfs_submit(r, respond_with_error);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* ioctl(2): the two flags of chattr(1) that we keep. The kernel checks who may change them; the master enforces them.
- * One more call tells whose mount this is. */
+ * One more call returns the id of the mount's cluster. */
 #include <errno.h>
 #include <linux/fs.h>
 

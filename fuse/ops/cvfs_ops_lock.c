@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * flock(2) and fcntl(2) locks. The library does the work. Two things are ours:
+ * The handlers for flock(2) and fcntl(2) locks. The library does the work. Two things are ours:
  *
  *  - A request that may wait leaves its slot. Otherwise enough waiters would take all slots, and the holder could not unlock.
  *  - When others have written to the file, the kernel must drop its pages and attributes before the program has the lock. A
- *    notice has mostly done that, but a lock must not depend on a lease. The kernel may need a READ answered first, so a SETLK
+ *    notice has mostly done that, but a lock must not depend on a lease. The kernel may need a READ's response first, so a SETLK
  *    leaves its slot then, too.
  */
 #include <errno.h>
@@ -27,7 +27,7 @@ static void dropped(struct cvfs_request *r)
     respond(r, 0);
 }
 
-/* r has its lock. */
+/* r has its lock. Responds to it after the kernel has dropped the file's pages. */
 static void drop_pages(struct cvfs_request *r, bool changed)
 {
     const struct fuse_lk_in *in = r->arg;
@@ -42,8 +42,8 @@ static void drop_pages(struct cvfs_request *r, bool changed)
         cvfs_request_end(r);
 }
 
-/* A lock that finds nothing changed still waits behind those that did: their pages may be its own. */
-static void set(struct cvfs_request *r)
+/* A lock that finds nothing changed still waits behind the drops of other locks, which may concern the same pages. */
+static void on_lock_set(struct cvfs_request *r)
 {
     struct cvfs_locks *s = &r->fs->locks;
     pthread_mutex_lock(&s->lock);
@@ -55,7 +55,7 @@ static void set(struct cvfs_request *r)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* False: it has been answered. */
+/* False: r has got an error. */
 static bool begin(struct cvfs_request *r, uint32_t flags)
 {
     const struct fuse_lk_in *in = r->arg;
@@ -96,13 +96,13 @@ void cvfs_op_getlk(struct cvfs_request *r)
 void cvfs_op_setlk(struct cvfs_request *r)
 {
     if (begin(r, 0))
-        cvfs_submit(r, set);
+        cvfs_submit(r, on_lock_set);
 }
 
 void cvfs_locks_wait(struct cvfs_request *w)
 {
     struct cvfs_locks *s = &w->fs->locks;
-    atomic_fetch_add(&w->refs, 1); /* of whoever dispatches it */
+    atomic_fetch_add(&w->refs, 1); /* the dispatcher's reference */
     pthread_mutex_lock(&s->lock);
     if (s->stopping) {
         respond(w, -ENOTCONN);
@@ -111,7 +111,7 @@ void cvfs_locks_wait(struct cvfs_request *w)
         drop_pages(w, true);
     } else if (begin(w, CURVINE_LOCK_WAIT)) {
         list_push_back(&s->waiting, &w->link);
-        cvfs_submit(w, set);
+        cvfs_submit(w, on_lock_set);
     }
     pthread_mutex_unlock(&s->lock);
     cvfs_request_unref(w);
@@ -126,7 +126,7 @@ void cvfs_op_setlkw(struct cvfs_request *r)
     if (!w)
         return cvfs_reply_error(r, -ENOLCK);
     cvfs_locks_wait(w);
-    if (atomic_load(&r->interrupted)) /* before it was in the list */
+    if (atomic_load(&r->interrupted)) /* it was interrupted before w was in the list */
         cvfs_locks_interrupt(r->fs, r->in->unique);
     cvfs_request_end(r);
 }

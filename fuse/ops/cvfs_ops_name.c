@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names: look-up, making, linking, renaming, removing. The node of a request is the directory. */
+/* The handlers for names: looking up, making, linking, renaming, removing. The node of a request is the directory. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -34,7 +34,7 @@ static void looked_up(struct cvfs_request *r)
     uint64_t negative_ms = min(r->fs->options->negative_timeout_ms, (uint64_t)r->q.lease_ms);
     if (r->q.result == 0) {
         cvfs_reply_entry(r, &r->q.attr);
-    } else if (r->q.result == -ENOENT && negative_ms) { /* "there is none" may be kept too: node 0 */
+    } else if (r->q.result == -ENOENT && negative_ms) { /* a negative entry, which has node 0 */
         const struct cvfs_name n = {r->q.inode, name_of(r)};
         negative_ms = cvfs_entries_give(&r->fs->entries, n, true, negative_ms, r->start_ns, clock_ns());
         struct fuse_entry_out none = {
@@ -94,12 +94,12 @@ static void look_up_and_pin(struct cvfs_request *r)
 
 /* ---- look-ups after a listing ---- */
 
-/* Answer from a page, as a listing would, unless the inode has changed here since. */
+/* Responds from a prefetched page, as a listing would, unless the inode has changed here since. */
 static bool respond_from_page(struct cvfs_request *r, const struct cvfs_ahead_response *a)
 {
     struct fuse_entry_out out;
     const struct cvfs_options *o = r->fs->options;
-    /* Who mounts with a timeout of 0 wants to be told by the master each time. */
+    /* A mount with a timeout of 0 wants the master's response each time. */
     uint64_t most_ms = min(min(o->entry_timeout_ms, o->attr_timeout_ms), (uint64_t)a->lease_ms);
     uint64_t age_ms = (clock_ns() - a->requested_ns) / NS_PER_MS;
     if (age_ms >= most_ms || cvfs_touched_ns(r->fs, a->attr.inode) >= a->requested_ns)
@@ -149,7 +149,8 @@ static void found_by_handle(struct cvfs_request *r)
     const struct curvine_attr *attr = &r->q.attr;
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result == -CV_UNKNOWN_MESSAGE ? -ESTALE : r->q.result);
-    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
+    /* The inode is no longer inside the mount. */
+    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT))
         return cvfs_reply_error(r, -ESTALE);
     cvfs_fill_entry(r, (struct curvine_text){0}, attr, r->start_ns, r->q.lease_ms, &out);
     if (r->a.n == 1)
@@ -185,7 +186,7 @@ static void look_up_long_name(struct cvfs_request *r)
     r->q.inode = cvfs_size_look_up(r->fs, r->a.p);
     if (r->q.inode)
         return cvfs_submit_or_view(r, found_for_probe);
-    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0); /* each probe ends so: we count no error */
+    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0); /* each probe ends like this, so we count no error */
     cvfs_reply_none(r);
 }
 
@@ -213,7 +214,7 @@ void cvfs_op_lookup(struct cvfs_request *r)
 
 /* ---- making --------------------------------------------------------------------------------------------------------------- */
 
-static void made(struct cvfs_request *r)
+static void on_made(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
@@ -232,7 +233,7 @@ void cvfs_op_mknod(struct cvfs_request *r)
     r->q.mode = in->mode;
     r->q.umask = in->umask;
     r->q.rdev = in->rdev;
-    cvfs_submit(r, made);
+    cvfs_submit(r, on_made);
 }
 
 void cvfs_op_mkdir(struct cvfs_request *r)
@@ -241,23 +242,23 @@ void cvfs_op_mkdir(struct cvfs_request *r)
     begin_change(r, CURVINE_MKDIR);
     r->q.mode = in->mode;
     r->q.umask = in->umask;
-    cvfs_submit(r, made);
+    cvfs_submit(r, on_made);
 }
 
 void cvfs_op_symlink(struct cvfs_request *r)
 {
     begin_change(r, CURVINE_SYMLINK);
     r->q.value = r->b;
-    cvfs_submit(r, made);
+    cvfs_submit(r, on_made);
 }
 
-/* The kernel takes a response that names another inode. */
+/* Falls back to a copy, which is possible because the kernel accepts a response that names another inode. */
 static void linked(struct cvfs_request *r)
 {
     if (r->q.result != -EPERM)
-        return made(r);
+        return on_made(r);
     r->q.path_flags = CURVINE_LINK_COPY;
-    cvfs_submit(r, made);
+    cvfs_submit(r, on_made);
 }
 
 void cvfs_op_link(struct cvfs_request *r)
@@ -269,7 +270,7 @@ void cvfs_op_link(struct cvfs_request *r)
 
 /* ---- removing, renaming ------------------------------------------------------------------------------------------------------ */
 
-static void gone(struct cvfs_request *r)
+static void on_removed(struct cvfs_request *r)
 {
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
@@ -283,13 +284,13 @@ static void gone(struct cvfs_request *r)
 void cvfs_op_unlink(struct cvfs_request *r)
 {
     begin_change(r, CURVINE_UNLINK);
-    cvfs_submit(r, gone);
+    cvfs_submit(r, on_removed);
 }
 
 void cvfs_op_rmdir(struct cvfs_request *r)
 {
     begin_change(r, CURVINE_RMDIR);
-    cvfs_submit(r, gone);
+    cvfs_submit(r, on_removed);
 }
 
 static void reply_to_rename(struct cvfs_request *r)
@@ -311,7 +312,7 @@ static uint64_t source_is_outdated_until_ns(const struct cvfs_request *r)
     return max(until_ns, cvfs_forget_outdated_until_ns(r->fs, r->q.inode2, (struct text){r->b.p, r->b.n}));
 }
 
-/* Listings that show what the rename replaced are older than the directories' change: see cvfs_ops_dir.c. */
+/* Touches both directories, so that listings which still show the replaced file count as old: see cvfs_ops_dir.c. */
 static void renamed(struct cvfs_request *r)
 {
     if (r->q.result == 0) {
@@ -349,7 +350,7 @@ void cvfs_op_rename2(struct cvfs_request *r)
     rename_to(r, in->newdir, in->flags);
 }
 
-/* ---- forgetting: we keep nothing the kernel's counts matter for ---------------------------------------------------------------- */
+/* ---- forgetting: we keep nothing that depends on the kernel's lookup counts ---- */
 
 void cvfs_op_forget(struct cvfs_request *r)
 {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reading. A READ is answered on the spot when the library has the content at hand: in memory, or in a file of a worker on this
- * host. Otherwise the library reads it into the request's slot or its own cache, and a data loop answers from there.
+ * The handler of READ. It responds at once when the library has the content locally: in memory, or in a file of a
+ * worker on this host. Otherwise the library reads it into the request's slot or its own cache, and a data loop
+ * responds from there.
  *
  * A file is read into the slot first, and the response is written from there. It could be written from a mapping, but a
- * page of that may turn out to be unreadable (a bad sector, a file that was cut), and by then the kernel has taken the response
- * and ended the request: the application gets EIO though a good copy may exist. Reads of the usual sizes avoid
- * the copy by a pipe: cvfs_splice.h. Only they touch the file's mapping, to look for holes.
+ * page of that may turn out to be unreadable (a bad sector, a file that was truncated), and by then the kernel has
+ * taken the response and ended the request: the application gets EIO though a good copy may exist. Reads of the usual
+ * sizes avoid the copy by a pipe: cvfs_splice.h. Only they touch the file's mapping, to look for holes.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +24,7 @@
 #define PIECES_MAX CLIENT_VECTOR_MAX
 #define REPEAT_NS  (200 * NS_PER_MS)
 
-/* A read around the page cache names a lock owner. */
+/* A read that bypasses the page cache names a lock owner. */
 static bool fills_changing_pages(const struct cvfs_request *r)
 {
     const struct fuse_read_in *in = r->arg;
@@ -65,7 +66,7 @@ static void on_delivered(struct curvine_request *q, const struct iovec *v, unsig
 
 static void read_by_library(struct cvfs_request *r);
 
-/* The kernel repeats a failed read at once, and up to twice. Those must not wait for a deadline each. */
+/* The kernel repeats a failed read at once, and up to twice. Those repeats must not wait for a deadline each. */
 static void note_given_up(struct cvfs_request *r, int error)
 {
     const struct fuse_read_in *in = r->arg;
@@ -116,7 +117,7 @@ static void read_by_library(struct cvfs_request *r)
     cvfs_submit(r, read_done);
 }
 
-/* False: some are not in our own memory. */
+/* False: some pieces are not in our own memory. */
 static bool send_from_memory(struct cvfs_request *r, const struct curvine_piece *pieces, unsigned n)
 {
     struct iovec v[PIECES_MAX];
@@ -129,7 +130,8 @@ static bool send_from_memory(struct cvfs_request *r, const struct curvine_piece 
     return true;
 }
 
-/* Into the slot, or to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: the library has to be asked. */
+/* Reads into the slot, or straight to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: the READ has to be
+ * submitted. */
 static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, uint64_t offset, uint32_t length,
                             bool *ret_sent)
 {
@@ -142,7 +144,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
         return -EAGAIN;
     if (n > 1 || (n && (pieces->fd >= 0 || pieces->n > CVFS_DATA_AT)))
         cvfs_readers_call(&r->fs->channel.readers, r->start_ns);
-    /* Shorter than asked means the end of the file to the kernel. */
+    /* To the kernel, a short response means the end of the file. */
     bool good = got == length || offset + (uint64_t)got >= curvine_file_size(file);
     bool splices = good && n == 1 && !is_padded(r, (uint64_t)got) && cvfs_splice_fits(pieces);
     if (splices)

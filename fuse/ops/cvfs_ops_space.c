@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Space in files: fallocate(2), and lseek(2) to data and holes. The kernel writes mapped pages back before it asks for either
- * PUNCH_HOLE or ZERO_RANGE, and drops its pages afterwards. */
+/* The handlers for fallocate(2), and lseek(2) to data and holes. The kernel writes mapped pages back before it asks for
+ * either PUNCH_HOLE or ZERO_RANGE, and drops its pages afterwards. */
 #include <errno.h>
 
 #include "fuse/ops/cvfs_ops.h"
@@ -37,7 +37,8 @@ static void allocated(struct cvfs_request *r)
     cvfs_forget_await_unpaused(r, r->in->pid, reply_allocated);
 }
 
-/* Its modes are those of the library; it answers EOPNOTSUPP to others (collapse, insert), as the kernel does before it asks. */
+/* The library takes the same modes. It returns EOPNOTSUPP for others (collapse, insert), as the kernel does before it
+ * asks. */
 void cvfs_op_fallocate(struct cvfs_request *r)
 {
     const struct fuse_fallocate_in *in = r->arg;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Responds to a READ by splicing the pages of a worker's file: see cvfs_splice.h. */
 #include "fuse/ops/cvfs_splice.h"
 
 #include <fcntl.h>
@@ -27,7 +28,7 @@ static bool has_pipe(int device)
     struct stat st;
     if (ends[IN] >= 0 || refused)
         return !refused;
-    /* A socket in the device's place would cut the response into several messages. */
+    /* A socket in the device's place would split the response into several messages. */
     refused = fstat(device, &st) < 0 || !S_ISCHR(st.st_mode) || pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0 ||
               fcntl(ends[IN], F_SETPIPE_SZ, PIPE_BYTES) < 0;
     if (refused)
@@ -50,6 +51,6 @@ bool cvfs_splice_respond(int device, uint64_t unique, const struct curvine_piece
                 splice(p->fd, &from, ends[IN], NULL, p->n, 0) == (ssize_t)p->n && !cvfs_copy_finds_hole(p) &&
                 client_stamp_holds(stamp) && splice(ends[OUT], NULL, device, NULL, head.len, 0) == (ssize_t)head.len;
     if (!sent)
-        cvfs_splice_close(); /* with what is left in it */
+        cvfs_splice_close(); /* discards what is left in the pipe */
     return sent;
 }

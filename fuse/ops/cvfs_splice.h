@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers a READ with the pages of a worker's file, through a pipe of the calling thread. That saves the copy to the slot. A page that
- * cannot be read fails on its way into the pipe, before the kernel has seen any of the response.
+ * Responds to a READ with the pages of a worker's file, through a pipe of the calling thread. That saves the copy to
+ * the slot. A page that cannot be read fails on its way into the pipe, before the kernel has seen any of the response.
  */
 #pragma once
 
@@ -15,7 +15,8 @@
 
 bool cvfs_splice_fits(const struct curvine_piece *piece);
 
-/* Answer request `unique` on the FUSE device with a piece that fits. False: the caller has to answer, by copying. */
+/* Responds to request `unique` on the FUSE device with a piece that fits. False: the caller has to respond, by
+ * copying. */
 bool cvfs_splice_respond(int device, uint64_t unique, const struct curvine_piece *piece, struct client_stamp stamp);
 
 /* Close this thread's pipe, if it has one. */
