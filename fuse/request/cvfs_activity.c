@@ -6,7 +6,7 @@
 
 struct cvfs_metrics *cvfs_count(struct cvfs *fs)
 {
-    static _Thread_local uint64_t mine_of; /* cvfs.number */
+    static _Thread_local uint64_t mine_of; /* the cvfs.number of the mount that `mine` belongs to */
     static _Thread_local struct cvfs_metrics *mine;
     if (mine_of == fs->number)
         return mine;

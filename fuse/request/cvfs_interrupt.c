@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Interrupted requests. The kernel tells us of every signal that a waiting caller gets, also of signals that programs
- * expect to change nothing (SIGCHLD, SIGALRM, a runtime's own). Answering those with EINTR would break programs that
- * know it cannot happen on a disk. So a request ends at once only when its caller is being killed. It is cancelled
- * CANCEL_AFTER_MS later if a signal asks the caller to end. The kernel tells us only once, so a thread of its own watches
- * the caller's pending signals. The wait for a file lock is different: as on a disk, any signal ends it.
- * An append ends only for a kill: its bytes may be in the file, and programs repeat it after EINTR.
+ * Ends interrupted requests. The kernel tells us of every signal that a waiting caller gets, also of signals that
+ * programs expect to change nothing (SIGCHLD, SIGALRM, a runtime's own). Failing those with EINTR would break programs
+ * that know it cannot happen on a disk. So a request ends at once only when its caller is being killed. It is cancelled
+ * CANCEL_AFTER_MS later if a signal asks the caller to end. The kernel tells us only once, so a thread of its own
+ * watches the caller's pending signals. The wait for a file lock is different: as on a disk, any signal ends it. An
+ * append ends only for a kill: its bytes may be in the file, and programs repeat it after EINTR.
  */
 #include <errno.h>
 #include <signal.h>
@@ -20,9 +20,9 @@
 #define POLL_MS         50
 
 #define SIGNAL_BIT(number) (1ull << ((number)-1))
-/* These ask a program to end, also if it handles them. */
+/* These signals ask a program to end, even if it handles them. */
 #define ENDING (SIGNAL_BIT(SIGINT) | SIGNAL_BIT(SIGTERM) | SIGNAL_BIT(SIGHUP) | SIGNAL_BIT(SIGQUIT))
-/* These do not end a program that has no handler. */
+/* These signals do not end a program that has no handler. */
 #define HARMLESS                                                                                                       \
     (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGURG) | SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGSTOP) |     \
      SIGNAL_BIT(SIGTSTP) | SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
@@ -41,7 +41,7 @@ static uint64_t ending_signals(uint32_t tid)
     snprintf(path, sizeof(path), "/proc/%u/status", tid);
     int r = file_read_whole(path, 1 << 20, &status);
     if (r < 0)
-        return r == -ENOMEM ? 0 : SIGNAL_BIT(SIGKILL); /* it is gone already */
+        return r == -ENOMEM ? 0 : SIGNAL_BIT(SIGKILL); /* the thread is gone already */
     const uint64_t pending = mask_of(&status, "\nSigPnd:") | mask_of(&status, "\nShdPnd:");
     const uint64_t masked = mask_of(&status, "\nSigBlk:") | mask_of(&status, "\nSigIgn:");
     return pending & ~masked & (ENDING | ~(HARMLESS | mask_of(&status, "\nSigCgt:")));
@@ -60,7 +60,8 @@ static bool is_due(const struct cvfs_request *r, uint64_t waited_ns)
     return signals & SIGNAL_BIT(SIGKILL) || (signals && waited_ns >= CANCEL_AFTER_MS * NS_PER_MS && !cvfs_is_append(r));
 }
 
-/* Cancel what is due. Returns how many were interrupted: a cancellation between two steps is lost, so we watch each to its end. */
+/* Cancels the requests that are due. Returns how many are interrupted: a cancellation between two steps is lost, so we
+ * watch each to its end. */
 static uint32_t cancel_due(struct cvfs *fs)
 {
     uint32_t left = 0;
@@ -110,7 +111,7 @@ static void interrupted(struct cvfs_request *r)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* False: no request of that number is under way. */
+/* False: no request of that number is running. */
 static bool interrupt_one(struct cvfs *fs, uint64_t unique)
 {
     for (uint32_t i = 0; i < fs->channel.request_count; i++) {
@@ -152,9 +153,9 @@ static _Atomic uint64_t *early_place(struct cvfs *fs, uint64_t unique)
 }
 
 /*
- * Channel thread. The kernel sends an interrupt when the request itself has been read, but another thread may have read that and
- * not have dispatched it yet. So the number is kept until the request is dispatched. Either we find the request on the second look, or
- * its thread finds the number.
+ * On a channel thread. The kernel sends an interrupt once the request itself has been read, but another thread may have
+ * read that and not dispatched it yet. So the number is kept until the request is dispatched. Either our second search
+ * finds the request, or its thread finds the number.
  */
 void cvfs_op_interrupt(struct cvfs_request *r)
 {

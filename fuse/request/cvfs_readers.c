@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lets surplus channel threads sleep: see cvfs_readers.h. */
 #include "base/clock.h"
 #include "fuse/request/cvfs_readers.h"
 
@@ -14,7 +15,8 @@ bool cvfs_readers_may_rest(const struct cvfs_readers *c)
     return c->reading && !c->stopping && clock_ns() > c->needed_until_ns;
 }
 
-/* It counts itself before it looks again, and a caller does the reverse. So one of them sees the other. */
+/* A resting thread counts itself before it checks again, and a waker does the reverse. So one of them sees the
+ * other. */
 void cvfs_readers_rest(struct cvfs_readers *c)
 {
     if (!cvfs_readers_may_rest(c))

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How many threads read the kernel's requests. The kernel hands requests to its readers in turn, so each one finds a cold thread on a
- * sleeping core. For short requests one thread is up to twice as fast as two. So the others rest until there is work for them.
+ * Decides how many threads read the kernel's requests. The kernel hands requests to its readers in turn, so each one
+ * finds a cold thread on a sleeping core. For short requests one thread is up to twice as fast as two. So the others
+ * rest until there is work for them.
  */
 #pragma once
 
@@ -13,7 +14,7 @@
 struct cvfs_readers {
     pthread_mutex_t lock;
     pthread_cond_t called;
-    _Atomic uint32_t reading, resting; /* threads. The channel counts those in read(2) */
+    _Atomic uint32_t reading, resting; /* counts of threads. The channel counts those in read(2) */
     _Atomic uint64_t needed_until_ns;
     _Atomic uint32_t last_pid;
     _Atomic bool stopping;
@@ -21,10 +22,10 @@ struct cvfs_readers {
 
 void cvfs_readers_init(struct cvfs_readers *c);
 
-/* Between two requests: rests if another thread reads, and nobody has called lately. */
+/* Call between two requests. Sleeps while another thread reads, unless cvfs_readers_call() was called lately. */
 void cvfs_readers_rest(struct cvfs_readers *c);
 bool cvfs_readers_may_rest(const struct cvfs_readers *c);
-/* This thread is about to copy much, or may wait for a disk: all threads read for a while. */
+/* Wakes all threads to read for a while. Call it before this thread copies much, or may wait for a disk. */
 void cvfs_readers_call(struct cvfs_readers *c, uint64_t now_ns);
 /* The same if requests come from several threads. pid 0: the kernel itself. */
 void cvfs_readers_note_caller(struct cvfs_readers *c, uint32_t pid);

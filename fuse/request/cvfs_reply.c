@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers: one writev to the descriptor, then the operation drops its reference. When the kernel
- * no longer wants a response (ENOENT: aborted; ENODEV: unmounted), that is not an error.
+ * Responses to the kernel: one writev to the descriptor, then the operation drops its reference. If the kernel no
+ * longer wants a response (ENOENT: aborted; ENODEV: unmounted), that is not an error.
  */
 #include <assert.h>
 #include <errno.h>
@@ -49,7 +49,7 @@ static bool names_a_file(const struct cvfs_request *r)
 
 static void log_slow(struct cvfs_request *r, int error)
 {
-    if (r->op && r->in->opcode != FUSE_SETLKW) { /* waiting is what that one is for */
+    if (r->op && r->in->opcode != FUSE_SETLKW) { /* SETLKW is meant to wait */
         struct slow_subject s = {.inode = cvfs_inode_of(r->fs, r->in->nodeid),
                                  .user = (r->in->uid == CVFS_NO_ID ? r->caller.uid : r->in->uid) + 1ull};
         note_program(r);
@@ -85,8 +85,8 @@ static void finish(struct cvfs_request *r, int error)
 
 /* ---- sending ----------------------------------------------------------------------------------------------------------- */
 
-/* Errors: why the kernel did not take it. It has ended the request nevertheless, with EIO for the application, or the request was
- * aborted before (ENOENT, ENODEV): there is nothing left to answer. */
+/* Errors: why the kernel did not take the response. It has ended the request anyway, with EIO for the application, or
+ * the request was aborted before (ENOENT, ENODEV). So no other response may follow. */
 int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count)
 {
     struct iovec iov[1 + CLIENT_VECTOR_MAX];
@@ -94,7 +94,7 @@ int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, u
     assert(count <= CLIENT_VECTOR_MAX);
     cvfs_retry_note_reply(r, error);
     if (r->hops.last_ns > r->start_ns && slow_is(r->hops.last_ns - r->start_ns))
-        note_program(r); /* it may exit as soon as it has the response */
+        note_program(r); /* the caller may exit as soon as it has the response */
     for (unsigned i = 0; i < count; i++) {
         iov[1 + i] = v[i];
         n += v[i].iov_len;
@@ -127,8 +127,8 @@ static int errno_of(const struct cvfs_request *r, int code)
     return e > 0 && e < 512 ? e : EIO; /* the kernel takes no others */
 }
 
-/* An application sees EIO, or "no route to host": what it was is said here, once a second at most. */
-static void say_why(const struct cvfs_request *r, int code)
+/* An application sees only EIO, or "no route to host". So the real error is logged, at most once a second. */
+static void log_cause(const struct cvfs_request *r, int code)
 {
     static _Atomic uint64_t said_ns;
     uint64_t last = atomic_load(&said_ns), now = clock_ns();
@@ -140,7 +140,7 @@ void cvfs_reply_error(struct cvfs_request *r, int code)
 {
     int error = code < 0 ? -errno_of(r, code) : 0;
     if (error == -EIO || code == -CV_NO_WORKER)
-        say_why(r, code);
+        log_cause(r, code);
     send_response(r, error, NULL, 0);
     finish(r, error);
 }
@@ -250,7 +250,7 @@ static void fill_statx(struct cvfs *fs, const struct curvine_attr *attr, struct 
     };
 }
 
-/* How long the kernel may believe it: never longer than the lease of the response. */
+/* Sets how long the kernel may cache the result: never longer than the lease of the response. */
 static void set_valid(uint64_t most_ms, uint32_t lease_ms, uint64_t *seconds, uint32_t *ns)
 {
     uint64_t ms = min(most_ms, (uint64_t)lease_ms);
@@ -269,7 +269,7 @@ static uint64_t entry_timeout_ms(struct cvfs *fs, struct cvfs_name n, const stru
     const bool is_writable = !(attr->flags & CURVINE_READ_ONLY);
     uint64_t ms = min(fs->options->entry_timeout_ms, lease_ms);
     if (!n.name.n || client_key_changes_users(fs->client))
-        return 0;    /* or the kernel would give the name to callers whom the master refuses */
+        return 0;    /* otherwise the kernel would give the name to callers whom the master refuses */
     if (is_writable) /* a change may have to wait until the entry expires */
         ms = min(ms, fs->options->deadline_ms / 2);
     return cvfs_entries_give(&fs->entries, n, is_writable, ms, requested_ns, clock_ns());

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The life of a request: takes a slot, is handed to the library once for each step of its operation, and returns its
+ * The life of a request: it takes a slot, is handed to the library once for each step of its operation, and returns its
  * slot when nobody refers to it any more. The pool is the channel's.
  *
  * The slots share a budget for their memory beyond the heads. Nobody knows the next request, so a thread needs a whole slot's worth before
  * it reads, and gives back what the request does not need. Two rules keep a busy mount at about half of the budget:
  *
- *   - Slots keep a sixth at most that no request needs.
+ *   - Memory that no request needs stays in the slots only up to a sixth of the budget.
  *   - When WRITEs hold a quarter, the next request waits in the kernel, where it costs nothing. It waits only for PAUSE_NS, and only after a
  *     WRITE. So writes that are stuck do not hold up other requests until they have taken the whole budget.
  */
@@ -36,7 +36,7 @@ static uint32_t spare_of(const struct cvfs_request *r, uint32_t needed)
     return r->resident > needed ? r->resident - needed : 0;
 }
 
-/* Lock held. */
+/* Under the channel's lock. */
 static void account(struct cvfs_request *r, uint32_t needed)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -59,7 +59,8 @@ void cvfs_request_cool(struct cvfs_request *r)
     trim(r, 0);
 }
 
-/* The request needs no more than this from now on. Lock held, though not all the time. Returns whether the slot has given back memory. */
+/* The request needs no more than `needed` from now on. Call under the channel's lock, which it may release meanwhile.
+ * Returns whether the slot has freed memory. */
 static bool shrink(struct cvfs_request *r, uint32_t needed)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -81,7 +82,7 @@ void cvfs_request_settle(struct cvfs_request *r, size_t n)
     uint32_t needed =
         (uint32_t)(min(max((end + page - 1) / page * page, c->head_bytes), c->slot_bytes) - c->head_bytes);
     r->resident = max(r->resident, needed);
-    if (atomic_load(&r->refs) == 1) /* answered */
+    if (atomic_load(&r->refs) == 1) /* it has its response already */
         return;
     pthread_mutex_lock(&c->lock);
     shrink(r, needed);
@@ -97,7 +98,8 @@ void cvfs_request_settle(struct cvfs_request *r, size_t n)
 
 /* ---- taking and giving back ---- */
 
-/* If the daemon is killed while the kernel waits for a page of the slot, the request fails. So those for a short one are there. */
+/* If the daemon is killed while the kernel waits for a page of the slot, the request fails. So the pages for a short
+ * request are touched in advance. */
 static void prepare(struct cvfs_request *r)
 {
     const struct cvfs_channel *c = &r->fs->channel;
@@ -117,7 +119,7 @@ static void prepare(struct cvfs_request *r)
     atomic_store_explicit(&r->refs, 1, memory_order_release);
 }
 
-/* Lock held. False: it has waited, so look again. */
+/* Under the channel's lock. False: it has waited, so call it again. */
 static bool may_take(struct cvfs_channel *c)
 {
     if (!c->idle_count ||
@@ -173,7 +175,7 @@ void cvfs_request_take_this(struct cvfs_request *r)
     prepare(r);
 }
 
-/* A slot that has lost its memory is used last: those that have kept theirs come first. */
+/* A slot that has lost its memory is used last, after those that have kept theirs. */
 static void give_back(struct cvfs_request *r)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -256,8 +258,8 @@ static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r),
         client_submit_once(fs->client, &r->q, &r->record->change);
     else
         curvine_submit(fs->client, &r->q);
-    /* It may have been answered meanwhile: whoever dispatches still holds a reference, so this is no other request yet.
-     * Later steps are submitted by the library's thread, when cancelling is allowed already. */
+    /* The request may have its response by now. But the dispatcher still holds a reference, so r is no other request
+     * yet. Later steps are submitted by the library's thread, when cancelling is allowed already. */
     if (first)
         atomic_store(&r->cancellable, true);
 }

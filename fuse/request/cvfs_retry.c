@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks retrying threads and their pins, and gives the results for removed inodes: see cvfs_retry.h. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -15,7 +16,7 @@ struct cvfs_pin {
     struct list link;
     uint64_t inode, until_ns;
     uint32_t tid, target_bytes;
-    struct curvine_request release; /* has the file */
+    struct curvine_request release; /* holds the pinned file */
     char target[];
 };
 
@@ -28,7 +29,7 @@ static void on_released(struct curvine_request *q)
     t->closing--; /* last: t may be freed then */
 }
 
-/* Locked, like the next two. */
+/* Under retries.lock, like the next two. */
 static void unpin(struct cvfs *fs, struct cvfs_pin *p)
 {
     list_remove(&p->link);
@@ -39,7 +40,7 @@ static void unpin(struct cvfs *fs, struct cvfs_pin *p)
     curvine_submit(fs->client, &p->release);
 }
 
-/* Returns when the next one expires. */
+/* Returns when the next pin expires. */
 static uint64_t unpin_expired(struct cvfs *fs, uint64_t now_ns)
 {
     list_for_each_safe (e, &fs->retries.pins) {
@@ -254,7 +255,8 @@ static int run_on_last_attributes(struct cvfs_request *r)
 
 static int result_for_removed(struct cvfs_request *r)
 {
-    if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP) /* it pins, reads ahead, or has a file handle */
+    /* The lookup pins, prefetches, or is for a file handle. */
+    if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP)
         return -ESTALE;
     switch (r->q.op) {
     case CURVINE_LOOKUP: return -ENOENT;
@@ -266,7 +268,7 @@ static int result_for_removed(struct cvfs_request *r)
     case CURVINE_UNLINK:
     case CURVINE_RMDIR:
     case CURVINE_RENAME: return cvfs_retry_is_active(r) ? -ENOENT : -ESTALE;
-    case CURVINE_READDIR: return r->q.inode == r->fs->root ? -ESTALE : -ENOENT; /* libc takes that for the end */
+    case CURVINE_READDIR: return r->q.inode == r->fs->root ? -ESTALE : -ENOENT; /* libc takes ENOENT for the end */
     case CURVINE_READLINK: return read_pinned_target(r);
     case CURVINE_GETATTR:
     case CURVINE_SETATTR:

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Calls whose inode is removed after the kernel has resolved it. A local disk keeps such an inode until the call ends. The master deletes
- * it at once, and responds with ESTALE. The kernel then repeats a call by path, and looks up each of its names again (LOOKUP_REVAL).
- * It does so only once, and never for a call on a descriptor. So calls without a race cost nothing, and these rules hide the ESTALE:
+ * Handles calls whose inode is removed after the kernel has resolved it. A local disk keeps such an inode until the
+ * call ends. The master deletes it at once, and responds with ESTALE. The kernel then repeats a call by path, and looks
+ * up each of its names again (LOOKUP_REVAL). It does so only once, and never for a call on a descriptor. So calls
+ * without a race cost nothing, and these rules hide the ESTALE:
  *
  *   - A thread that has got ESTALE is *retrying*. Its lookups *pin* what they find, so the repeated call cannot lose the race again.
  *     The pin of a file is a handle. The pin of a symlink is a copy of its target.
@@ -31,12 +32,12 @@ struct cvfs_retries {
     pthread_mutex_t lock; /* guards all but the atomic fields */
     struct cvfs_retry {
         _Atomic uint64_t until_ns;
-        uint64_t file_name; /* the hash of the name whose files it pins; 0: none yet */
+        uint64_t file_name; /* the hash of the name whose files the retry pins; 0: none yet */
         uint32_t tid;       /* 0: shared by all threads of this row */
     } rows[CVFS_RETRIES];
     struct list pins; /* oldest first */
     uint32_t pin_count;
-    _Atomic uint32_t closing; /* pins */
+    _Atomic uint32_t closing; /* pins that are being closed */
     struct thread expirer;
 };
 
@@ -52,7 +53,7 @@ bool cvfs_retry_is_active(const struct cvfs_request *r);
 /* r->q has failed with -ESTALE. Replace that by the result of a local disk, if one of the rules applies. */
 void cvfs_retry_replace_stale(struct cvfs_request *r);
 
-/* r is a lookup that has found r->q.attr. */
+/* Returns whether the lookup r has to pin the inode that it has found, r->q.attr. */
 bool cvfs_retry_needs_pin(const struct cvfs_request *r);
-/* r->q has opened that file, or read that symlink. Takes r->q.file. Errors: -ENOMEM. */
+/* Pins the file that r->q has opened, or the symlink that it has read. Takes r->q.file. Errors: -ENOMEM. */
 int cvfs_retry_pin(struct cvfs_request *r);

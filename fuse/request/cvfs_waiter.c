@@ -11,14 +11,14 @@ struct waiter {
     struct cvfs_request r;
     struct fuse_in_header in;
     union cvfs_waiter_arg arg;
-    uint32_t row; /* of cvfs_state.waiters */
+    uint32_t row; /* its index in cvfs_state.waiters */
 };
 
 void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index)
 {
     fs->state->waiters[index].unique = 0;
     pthread_mutex_lock(&fs->waiters.lock);
-    (void)buf_append(&fs->waiters.free_rows, &index, sizeof(index)); /* or it is not used again */
+    (void)buf_append(&fs->waiters.free_rows, &index, sizeof(index)); /* without memory the row is not used again */
     pthread_mutex_unlock(&fs->waiters.lock);
 }
 
