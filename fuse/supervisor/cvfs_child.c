@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts and reaps the supervisor's daemons: see cvfs_child.h. */
 #include "fuse/supervisor/cvfs_child.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@ extern char **environ;
 
 enum { FREE_FD = SUPERVISOR_REPORT_FD + 1, CANNOT_RUN = 127 };
 
-/* The service manager hears the supervisor alone. */
+/* The environment without systemd's variables: only the supervisor talks to the service manager. */
 static char **environment(void)
 {
     size_t count = 0, n = 0;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Drops the kernel's pages when a silent daemon's lease ends: see cvfs_expire.h. */
 #include "fuse/supervisor/cvfs_expire.h"
 
 #include <fcntl.h>
@@ -58,7 +59,7 @@ static void drop(const struct expiry *x, uint64_t inode)
         struct fuse_notify_inval_inode_out what;
     } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode}};
     x->state->drops_begun++;
-    (void)cvfs_notification_write(x->device_fd, &out, sizeof(out)); /* it may have been closed */
+    (void)cvfs_notification_write(x->device_fd, &out, sizeof(out)); /* the file may have been closed */
     x->state->drops_ended++;
 }
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The supervisor's threads that write a daemon's notifications: see cvfs_relay.h. */
 #include "fuse/supervisor/cvfs_relay.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The process that aborts the connection of a killed supervisor: see cvfs_sentry.h. */
 #include "fuse/supervisor/cvfs_sentry.h"
 
 #include <errno.h>
@@ -34,7 +35,8 @@ static _Noreturn void watch(struct cvfs_sentry *s)
     _exit(hangs && write(ABORT_FD, "1", 1) < 0 ? errno : 0);
 }
 
-/* cv and scripts find the supervisor by its command line. The kernel has put its words one after the other. */
+/* cv and scripts find the supervisor by its command line, so the sentry overwrites its copy. The words lie one after
+ * the other. */
 static void change_name(char **argv)
 {
     size_t n = 0;

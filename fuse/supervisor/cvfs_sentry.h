@@ -4,7 +4,7 @@
  *
  * The kernel aborts by itself only when the last descriptor of the connection is released (fuse_dev_release() in
  * fs/fuse/dev.c). A thread that writes a notification holds one, and may wait unkillably for a request that no daemon
- * will answer. A cloned device does not help: it keeps the connection too, and with it all unread requests.
+ * will serve. A cloned device does not help: it keeps the connection too, and with it all unread requests.
  *
  * That thread also keeps the supervisor's other descriptors open. So the sentry waits for a robust mutex, which the
  * kernel releases when the thread that holds it ends. It is neither in the supervisor's process group nor its child.
@@ -16,5 +16,5 @@ struct cvfs_sentry;
 /* Watches the calling thread. abort_fd stays the caller's. argv is that of main(). Errors: errno. */
 int cvfs_sentry_new(int abort_fd, char **argv, struct cvfs_sentry **ret);
 
-/* On the same thread. The process ends, and aborts nothing. */
+/* Call on the same thread. The sentry ends, and aborts nothing. */
 struct cvfs_sentry *cvfs_sentry_free(struct cvfs_sentry *s);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The supervisor's event loop: it starts, watches and replaces daemons. See cvfs_supervisor.h. */
 #include "fuse/supervisor/cvfs_supervisor.h"
 
 #include <errno.h>
@@ -28,22 +29,22 @@
 
 #define TICK_MS       1000
 #define CRASHES_MS    60000
-#define CANDIDATE_S   20 /* for its check */
-#define VISITOR_S     2  /* for the first message of who connects */
+#define CANDIDATE_S   20 /* seconds that a new daemon gets for its check */
+#define VISITOR_S     2  /* seconds for the first message on a new connection */
 #define STILL_RUNNING (-1)
 
 struct supervisor {
     const struct cvfs_supervisor_options *o;
-    int status;              /* to exit with */
+    int status;              /* the exit status */
     int fds[SUPERVISOR_FDS]; /* of the mount */
     int given_fd;            /* until a daemon has taken it */
-    bool served;             /* a daemon has, so the state can be continued */
+    bool served;             /* a daemon has served the mount, so the state can be continued */
     bool stopping, leave_sent;
-    enum supervisor_end end; /* of the last daemon */
+    enum supervisor_end end; /* how the last daemon ended */
     struct cvfs_child daemon, candidate;
     struct cvfs_sentry *sentry;
     int signal_fd, listen_fd, report_fd;
-    int visitor_fd, requester_fd; /* has not said what it wants; waits for a restart */
+    int visitor_fd, requester_fd; /* a connection that has sent nothing yet; one that waits for a restart */
     int program_fd;               /* of the last daemon that served */
     char program[PATH_MAX];
     unsigned absent_s, visitor_s, crashes;
@@ -59,7 +60,7 @@ static bool has_mount(const struct supervisor *s)
 static void notify_child(const struct cvfs_child *c, enum supervisor_type type)
 {
     if (c->fd >= 0)
-        (void)supervisor_send(c->fd, type, 0, NULL, NULL, 0); /* its end shows on the link */
+        (void)supervisor_send(c->fd, type, 0, NULL, NULL, 0); /* a dead daemon shows when we receive */
 }
 
 static void respond_to_requester(struct supervisor *s, int result, const char *text)
@@ -94,8 +95,9 @@ static void send_finish(struct supervisor *s, int fd)
     s->served = false;
 }
 
-/* The mount stays, dead: its errors are better than files that are written into the directory below it. The last daemon outlives us.
- * If daemons come by themselves, the next one finishes, and the one after it mounts anew. */
+/* The mount stays, dead: its errors are better than files that are written into the directory below it. A last daemon,
+ * which outlives us, sends the remaining changes. If daemons connect by themselves, the next one does that, and the one
+ * after it mounts anew. */
 static void give_up(struct supervisor *s)
 {
     struct cvfs_child last;
@@ -118,7 +120,7 @@ static void give_up(struct supervisor *s)
 
 /* ---- daemons ---- */
 
-static void set_to_work(struct supervisor *s, struct cvfs_child c)
+static void assign_mount(struct supervisor *s, struct cvfs_child c)
 {
     s->daemon = c;
     s->daemon.silent_s = 0;
@@ -139,7 +141,7 @@ static void start_daemon(struct supervisor *s)
     struct cvfs_child c;
     int r = cvfs_child_start(s->program_fd, s->o->argv, s->report_fd, &c);
     if (r == 0)
-        return set_to_work(s, c);
+        return assign_mount(s, c);
     log_error(r, "start the daemon");
     if (!has_mount(s))
         s->status = DAEMON_FAILED;
@@ -180,7 +182,7 @@ static void daemon_has_ended(struct supervisor *s)
         s->status = WEXITSTATUS(status);
         return;
     }
-    if (!was.pid && !has_mount(s)) /* it has not come as far as mounting, or its mount is dead */
+    if (!was.pid && !has_mount(s)) /* it never mounted, or its mount is dead */
         return;
     if (s->end != SUPERVISOR_LEFT)
         log_crash(was.pid, status);
@@ -192,7 +194,7 @@ static void daemon_has_ended(struct supervisor *s)
         return give_up(s);
     }
     if (s->candidate.approved) {
-        set_to_work(s, s->candidate);
+        assign_mount(s, s->candidate);
         s->candidate = CVFS_NO_CHILD;
         return;
     }
@@ -243,7 +245,7 @@ static void receive_from_daemon(struct supervisor *s)
         break;
     case SUPERVISOR_RELAY:
         r = cvfs_relay_start(take_fd(m.fds[0]), s->fds[SUPERVISOR_DEVICE]);
-        if (r < 0 && s->daemon.pid) { /* its kernel would show old data */
+        if (r < 0 && s->daemon.pid) { /* without the relay the kernel would show old data */
             log_error(r, "start a thread for the daemon's notifications");
             kill(s->daemon.pid, SIGKILL);
         }
@@ -265,13 +267,13 @@ static void receive_from_daemon(struct supervisor *s)
 
 /* ---- planned restarts ---- */
 
-static void check(struct supervisor *s, struct cvfs_child c)
+static void check_candidate(struct supervisor *s, struct cvfs_child c)
 {
     s->candidate = c;
     (void)supervisor_send(c.fd, SUPERVISOR_CHECK, 0, NULL, s->fds, 1);
 }
 
-/* If it ends after its approval, the daemon may leave all the same. Then the former program continues. */
+/* If the candidate ends after its approval, the daemon may leave all the same. Then the former program continues. */
 static void receive_from_candidate(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
@@ -306,19 +308,19 @@ static void restart(struct supervisor *s, int requester_fd, const char *program)
     int fd cleanup(closep) = open(program, O_PATH | O_CLOEXEC);
     int r = fd < 0 ? -errno : cvfs_child_start(fd, s->o->argv, s->report_fd, &c);
     if (r == 0)
-        return check(s, c);
+        return check_candidate(s, c);
     snprintf(why, sizeof(why), "cannot run '%s': %s", program, strerror(-r));
     refuse_restart(s, r, why);
 }
 
-static void welcome(struct supervisor *s, int fd)
+static void accept_daemon(struct supervisor *s, int fd)
 {
     struct cvfs_child c = CVFS_NO_CHILD;
     c.fd = fd;
     if (s->daemon.fd < 0 && (has_mount(s) || s->fds[SUPERVISOR_STATE] < 0))
-        return set_to_work(s, c);
+        return assign_mount(s, c);
     if (may_restart(s))
-        return check(s, c);
+        return check_candidate(s, c);
     if (s->daemon.fd < 0)
         send_finish(s, fd);
     close(fd);
@@ -332,12 +334,12 @@ static void receive_from_visitor(struct supervisor *s)
     if (r == 0 && m.type == SUPERVISOR_RESTART)
         restart(s, fd, m.text[0] ? m.text : s->program);
     else if (r == 0 && m.type == SUPERVISOR_HELLO && s->o->socket)
-        welcome(s, fd);
+        accept_daemon(s, fd);
     else
         close(fd);
 }
 
-/* Who gets the device can read and change everything in the mount. */
+/* Accepts only root and our own user: a process that gets the device can read and change everything in the mount. */
 static void accept_visitor(struct supervisor *s)
 {
     struct net_credentials peer;
@@ -384,7 +386,7 @@ static void reap_orphans(const struct supervisor *s)
     }
 }
 
-/* Ticks are counted, not seconds: a host or container that was frozen blames nobody. */
+/* Ticks are counted, not seconds, so that a frozen host or container does not count against the daemon. */
 static void tick(struct supervisor *s)
 {
     struct cvfs_child *d = &s->daemon;
@@ -409,7 +411,7 @@ static void tick(struct supervisor *s)
     }
 }
 
-/* Returns when to look again. */
+/* Drops the kernel's pages if the daemon's lease is ending. Returns when to check again. */
 static uint64_t watch_lease(struct supervisor *s, uint64_t now_ms)
 {
     const uint64_t due_ms = s->served && has_mount(s) ? cvfs_expire_due_ms(s->fds[SUPERVISOR_STATE]) : UINT64_MAX;
@@ -455,7 +457,7 @@ static void run(struct supervisor *s)
 
 /* ---- beginning ---- */
 
-/* As it was started, with its symlinks: an upgrade may point those elsewhere. */
+/* Finds our program's path as it was started, with its symlinks: an upgrade may point those elsewhere. */
 static void find_program(struct supervisor *s)
 {
     const char *started = (const char *)getauxval(AT_EXECFN);

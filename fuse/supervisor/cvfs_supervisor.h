@@ -14,7 +14,7 @@
 
 struct cvfs_supervisor_options {
     const struct cvfs_options *options;
-    char **argv;        /* starts its daemons with these arguments, */
+    char **argv;        /* it starts its daemons with these arguments, */
     const char *socket; /* or waits for them at this path */
     int given_fd;       /* of /dev/fuse, if another program has mounted; else -1. It is taken */
 };
