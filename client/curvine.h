@@ -135,11 +135,11 @@ struct curvine_attr {
     uint32_t flags; /* those below; others are the cluster's own */
 };
 
-#define CURVINE_HAS_XATTR       1u          /* there are extended attributes; without this flag there are none to fetch */
-#define CURVINE_HAS_ACL         512u        /* it has the attribute system.posix_acl_access */
-#define CURVINE_HAS_DEFAULT_ACL 1024u       /* and system.posix_acl_default */
-#define CURVINE_IMMUTABLE       2048u       /* chattr +i */
-#define CURVINE_APPEND_ONLY     4096u       /* chattr +a */
+#define CURVINE_HAS_XATTR       1u    /* there are extended attributes; without this flag there are none to fetch */
+#define CURVINE_HAS_ACL         512u  /* it has the attribute system.posix_acl_access */
+#define CURVINE_HAS_DEFAULT_ACL 1024u /* and system.posix_acl_default */
+#define CURVINE_IMMUTABLE       2048u /* chattr +i */
+#define CURVINE_APPEND_ONLY     4096u /* chattr +a */
 #define CURVINE_BUCKET_FIRST    0x08000000u /* below cv mount --rw: names change in the bucket first */
 #define CURVINE_READ_ONLY       0x80000000u /* it belongs to an attachment that takes no writes */
 
@@ -260,8 +260,7 @@ enum curvine_path_flag {
 };
 
 enum curvine_lock_flag {
-    /* Until it is free, or curvine_cancel(). The deadline counts only while no master responds. */
-    CURVINE_LOCK_WAIT = 1,
+    CURVINE_LOCK_WAIT = 1, /* until it is free, or curvine_cancel(). The deadline counts only without a master */
     CURVINE_LOCK_TEST =
         2, /* -> mode (F_UNLCK: none), offset, size and max (0: another session's) of a lock in the way */
     CURVINE_LOCK_FLOCK = 4, /* as flock(2): of the whole file, and apart from byte-range locks */

@@ -37,8 +37,7 @@ struct cvfs_config {
     struct curvine *client;
     const struct cvfs_mount *mount; /* must outlive the mount; may be NULL */
     int fd;                         /* /dev/fuse; stays the caller's */
-    /* The supervisor writes what it receives on these to fd (SUPERVISOR_RELAY); 0: there is none. The last one starts
-     * probes. */
+    /* The supervisor copies these to fd (SUPERVISOR_RELAY); 0: there is none. The last one starts probes. */
     int relay_fds[CVFS_RELAYS + 1];
     /* Called when the kernel has released the mount (error 0: it was unmounted), or the descriptor failed. Once, on a
      * channel thread. */

@@ -87,13 +87,13 @@ struct cvfs_request {
     uint8_t *slot;              /* NULL: it is a waiter, on the heap */
     struct cvfs_record *record; /* of the slot */
     _Atomic uint32_t refs;
-    _Atomic uint64_t unique;         /* 0: idle */
-    _Atomic uint64_t interrupted;    /* 0, or clock_ns() when its caller wanted it ended */
-    _Atomic bool cancellable;        /* it was submitted to the library */
-    _Atomic bool held;               /* a write that waits for the successor */
-    bool touched;                    /* the first pages of its slot have memory */
-    uint32_t response_bytes;         /* the space that its response takes in the slot. The handler sets it before it returns */
-    uint32_t resident;               /* bytes of the slot beyond its head that may have memory */
+    _Atomic uint64_t unique;      /* 0: idle */
+    _Atomic uint64_t interrupted; /* 0, or clock_ns() when its caller wanted it ended */
+    _Atomic bool cancellable;     /* it was submitted to the library */
+    _Atomic bool held;            /* a write that waits for the successor */
+    bool touched;                 /* the first pages of its slot have memory */
+    uint32_t response_bytes; /* the space that its response takes in the slot. The handler sets it before it returns */
+    uint32_t resident;       /* bytes of the slot beyond its head that may have memory */
     uint32_t needed, spare, writing; /* its parts of the channel's sums */
     const struct cvfs_op *op;
     const struct fuse_in_header *in;
@@ -172,8 +172,7 @@ struct cvfs_locks {
     pthread_mutex_t lock; /* guards the next two */
     struct list waiting;  /* requests that may wait for a file lock */
     bool stopping;
-    /* Requests that have their lock, and wait until the kernel has dropped the file's pages. */
-    _Atomic uint32_t dropping;
+    _Atomic uint32_t dropping; /* requests that have their lock, and wait until the kernel has dropped its pages */
 };
 
 /* daemon/cvfs_closes.c */
@@ -268,8 +267,7 @@ void cvfs_fill_caller(struct cvfs_request *r);
 
 /* ---- cvfs_rows.c --------------------------------------------------------------------------------------------------- */
 
-/* Records that the request has opened this handle. Call it before the response, and for a file on the library's
- * thread. */
+/* Records that r has opened this handle. Call it before the response, and for a file on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
 int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the previous one */
@@ -297,8 +295,7 @@ bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
 
 /* ---- cvfs_waiter.c ------------------------------------------------------------------------------------------------- */
 
-/* Makes a request that takes the place of r, which the caller ends with cvfs_request_end(). NULL: no row or no
- * memory. */
+/* Makes a request that replaces r, which the caller ends with cvfs_request_end(). NULL: no row or no memory. */
 struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union cvfs_waiter_arg *arg);
 struct cvfs_request *cvfs_waiter_of_row(struct cvfs *fs, uint32_t index); /* of the predecessor; NULL: no memory */
 void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index);

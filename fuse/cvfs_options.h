@@ -27,8 +27,7 @@ struct cvfs_budget {
 };
 struct cvfs_budget cvfs_budget(const struct cvfs_options *o);
 
-/* The mount option "sync": every write is on disk before it is acknowledged. For the page cache the kernel ensures
- * that. */
+/* The mount option "sync": each write is on disk before its response. For the page cache the kernel ensures that. */
 bool cvfs_option_sync(const struct cvfs_options *o);
 
 /* May the mount use delegations? Not if any option requires the master's confirmation of each change. */

@@ -76,8 +76,8 @@ struct cvfs_state {
     uint64_t slot_bytes;
     uint64_t root, features; /* the mounted inode; the result of FUSE_INIT, like write_max */
     uint32_t write_max;
-    uint32_t shown_ms;                                       /* for this long the kernel may cache what a daemon gave it */
-    uint32_t has_log;                                        /* some daemon has used delegations */
+    uint32_t shown_ms; /* for this long the kernel may cache what a daemon gave it */
+    uint32_t has_log;  /* some daemon has used delegations */
     _Atomic uint32_t slots_used, handles_used, waiters_used; /* none above these was ever used */
     char point[PATH_MAX], masters[PATH_MAX], config[PATH_MAX];
 

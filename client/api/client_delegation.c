@@ -29,15 +29,18 @@
  *  - The number of the last executed change is committed with its effects, and a gap ends the session. Otherwise a failover would double
  *    or skip half a message.
  *  - Any other change of the mount waits until the log before it is committed. Otherwise `ready` could survive a crash that `data` does not.
- *  - The leader repeats its recalls, and the mount ignores one that overtakes the response to its claim. Otherwise the mount would use a
- *    directory that it has given back.
- *  - Workers keep the blocks of ids that are not sent yet, and a new file's row has their epoch as used. Otherwise a sweep would drop
- *    written data, or the next writer would find it.
- *  - Open handles are sent before their file loses its name or is given back. Otherwise the leader would purge an open file.
- *  - Below a quota, what is not sent yet must fit into a sixteenth of the space that the leader last named. Otherwise a mount could fill a
- *    quota many times over.
- *  - For 2 s after giving back, the mount gets notices of changes in the tree. Otherwise its kernel would show old names.
- *  - Detaching, draining, repairs and listing the trash recall all directories. Otherwise they would miss what is not sent.
+ *  - The leader repeats its recalls, and the mount ignores one that overtakes the response to its claim. Otherwise the
+ *    mount would use a directory that it has given back.
+ *  - Workers keep the blocks of ids that are not sent yet, and a new file's row has their epoch as used. Otherwise a
+ *    sweep would drop written data, or the next writer would find it.
+ *  - Open handles are sent before their file loses its name or is given back. Otherwise the leader would purge an open
+ *    file.
+ *  - Below a quota, what is not sent yet must fit into a sixteenth of the space that the leader last named. Otherwise a
+ *    mount could fill a quota many times over.
+ *  - For 2 s after giving back, the mount gets notices of changes in the tree. Otherwise its kernel would show old
+ *    names.
+ *  - Detaching, draining, repairs and listing the trash recall all directories. Otherwise they would miss what is not
+ *    sent.
  *
  * fuse/daemon/cvfs_finish.h sends the log of a mount that has ended. test_delegation_sim.c compares every response with
  * a second leader's.

@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Caches the leased names and attributes of a response in the view, and shortens lease_ms to what the kernel may
- * keep. */
+/* Caches a response's leased names and attributes in the view, and shortens lease_ms to what the kernel may keep. */
 #include <errno.h>
 
 #include "base/clock.h"
 #include "client/api/client_api.h"
 #include "client/content/client_content.h"
 
-/* Reads the name from the request's message, since the caller's own copy may be gone. All these messages begin like a
- * lookup. */
+/* Reads the name from the message, since the caller's copy may be gone. All these messages begin like a lookup. */
 static struct text name_of(const struct client_call *call)
 {
     struct msg_lookup m;

@@ -113,8 +113,7 @@ static struct permit *permit_for(struct client_local_open *o, uint64_t key)
     return oldest;
 }
 
-/* Near the end of a permit one open goes to the leader, while the others still use the permit. Only the loop chooses
- * that open. */
+/* Near a permit's end one open goes to the leader, while the others still use it. Only the loop chooses that open. */
 static bool is_permitted(struct client_local_open *o, uint64_t key, uint64_t now_ns, bool on_loop)
 {
     struct permit *p = permit_for(o, key);

@@ -19,7 +19,7 @@ static bool is_in_group(const struct curvine_caller *c, uint32_t gid)
 
 /* As meta_caller_squash(). With an id map, attributes have the client's ids, so the caller stays as it is. */
 static struct curvine_caller squash_caller(const struct client_key_user *k, enum auth_squash squash,
-                                             struct curvine_caller c)
+                                           struct curvine_caller c)
 {
     const bool all = squash == SQUASH_ALL;
     if (!all && squash != SQUASH_ROOT)

@@ -72,8 +72,7 @@ static void end_fill(struct fill *f, int result)
     path_end(p, p->cancelled ? -CV_CANCELLED : result);
 }
 
-/* Errors are left for the reads to report. But a reader of URLs must learn of an outage, so that it does not wait
- * again. */
+/* Reads report their own errors. But a reader of URLs must learn of an outage, so that it does not wait again. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct fill *f = container_of(m, struct fill, call);

@@ -70,8 +70,7 @@ struct page {
     struct patience hurry; /* misses of files that were opened before */
     uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
-    /* For each inode: its offset in `entries` + 1; 0: none. NULL: the page only counts misses so far. */
-    uint32_t *places;
+    uint32_t *places; /* for each inode: its offset in `entries` + 1; 0: none. NULL: the page only counts misses */
 };
 
 struct single {
@@ -740,8 +739,7 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
     return known;
 }
 
-/* A directory may have new permissions, so its names wait for a renewal. If they were fresh, the next miss starts
- * that. */
+/* A directory may have new permissions, so its names wait for a renewal. If they were fresh, one miss starts it. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret)
 {
     pthread_mutex_lock(&c->lock);

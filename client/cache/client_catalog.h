@@ -41,8 +41,7 @@ bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, u
                           bool *ret_renew);
 /* Finds a file for an open, however old its name is. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
-/* Appends the OBJECT_XATTR that came with a single entry, or nothing if the file has none. Each record is served
- * once. */
+/* Appends the OBJECT_XATTR that came with a single entry, or nothing if the file has none. Each is served once. */
 bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret);
 /* Applies a NOTICE_CATALOG. True: a page had the entry, which is now in *ret. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);

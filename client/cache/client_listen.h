@@ -18,8 +18,7 @@ struct client_listener {
     uint64_t (*names_outdated)(struct client_listener *l, const struct rec_notice *n);
     /* The leader has queries for MSG held_directories, up to this stamp. It must not block. NULL if no kernel holds our directories. */
     void (*queried)(struct client_listener *l, uint64_t stamp);
-    _Atomic uint64_t
-        finished[LISTEN_QUEUES]; /* the work is done up to this number; the change's author waits for it */
+    _Atomic uint64_t finished[LISTEN_QUEUES]; /* the work is done up to this number; the change's author waits for it */
 };
 
 /* Takes leases from now on, if the cluster gives any. l NULL: stops; nothing uses the former listener afterwards. */

@@ -20,8 +20,7 @@ struct client_view;
 struct client_view *client_view_new(void); /* NULL: no memory */
 struct client_view *client_view_free(struct client_view *v);
 
-/* Call when notices were missed, or another leader stamps them. Forgets everything, and serves nothing before the next
- * renewal. */
+/* After missed notices or a new leader: forgets everything, and serves nothing before the next renewal. */
 void client_view_reset(struct client_view *v, uint64_t now_ns);
 void client_view_renewed(struct client_view *v, uint64_t until_ns);
 void client_view_notice(struct client_view *v, const struct rec_notice *n, uint64_t now_ns);

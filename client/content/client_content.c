@@ -236,8 +236,7 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
         client_overwrites_noticed(in);
-        /* The pending layout may be older, and refill the kernel's pages. */
-        if (in->layout.call && cv->notices.listener)
+        if (in->layout.call && cv->notices.listener) /* its response may be older, and refill the kernel's pages */
             client_layout_set_missed(in, true);
         client_layout_expire(in);
     } else if (n->kind == NOTICE_WRITE_LEASE &&
@@ -260,8 +259,7 @@ static void forget_unleased(struct client_inode *in, uint64_t now)
         s->listener->changed(s->listener, &n);
 }
 
-/* Returns whether a writer may need the space of this file's blocks. Without a valid layout we would not learn of
- * that. */
+/* May a writer need the space of this file's blocks? Without a valid layout we would not learn of that. */
 static bool may_spill(const struct client_inode *in, uint64_t now)
 {
     const bool idle = now >= in->layout.until_ns && !in->layout.used && !in->layout.call;

@@ -28,8 +28,7 @@ enum client_light_way {
 /* Any thread: starts a request on q->file without the control loop, if that file is light. */
 enum client_light_way client_io_start_light(struct curvine *cv, struct curvine_request *q);
 void client_io_cancel(struct client_io *io);
-/* Closes the local workers' descriptors and shared memory. The session has ended, or may have, so the workers may reuse
- * them. */
+/* Closes the local workers' descriptors and shared memory, which they may reuse once the session has ended. */
 void client_workers_let_go(struct curvine *cv);
 void client_content_notice(struct curvine *cv, const struct rec_notice *n);
 int client_content_init(struct curvine *cv);

@@ -16,8 +16,7 @@
 
 /* ---- files ---------------------------------------------------------------------------------------------------------- */
 
-/* Applies the layout of an open. With O_TRUNC, earlier writes are gone. Otherwise it counts like a response to MSG
- * layout. */
+/* Applies an open's layout. With O_TRUNC, earlier writes are gone. Otherwise it is like a response to MSG layout. */
 static int take_layout(struct client_inode *in, struct curvine_request *q, const struct rec_layout *l, uint64_t sent_ns)
 {
     bool first = list_empty(&in->open_files) && !in->layout.version;
@@ -48,7 +47,7 @@ void client_file_describe(struct curvine_file *f, struct curvine *cv, const stru
 
 /* The file takes over a reference of the inode. */
 static void add_to_inode(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
-                 const struct rec_layout *layout, bool overtaken)
+                         const struct rec_layout *layout, bool overtaken)
 {
     if (overtaken)
         client_layout_expire(in);

@@ -63,8 +63,7 @@ void client_light_content_free(struct curvine *cv, struct client_bytes *b)
     client_bytes_unref(b);
 }
 
-/* A change of a writable file waits for our recall, which promotes the file. But it waits only while the lease
- * lasts. */
+/* A change of a writable file waits for our recall, which promotes the file, but only while the lease lasts. */
 static bool is_leased(const struct client_light *l, uint64_t now_ns)
 {
     return l->object.layout.flags & LAYOUT_READ_ONLY || now_ns < l->file.cv->notices.until_ns;

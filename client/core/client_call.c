@@ -80,8 +80,7 @@ static void slot_release(struct client_call *call)
 
 /* ---- the end ------------------------------------------------------------------------------------------------------------ */
 
-/* Records the result for a successor. This must precede the reuse of the slot, which makes the leader forget the
- * change. */
+/* Records the result for a successor, before the reuse of the slot makes the leader forget the change. */
 static void note_ended(const struct client_call *call)
 {
     const struct curvine_request *q = call->request;

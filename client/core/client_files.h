@@ -139,8 +139,7 @@ struct client_content {
 
     uint64_t gather_bytes; /* memory of all buffers */
 
-    /* Handles that the leader does not know; reopens in flight; reassert messages in flight. */
-    unsigned stale_files, reopens, reassertions;
+    unsigned stale_files, reopens, reassertions; /* handles that the leader lacks; calls of each kind in flight */
     bool as_self;                                /* the master lets us act only as our own user */
     bool report_done; /* once all handles are reasserted, tell the new leader that no more follow */
 

@@ -68,8 +68,7 @@ struct curvine_file *client_finalize_next(const struct client_inode *in)
     return NULL;
 }
 
-/* Times and holes may be committed after the finalization. No close would follow such a commit, so it finalizes
- * again. */
+/* Times and holes may be committed after the finalization. No close follows such a commit, so it finalizes again. */
 uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f)
 {
     if (f)

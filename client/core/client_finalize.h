@@ -40,8 +40,7 @@ void client_finalize_change(struct curvine_file *f, bool writes);
 bool client_finalize_is_requested(const struct curvine_request *q);
 /* Is this a FLUSH that also finalizes a file which was only created or truncated? */
 bool client_finalize_is_last_close(const struct curvine_request *q);
-/* Returns the last change that q finalizes, or 0. Pass it to client_finalize_finish() when the workers have all earlier
- * writes. */
+/* Returns the last change that q finalizes, or 0, for client_finalize_finish() once workers have earlier writes. */
 uint64_t client_finalize_begin(const struct curvine_request *q);
 void client_finalize_finish(struct curvine_file *f, uint64_t change);
 

@@ -52,9 +52,9 @@ struct client_holds {
     unsigned open_count, closed; /* closed: files whose closing is not reported yet */
     struct list openings;        /* client_opening, by order */
     uint64_t order;              /* of the newest call */
-    uint64_t lost;  /* the order of the newest call that ended without a response; 0: none is unreported */
-    bool ordered;   /* the worker respects the order; those of version 0.1 do not */
-    bool reporting; /* a release is in flight */
+    uint64_t lost;               /* the order of the newest call that ended without a response; 0: none is unreported */
+    bool ordered;                /* the worker respects the order; those of version 0.1 do not */
+    bool reporting;              /* a release is in flight */
     uint64_t reporting_lost;
     struct buf text; /* the ids in that release */
 };

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of inodes that are open here, and their references. An inode calls the folders above only through its
- * ops. */
+/* The table of inodes that are open here, and their references. An inode calls upper folders only through its ops. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

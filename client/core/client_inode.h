@@ -31,8 +31,8 @@ struct client_extent {
     bool counted;    /* the next commit reports `holes` */
     bool unsettled;  /* the master knows that its replicas may differ */
     bool overwrites; /* the next grant must tell the master that the replicas will differ */
-    bool renews; /* the next grant must bring a new epoch, since a write to the same bytes may still reach `late` */
-    bool failed; /* a piece has failed, and the master does not know that the replicas may differ */
+    bool renews;     /* the next grant must bring a new epoch, since a write to the same bytes may still reach `late` */
+    bool failed;     /* a piece has failed, and the master does not know that the replicas may differ */
     uint32_t holes, sent;   /* unallocated bytes below `valid`; the end of the data that was sent */
     uint32_t synced_length; /* bytes beyond this length were added since the last fsync */
     uint64_t version, epoch;
@@ -113,8 +113,7 @@ struct client_chunk {
     struct client_fetch *fetch;
 };
 
-/* The size and blocks of a file, as the master reported them and our writes have changed them: client_layout.c,
- * client_extent.c. */
+/* A file's size and blocks, from the master and with our writes: client_layout.c, client_extent.c. */
 struct client_layout {
     _Atomic uint64_t size, until_ns; /* until_ns: when the layout must be fetched again */
     _Atomic bool used;               /* read since the last tick */
@@ -211,8 +210,7 @@ struct client_inode {
 
     uint32_t uid, gid; /* the user who opened it */
     _Atomic bool had_locks;
-    /* Up to this version, this host's caches have all writes of others: lock/client_lock.c. */
-    uint64_t coherent_version;
+    uint64_t coherent_version; /* up to this version, this host's caches have all writes of others: client_lock.c */
 
     struct client_layout layout;
     struct client_ahead ahead;
@@ -239,7 +237,7 @@ struct curvine_file {
     struct list link;    /* inode.open_files */
     /* read-ahead: where a sequential reader began; its next byte; the window's size; the end of what was requested */
     _Atomic uint64_t began, next, window, ahead;
-    _Atomic uint64_t earned; /* bytes read since `began`, less half of the chunks that were skipped */
+    _Atomic uint64_t earned;          /* bytes read since `began`, less half of the chunks that were skipped */
     _Atomic uint64_t ahead_of_owners; /* up to here the owners were asked to fetch */
     _Atomic uint64_t ahead_due;       /* its share of the cache is full until it has read up to here */
     uint64_t reader_second;           /* the second in which it counts in client_readers; 0: none */
@@ -256,11 +254,11 @@ struct curvine_file {
     bool locked, lock_lost;                   /* a lock was taken through it; that lock ended with the session */
     bool append_only;                         /* the inode was append-only at the open */
     bool released;                            /* its RELEASE has begun */
-    bool closing;                    /* its handle is being closed: it is not reopened, and may be freed at any time */
-    bool closes_later;               /* RELEASE does not wait until the master has closed its handle */
-    uint32_t errors_reported;        /* client_writer.error_count when it last got the error */
-    uint32_t errors_closed;          /* the same, with those that only a close on a mount has reported */
-    int gather_error;                /* why gathered writes were lost; later writes fail, or zeros would take their place */
+    bool closing;             /* its handle is being closed: it is not reopened, and may be freed at any time */
+    bool closes_later;        /* RELEASE does not wait until the master has closed its handle */
+    uint32_t errors_reported; /* client_writer.error_count when it last got the error */
+    uint32_t errors_closed;   /* the same, with those that only a close on a mount has reported */
+    int gather_error;         /* why gathered writes were lost; later writes fail, or zeros would take their place */
     struct client_original original; /* the source, if this file is a copy; else zeros */
     struct client_saves saves;
     struct client_finalization finalization;

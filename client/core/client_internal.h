@@ -94,8 +94,7 @@ struct client_call {
     struct lease_mark lease; /* the lease that came with its response */
     int result;              /* an error with which it ends before anything is sent */
     struct buf *response;    /* client_query: where the response's body goes */
-    /* Or the function that decodes the response. */
-    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f);
+    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* or its decoder */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
     struct resume_change *record;             /* its progress, for a successor; may be NULL */
 };
@@ -128,8 +127,7 @@ struct client_session_ops {
     void (*want)(struct curvine *cv); /* a call waits to be sent */
     void (*lost_leader)(struct curvine *cv, int error);
     void (*lost_session)(struct curvine *cv);                 /* the master has ended it */
-    /* True: the leader does not know yet that it is open here. */
-    bool (*is_reopening)(struct curvine *cv, uint64_t inode);
+    bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader lacks its open files */
     void (*resumed)(struct curvine *cv, int result);          /* client_resume_continue() has ended */
     void (*reassert)(struct curvine *cv);                     /* reports the open files that the leader still lacks */
     void (*replay)(struct curvine *cv);                       /* the leader asks for the provisional changes */
@@ -345,8 +343,8 @@ bool client_nobody_takes(struct curvine *cv);
 /* Resets the wait of client_nobody_takes(), because a worker has taken data or another master leads. */
 void client_refusals_ended(struct curvine *cv);
 void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle); /* closes it in the background */
-void client_calls_send(struct curvine *cv);                                   /* sends the waiting calls, once the session is open */
-void client_calls_fail(struct curvine *cv, int result);                       /* ends the waiting calls when the handle closes */
+void client_calls_send(struct curvine *cv);             /* sends the waiting calls, once the session is open */
+void client_calls_fail(struct curvine *cv, int result); /* ends the waiting calls when the handle closes */
 
 /* ---- the library's own requests to the master (client_call.c) ---- */
 

@@ -45,8 +45,7 @@ void client_io_wake_error(struct list *where, int error)
     uint64_t now = clock_ns();
     list_for_each (e, where) {
         struct client_io *io = list_entry(e, struct client_io, link);
-        /* The call has already waited for a worker. */
-        bool later = client_worker_error(error) && error != -CV_NO_WORKER;
+        bool later = client_worker_error(error) && error != -CV_NO_WORKER; /* the call has waited for a worker */
         if (!later || now >= io->deadline_ns || io->cv->state == CLIENT_CLOSING)
             io->error = error;
     }

@@ -17,15 +17,14 @@
 
 struct delegations;
 
-/* uid, gid: of this process. view: directories that are given back are removed from it; may be NULL. NULL: no
- * memory. */
+/* uid, gid: of this process. view: it forgets the directories that are given back; may be NULL. NULL: no memory. */
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid);
 struct delegations *delegation_free(struct delegations *o);
 
 /* Forget everything and serve this session; 0: none. Returns the number of changes that were still in the log. */
 uint64_t delegation_reset(struct delegations *o, uint64_t session);
 
-/* Instead of a reset: the log is a predecessor's, and the caller sends it. Its directories are given back by
+/* Instead of a reset: the log is a predecessor's, and client_resume.c sends it. Its directories are given back by
  * delegation_on_recall() and delegation_tick(). */
 void delegation_inherit_log(struct delegations *o);
 

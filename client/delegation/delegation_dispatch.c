@@ -9,8 +9,7 @@
 #include "client/delegation/delegation_internal.h"
 #include "client/rpc/client_codec.h"
 
-/* Requests may fill this fraction of the log. The rest is for giving back, which they must not starve. */
-#define WINDOW_SHARE 4
+#define WINDOW_SHARE 4 /* requests may fill this fraction of the log; the rest is kept for giving back */
 
 union message {
 #define OP(name, logs) struct msg_##name name;

@@ -66,8 +66,7 @@ struct delegation_tree {
     uint32_t key_space;    /* as in changes_response */
     uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
-    uint8_t
-        replicas; /* how many workers of the terms get a new block; 0: one, and the leader takes no stale marks */
+    uint8_t replicas; /* how many workers of the terms get a new block; 0: one, and the leader takes no stale marks */
 };
 
 struct delegations {
@@ -79,8 +78,7 @@ struct delegations {
     struct link_table nodes;
     struct list trees; /* least recently used first */
     uint64_t tree_count, bytes, names_made;
-    /* Entries of change_log.roots without a tree; where the search for a free entry starts. */
-    uint32_t inherited, next_entry;
+    uint32_t inherited, next_entry; /* entries of change_log.roots without a tree; where to look for a free one */
 
     uint64_t candidates[DELEGATION_CANDIDATES]; /* by inode: directories that may be claimed */
     uint64_t claim, near;                       /* for the next message */

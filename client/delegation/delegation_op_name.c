@@ -25,7 +25,7 @@ static bool is_name(struct text name)
 
 /* Returns 0 with the name's entry, -ENOENT, or DELEGATION_CANNOT. */
 static int find_name(const struct delegation_run *u, const struct delegation_node *dir, struct text name, uint32_t mask,
-                struct delegation_name **ret)
+                     struct delegation_name **ret)
 {
     *ret = NULL;
     if (!dir || dir->tree != u->node->tree || !S_ISDIR(dir->attr.mode) || !delegation_may_access(u, dir, mask | X_OK) ||
@@ -148,7 +148,7 @@ static struct rec_attr new_attr(const struct delegation_run *u, uint32_t mode, u
 
 /* No delegated file has a set-id bit, so none of the rules for those is needed here. */
 static int make_inode(struct delegation_run *u, struct text name, uint32_t mode, struct text target,
-                struct delegation_node **ret)
+                      struct delegation_node **ret)
 {
     struct delegations *o = u->o;
     int r = mode & (S_ISUID | S_ISGID) ? DELEGATION_CANNOT : check_free(u, u->node, name);

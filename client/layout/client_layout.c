@@ -62,8 +62,7 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     in->layout.flags = l->flags;
     in->layout.marks = l->marks;
     in->layout.size_limit = l->size_limit;
-    /* We are moving the content to block 0, or have moved it. Until our commit, the master names only the inline
-     * content. */
+    /* The content moves or has moved to block 0. Until our commit, the master names only the inline content. */
     bool converted = l->inline_data.n && in->layout.extent_count &&
                      (in->pending.converting || (!in->layout.inline_data && client_inode_dirty(in)));
     uint32_t end = l->next_block ? l->next_block : UINT32_MAX;
@@ -174,8 +173,7 @@ static void on_layout(struct client_master_call *m, int result)
     in->layout.call = NULL;
     if (result < 0 && !client_worker_error(result))
         client_layout_set_missed(in, false);
-    /* Readers of a file that others can change keep waiting, and the tick retries: perhaps only we have lost the
-     * masters. */
+    /* Readers of a writable file keep waiting, and the tick retries: perhaps only we have lost the masters. */
     bool alone = result < 0 && client_worker_error(result) && in->cv->state != CLIENT_CLOSING;
     if (alone && in->layout.until_ns && in->layout.flags & LAYOUT_READ_ONLY)
         in->layout.until_ns = clock_ns() + ALONE_MS * NS_PER_MS;

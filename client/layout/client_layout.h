@@ -84,8 +84,7 @@ int client_replicas_mark_block(struct client_inode *in, uint32_t block, struct c
 /* ---- client_chunk.c ---- */
 
 struct client_chunk *client_chunk_find(const struct client_inode *in, uint32_t block, uint32_t offset);
-/* For bytes that changed. */
-void client_chunks_drop(struct client_inode *in, uint32_t block, uint32_t offset, uint32_t n);
+void client_chunks_drop(struct client_inode *in, uint32_t block, uint32_t offset, uint32_t n); /* for changed bytes */
 void client_chunks_drop_stale(struct client_inode *in); /* drops those of other versions than the layout's */
 /* Makes an empty chunk that contains offset. large: it may have CLIENT_IO_MAX bytes. NULL: no memory. */
 struct client_chunk *client_chunk_new(struct client_inode *in, uint32_t block, uint32_t offset, bool large);
@@ -103,14 +102,12 @@ void client_state_finish(struct client_io *io, int result); /* client_io_finish(
 
 /* ---- client_times.c ---- */
 
-void client_times_written(const struct client_io *io);                                /* we have changed the content just now */
-/* A SETATTR that the commit will carry. */
-void client_times_set_here(struct client_inode *in, const struct curvine_request *q);
-void client_times_update(struct client_inode *in, const struct curvine_attr *attr);   /* from a response of the master */
+void client_times_written(const struct client_io *io); /* we have changed the content just now */
+void client_times_set_here(struct client_inode *in, const struct curvine_request *q); /* for the next commit */
+void client_times_update(struct client_inode *in, const struct curvine_attr *attr); /* from a response of the master */
 void client_times_set(struct client_inode *in, const struct curvine_attr *attr); /* as an operation of ours left them */
 void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q); /* after a successful SETATTR */
 /* A commit that sent mtime_ns has got a response with these times. */
 void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t response_mtime_ns,
                             uint64_t response_ctime_ns);
-/* Puts our current times into attr. */
-void client_times_patch(const struct client_inode *in, struct curvine_attr *attr);
+void client_times_patch(const struct client_inode *in, struct curvine_attr *attr); /* puts our times into attr */

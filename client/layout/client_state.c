@@ -31,8 +31,7 @@ int client_state_check(const struct curvine_file *f)
         return 0;
     const struct client_overwrites *o = &f->inode->overwrites;
     const uint64_t now = clock_ns();
-    /* Read first: the count is stored before its lease. */
-    const bool leased = now < f->cv->notices.until_ns && now < o->until_ns;
+    const bool leased = now < f->cv->notices.until_ns && now < o->until_ns; /* first: a lease follows its count */
     if (o->reported != f->state.reported || o->here != f->state.here)
         return -CV_FILE_CHANGED;
     return leased ? 0 : -EAGAIN;

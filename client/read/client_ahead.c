@@ -406,8 +406,7 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
 
 /* ---- guesses ---- */
 
-/* Has the worker that would serve a read at `at` fetch the range. Returns how many bytes that covers; 0: none for
- * now. */
+/* Has the worker that would serve a read at `at` fetch the range. Returns the bytes covered; 0: none for now. */
 static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
 {
     uint64_t owners[CLIENT_OWNERS_MAX];

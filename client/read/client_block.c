@@ -443,8 +443,7 @@ static void fill_block(struct client_block *b, uint64_t missing)
         call_failed(b, 0);
         return;
     }
-    /* Fill only adjacent chunks: distant readers do not need what lies between them. The other readers continue by
-     * message. */
+    /* Fill only adjacent chunks: distant readers do not need what lies between them. The others use messages. */
     missing &= ~(b->need + (missing & -missing));
     b->filled = missing;
     unsigned first = (unsigned)__builtin_ctzll(missing), last = 63u - (unsigned)__builtin_clzll(missing);

@@ -126,8 +126,7 @@ void client_read_deliver(struct curvine *cv, struct curvine_request *q,
     struct client_io *io = io_of(q);
     if (q->result < 0)
         return client_delivery_drop(io);
-    /* A read of a light file ends on another thread. */
-    if (!loop_is_here(cv->loop) || !delivery_of(io, (uint64_t)q->result))
+    if (!loop_is_here(cv->loop) || !delivery_of(io, (uint64_t)q->result)) /* light reads end on other threads */
         return use(q, &(struct iovec){q->buffer, (size_t)q->result}, 1);
     struct client_delivery *d = take(io->delivery);
     d->task = (struct client_task){run_use};

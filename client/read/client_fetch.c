@@ -142,8 +142,7 @@ static bool leaves_first_replica(struct client_fetch *f, int error)
     return true;
 }
 
-/* Tries the next owner. After the last one, refreshes the map of workers, which may be outdated, and pauses or gives
- * up. */
+/* Tries the next owner. After the last, refreshes the map of workers, which may be old, and pauses or gives up. */
 static void next_owner(struct client_fetch *f, int error)
 {
     f->error = error;
@@ -239,8 +238,7 @@ static void on_read(struct client_transfer *t, int result)
         return;
     }
     loop_timer_stop(f->cv->loop, &f->timer);
-    /* watch_transfer() cancelled it. */
-    if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch))
+    if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch)) /* our timer */
         result = -CV_UNREACHABLE;
     if (result == 0)
         result = take_data(f);
@@ -394,8 +392,7 @@ struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, u
     return c;
 }
 
-/* When the handle is closed, its connections are gone. So any read-ahead that remains is pausing between two
- * attempts. */
+/* When the handle closes, its connections are gone. So any remaining read-ahead pauses between two attempts. */
 void client_chunks_forget(struct client_inode *in)
 {
     list_for_each (e, &in->chunks) {

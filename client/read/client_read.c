@@ -275,8 +275,7 @@ static void read_end(struct client_io *io)
 {
     struct curvine_request *q = io->request;
     bool moved = io->error == -CV_STALE_EPOCH || io->error == -ENODATA; /* the layout is older than the block */
-    /* The block may have been uploaded and evicted, or shortened by a truncation of ours whose response has not come
-     * yet. */
+    /* The block may have been uploaded and evicted, or shortened by a truncation of ours that is still in flight. */
     const bool doubts = io->error == -CV_DATA_DAMAGED && !io->doubted;
     io->doubted |= doubts;
     /* Writers that pass the write lease around change the epoch all the time. */

@@ -28,8 +28,7 @@ struct client_map {
 };
 
 struct client_block *client_block_find(const struct client_inode *in, uint32_t index);
-/* Finds or makes the block; NULL: no memory. Each call may free blocks that nobody waits for, so keep no block across a
- * call. */
+/* Finds or makes the block; NULL: no memory. A call may free blocks that nobody waits for, so keep none across it. */
 struct client_block *client_block_get(struct client_inode *in, uint32_t index);
 /* The worker on this host from which to read the block, or NULL. */
 struct client_worker *client_block_local(struct client_inode *in, uint32_t index);
@@ -61,8 +60,7 @@ void client_blocks_let_go_of(struct client_inode *in);
 
 enum client_seg_kind { SEG_ZEROS, SEG_BYTES, SEG_FILE, SEG_TRUNCATED, SEG_MISS };
 
-/* A range of content and where it is: zeros, memory, a local worker's file (TRUNCATED: the file has lost it), or
- * nowhere yet. */
+/* A range of content and where it is: zeros, memory, a local file (TRUNCATED: which has lost it), or nowhere yet. */
 struct client_seg {
     enum client_seg_kind kind;
     uint32_t n;
@@ -105,7 +103,7 @@ struct client_fetch {
     struct curvine *cv;
     struct client_inode *inode; /* the caller holds the reference */
     uint64_t sent_ns;
-    uint64_t lost_since_ns; /* when no owner of the block first responded; 0: not yet */
+    uint64_t lost_since_ns; /* since when no owner of the block responds; 0: not yet */
     struct rec_block block;
     uint64_t owners[CLIENT_OWNERS_MAX];
     struct client_worker *home; /* asked for a host copy before the owners; may be NULL */
@@ -116,7 +114,7 @@ struct client_fetch {
     uint64_t deadline_ns;
     bool requested_again, cancelled, was_crowded;
     bool left_slow, retried; /* this attempt is cancelled as too slow; it counts against the retry budget */
-    bool owner_unreachable; /* an owner that may have the block was unreachable, so another round follows */
+    bool owner_unreachable;  /* an owner that may have the block was unreachable, so another round follows */
     int error;
     uint64_t (*advanced)(struct client_fetch *f);     /* extends the waiters' deadlines, like client_io_extend() */
     void (*done)(struct client_fetch *f, int result); /* 0: buffer is filled; may free f */
@@ -183,8 +181,7 @@ bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end);
 void client_ahead_post(struct curvine_file *f);
 /* On the loop: a read has to wait. Returns whether it is the start of a longer one, whose other chunks were requested. */
 bool client_ahead_miss(struct curvine_file *f);
-/* Returns how far this reader may read ahead into the chunk cache. From now on it counts among the readers that share
- * the cache. */
+/* Returns how far this reader may read ahead into the chunk cache, and counts it among the cache's readers. */
 uint64_t client_ahead_share(struct curvine_file *f);
 void client_ahead_leave(struct curvine_file *f);
 void client_ahead_job(struct loop_job *job);

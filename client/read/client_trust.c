@@ -37,8 +37,8 @@ static bool small_read_stayed(struct client_block *b, uint32_t offset, uint32_t 
     bool recent = now - (seen & ~1u) < SEEN_MS << 1;
     if (recent && seen & 1)
         return true;
-    bool stayed =
-        recent ? is_in_page_cache(b, chunk * CLIENT_FILL_BYTES, (chunk + 1) * CLIENT_FILL_BYTES) : is_in_page_cache(b, offset, offset + n);
+    bool stayed = recent ? is_in_page_cache(b, chunk * CLIENT_FILL_BYTES, (chunk + 1) * CLIENT_FILL_BYTES)
+                         : is_in_page_cache(b, offset, offset + n);
     if (stayed)
         atomic_store_explicit(&b->trust.seen[chunk], now | recent, memory_order_relaxed);
     return stayed;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CLIENT_ADVISE_WHOLE: gets the local worker's file that holds all of a read-only file, for the kernel's
- * passthrough. */
+/* CLIENT_ADVISE_WHOLE: gets the local worker's file with all of a read-only file, for the kernel's passthrough. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -17,8 +17,7 @@ struct client_op {
     bool mutation; /* needs a slot: exactly once */
     /* Append the encoded message. head is filled by the caller. */
     int (*encode)(const struct curvine_request *q, const struct rec_op_head *head, struct buf *body);
-    /* Fills the request's results from a successful response; texts and entries borrow from the body. NULL: no
-     * results. */
+    /* Fills the results from a successful response; texts and entries borrow from the body. NULL: no results. */
     int (*decode)(struct curvine_request *q, const void *body, size_t n);
 };
 

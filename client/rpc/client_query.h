@@ -79,8 +79,7 @@ enum client_closer {
     CLIENT_FLUSH_OF_LAST,      /* with --rw: the opener has written nothing, and closes its last descriptor */
 };
 
-/* Has anybody here requested a lock on this inode since it was opened? Only then can a close have locks to release. Any
- * thread. */
+/* Was a lock on this inode requested here since its open? Only then can a close have locks to release. Any thread. */
 bool client_file_had_locks(const struct curvine_file *file);
 
 /* Declares that the file will be a copy; call before its first write. Each write then gives it the original's time,
@@ -90,8 +89,7 @@ struct client_original {
 };
 void client_file_copies(struct curvine_file *file, struct client_original original);
 
-/* From now on, names are served as the master knows them, however old, and no store is queried. Call while no request
- * runs. */
+/* From now on names are served as the master knows them, and no store is queried. Call while no request runs. */
 void client_disable_store_queries(struct curvine *cv);
 
 /* As client_query(), but to a worker, by its id from MSG workers. A worker on this host is reached over its unix
@@ -104,6 +102,5 @@ int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, cons
 /* Did the leader say, when the session was opened, that it heeds GROUP_KERNEL_CHECKED from this client? */
 bool client_may_cite_kernel(const struct curvine *cv);
 
-/* How often the fsync of a directory has returned -CV_ACK_LOST. Each loss reaches only one of the handle's users. Any
- * thread. */
+/* How often a directory's fsync has returned -CV_ACK_LOST. Only one user of the handle gets each loss. Any thread. */
 uint64_t client_losses_reported(const struct curvine *cv);

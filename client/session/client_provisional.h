@@ -12,17 +12,15 @@
 #define PROVISIONAL_LOG_BYTES (sizeof(struct change_log) + (256u << 10))
 
 enum provisional_use {
-    PROVISIONAL_NONE,  /* only what a predecessor has left is replayed */
-    PROVISIONAL_FILES, /* closing a file waits for the journal */
-    /* Closing does not wait: a rename names each new file, and waits. After a loss, all renames fail. */
-    PROVISIONAL_COPIES,
+    PROVISIONAL_NONE,   /* only what a predecessor has left is replayed */
+    PROVISIONAL_FILES,  /* closing a file waits for the journal */
+    PROVISIONAL_COPIES, /* closing does not; the rename that names each new file does. After a loss, all renames fail */
 };
 
 /* Before the first change. log: PROVISIONAL_LOG_BYTES that are zero or a predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
 int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use);
 
-/* Waits up to timeout_ms until a majority has all changes. If some are left, curvine_close() leaves the session
- * open. */
+/* Waits up to timeout_ms until a majority has all changes. Otherwise curvine_close() leaves the session open. */
 void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
 
 /* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query(); -CV_CHANGES_LOST. */

@@ -75,7 +75,7 @@ bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mar
 }
 
 static enum client_outcome outcome_of_read(struct client_worker *w, struct client_pace_mark mark, uint64_t ns,
-                                       const struct msg_block_read_response *a)
+                                           const struct msg_block_read_response *a)
 {
     const uint64_t delivered = (w->pace.delivered += a->length + RESPONSE_BYTES) - mark.delivered;
     if (!(a->flags & BLOCK_AT_HAND))

@@ -76,13 +76,12 @@ struct client_worker {
 
 int client_workers_init(struct curvine *cv); /* Errors: -ENOMEM */
 void client_workers_fini(struct curvine *cv);
-/* Returns how many closed() calls follow. */
-unsigned client_workers_close(struct curvine *cv, void (*closed)(void *arg), void *arg);
+unsigned client_workers_close(struct curvine *cv, void (*closed)(void *arg), void *arg); /* counts closed() calls */
 bool client_map_ready(struct curvine *cv); /* false: the map is now being requested */
 void client_map_refresh(struct curvine *cv);
 struct client_worker *client_worker_find(struct curvine *cv, uint64_t id);
-uint64_t client_near_worker(const struct curvine *cv);                           /* a worker on this host that is up; 0: none */
-bool client_worker_is_local(struct client_worker *w);                            /* its unix socket is worth trying */
+uint64_t client_near_worker(const struct curvine *cv); /* a worker on this host that is up; 0: none */
+bool client_worker_is_local(struct client_worker *w);  /* its unix socket is worth trying */
 struct rpc_client *client_worker_conn(struct client_worker *w, bool local_only); /* NULL: none */
 void client_workers_probe(struct curvine *cv);                                   /* every CLIENT_TICK_MS */
 /* For a call that another replica could take over: has its worker been silent for limit_ms? A worker that has failed
@@ -109,12 +108,10 @@ struct client_worker_map {
 };
 
 int client_worker_map_publish(struct client_content *c); /* on the control loop, from c->workers. Errors: -ENOMEM */
-/* Returns the newest map, with a reference; NULL: none yet. The control loop may use client_content.worker_map without
- * one. */
+/* The newest map, with a reference; NULL: none yet. The control loop may use client_content.worker_map directly. */
 struct client_worker_map *client_worker_map_get(struct client_content *c);
 void client_worker_map_unref(struct client_worker_map *m);                        /* NULL is fine */
-/* The index in entries; id must be in the map. */
-unsigned client_worker_map_place(const struct client_worker_map *m, uint64_t id);
+unsigned client_worker_map_place(const struct client_worker_map *m, uint64_t id); /* in entries; id must be there */
 struct client_worker *client_worker_map_find(const struct client_worker_map *m, uint64_t id); /* NULL: not in it */
 
 /* Lists the workers to ask for a block, best first: sound workers, then those that the master advises against, then
@@ -173,7 +170,7 @@ struct client_shared_slot {
 
 /* True: n bytes may go by the slot on this connection. False: they follow the message. */
 bool client_shared_take(struct client_worker *w, struct rpc_client *conn, uint32_t n, struct client_shared_slot *ret);
-bool client_shared_is_full(const struct client_worker *w);           /* w shares memory and has no free slot; NULL is fine */
+bool client_shared_is_full(const struct client_worker *w); /* w shares memory and has no free slot; NULL is fine */
 uint8_t *client_shared_bytes(const struct client_shared_slot *slot); /* CLIENT_IO_MAX bytes */
 /* True: the worker can read data, which is in the slot, by this connection. */
 bool client_shared_shows(const struct client_worker *w, const struct rpc_client *conn,
@@ -201,12 +198,10 @@ void client_tasks_fini(struct curvine *cv);
 bool client_task_pays(const struct curvine *cv, uint64_t bytes);
 
 uint32_t client_task_loops(struct curvine *cv); /* starts as many loops as the load needs; returns how many run */
-/* Chooses a data loop, which the next client_task_start_at() must get. w: the worker that the task will talk to, or
- * NULL. */
+/* Chooses a data loop, which the next client_task_start_at() must get. w: the task's worker, or NULL. */
 struct loop_choice client_task_place(struct curvine *cv, const struct client_worker *w);
 void client_task_start_at(struct curvine *cv, struct client_task *t, struct loop_choice at);
-/* Starts a task that ends inside run(). A thread that stands in for the control loop runs it itself, and so saves a
- * wake-up. */
+/* Starts a task that ends inside run(). A thread that stands in for the control loop runs it, saving a wake-up. */
 void client_task_start(struct curvine *cv, struct client_task *t);
 /* The same, but the thread that waits for a request calls run(). */
 void client_task_leave(struct curvine *cv, struct client_task *t);

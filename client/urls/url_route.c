@@ -53,8 +53,7 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
     return true;
 }
 
-/* Returns the form of the URL to compare with `a`. A hidden attachment does not reveal its endpoint. NULL: no
- * memory. */
+/* The form of the URL to compare with `a`. A hidden attachment does not reveal its endpoint. NULL: no memory. */
 static const struct store_name *form_for(struct parsed_url *u, const struct rec_attachment *a)
 {
     if (a->path.n)
@@ -66,8 +65,7 @@ static const struct store_name *form_for(struct parsed_url *u, const struct rec_
     return &u->hidden;
 }
 
-/* Returns whether the key is a valid path as it is. Other keys have escaped names in the namespace
- * (ufs/ufs_escape.h). */
+/* Is the key a valid path as it is? Other keys have escaped names in the namespace (ufs/ufs_escape.h). */
 static bool is_path(struct text key)
 {
     while (key.n) {

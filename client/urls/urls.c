@@ -100,8 +100,7 @@ static int fetch_list(struct curvine_urls *u)
     return 0;
 }
 
-/* Returns whether the list may be outdated. Without a lease we may have missed a notice. During an outage the last list
- * has to do. */
+/* May the list be outdated? Without a lease we may have missed a notice. During an outage the last list has to do. */
 static bool is_doubtful(const struct curvine_urls *u)
 {
     const struct curvine *cv = u->cv;

@@ -131,8 +131,7 @@ static int walk(struct curvine_object *o, uint64_t from, struct text path, uint3
     return r;
 }
 
-/* The connector has seen the object, so the known directories above it still exist. Only the rest is looked up in the
- * store. */
+/* The connector has seen the object, so the known directories above it still exist. Only the rest is looked up. */
 static int find_in_store(struct curvine_object *o, uint32_t flags, struct curvine_attr *ret)
 {
     const char *path = o->path + 1;

@@ -10,7 +10,8 @@
 #include "client/write/client_writer.h"
 #include "wire/objects.h"
 
-static bool can_set_locally(const struct client_call *call, const struct client_inode *in, const struct curvine_attr *attr)
+static bool can_set_locally(const struct client_call *call, const struct client_inode *in,
+                            const struct curvine_attr *attr)
 {
     const struct curvine_request *q = call->request;
     const struct client_writer *w = in->writer;

@@ -334,7 +334,8 @@ static void sync_start(struct client_io *io)
 
 void client_sync_ahead(struct client_inode *in)
 {
-    struct client_sync *y = count_unsynced(in) ? sync_new(in, clock_ns() + in->cv->options.timeout_ms * NS_PER_MS) : NULL;
+    struct client_sync *y =
+        count_unsynced(in) ? sync_new(in, clock_ns() + in->cv->options.timeout_ms * NS_PER_MS) : NULL;
     if (!y)
         return;
     y->ahead = true;
@@ -376,8 +377,7 @@ static void on_durable(struct client_master_call *m, int result)
     client_inode_unref(in);
 }
 
-/* The master acknowledges changes before a majority has them. Waits until a majority has all of this file, its name
- * included. */
+/* Waits until a majority has all of this file, its name included. The master may have acknowledged it earlier. */
 static void wait_durable(struct client_io *io)
 {
     struct client_inode *in = io->inode;

@@ -45,8 +45,7 @@ struct buffer {
     bool closed, sending, dropped, cancelled;
 };
 
-/* The job of copying one write into buffers. A buffer ends at a multiple of its size, so a write may reach into a
- * second one. */
+/* The copying of one write. A buffer ends at a multiple of its size, so a write may reach into a second one. */
 struct client_fill {
     struct client_task task;
     struct client_io *io; /* the write that waits for the copy, or NULL */
@@ -223,8 +222,7 @@ static void start_deadline(struct client_inode *in)
     loop_timer_start(in->cv->loop, &first_buffer(g)->io.timer, first_buffer(g)->io.deadline_ns);
 }
 
-/* Sends the buffers behind the first, each as one piece. If memory for a piece is lacking, its buffer waits until it is
- * first. */
+/* Sends the buffers behind the first, each as one piece. Without memory, a buffer waits until it is the first. */
 static void send_followers(struct client_inode *in)
 {
     if (!in->layout.extent_count || client_block_bytes(in) < BUFFER_BYTES)
@@ -319,8 +317,7 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns)
 
 /* ---- taking ---- */
 
-/* A write is gathered only if nobody else writes the file or waits for the bytes, and they follow the end without a
- * gap. */
+/* A write is gathered only if nobody else writes the file or waits for the bytes, and it leaves no gap. */
 static bool may_gather(const struct client_io *io)
 {
     const struct client_inode *in = io->inode;

@@ -7,8 +7,7 @@
 
 #define GRANT_AHEAD 4 /* blocks */
 
-/* If the grant directly follows the version that we know, no copy came between. An fsync may then name our writes by
- * the new version. */
+/* If the grant directly follows our version, no copy came between, so an fsync may name our writes by the new one. */
 static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 {
     if (!e || !r->before || r->before != e->epoch)

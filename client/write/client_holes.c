@@ -31,8 +31,7 @@ static enum block_space space_of(const struct client_io *io)
                                                      : BLOCK_ALLOCATE;
 }
 
-/* Returns whether the request extends the file to the end of its range. The size changes only when all of it is
- * allocated. */
+/* Does the request extend the file to the end of its range? The size changes only when all of it is allocated. */
 static bool extends_file(const struct client_io *io)
 {
     return !(io->request->flags & CURVINE_KEEP_SIZE);
@@ -72,7 +71,7 @@ static bool allocate_begin(struct client_io *io)
         in->pending.size_next = max(in->pending.size_next, io->end);
     if (how == BLOCK_PUNCH && !in->layout.extent_count && !in->layout.next_known)
         io->end = min(io->end, (uint64_t)in->layout.size); /* nothing is allocated beyond the size */
-    if (how == BLOCK_ALLOCATE)                             /* bytes that the under file system has need no space in the cache */
+    if (how == BLOCK_ALLOCATE) /* bytes that the under file system has need no space in the cache */
         io->position = max(io->position, in->layout.base_bytes);
     if (io->end <= io->position)
         io->position = io->end;
@@ -113,8 +112,7 @@ static bool allocate_next(struct client_io *io)
     return true;
 }
 
-/* After running out of space, turns io into a punch of what it allocated beyond the file's end, where no data can be
- * lost. */
+/* After running out of space, makes io punch what it allocated beyond the file's end, where no data can be lost. */
 static bool allocate_undo(struct client_io *io)
 {
     uint64_t from = max(io->request->offset, (uint64_t)io->inode->layout.size);
@@ -234,8 +232,7 @@ static void seek_end(struct client_io *io, int result, uint64_t offset)
     client_state_finish(io, result);
 }
 
-/* [io->position, end) is data, or a hole. If the SEEK looks for that kind, ends it and returns true. Otherwise skips
- * the range. */
+/* [io->position, end) is data or a hole. Ends the SEEK and returns true if it wants that kind, or else skips it. */
 static bool seek_found(struct client_io *io, bool data, uint64_t end)
 {
     bool wanted = data == (io->request->flags == CURVINE_SEEK_DATA);

@@ -48,8 +48,7 @@
 
 static void piece_end(struct client_piece *p, int result);
 
-/* Fails the pieces that waited for a failed grant. The request had the deadline of one piece; pieces with time left
- * retry. */
+/* Fails the pieces that waited for a failed grant. It had the deadline of one piece; pieces with time left retry. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
     bool has_converted = false; /* ending a conversion may start the next, which requests its own grant */
@@ -93,8 +92,7 @@ static bool awaits_uploads(struct client_piece *p)
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
 }
 
-/* No worker has space for a new block. Returns whether a piece waits for uploads; false for a grant requested in
- * advance. */
+/* No worker has space for a new block. Does a piece wait for uploads? False for a grant requested in advance. */
 static bool grant_awaits_uploads(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->pieces) {
@@ -489,8 +487,7 @@ static void on_sent(struct client_transfer *transfer, int result)
     struct piece_send *s = container_of(transfer, struct piece_send, transfer);
     struct client_piece *p = s->piece;
     const struct msg_block_write_response m = transfer->response.write;
-    /* With those errors it was never sent. */
-    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY)
+    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY) /* those were never sent */
         note_late(s);
     result = result_of(p, result);
     if (result == -CV_STORE_WORKS)

@@ -255,7 +255,7 @@ static bool reassert_or_reopen(struct curvine *cv, struct curvine_file *f, struc
 
 static void report_done(struct curvine *cv);
 
-/* The leader holds up other work until it has this message. After any other error, the next leader is told. */
+/* The leader holds up other work until it has this message. After any other error, the next leader gets it. */
 static void on_report_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, report_call);

@@ -62,8 +62,7 @@ void client_files_note(struct client_inode *in)
         client_file_note(list_entry(e, struct curvine_file, link));
 }
 
-/* The loop may promote the file and get a handle meanwhile. It stores the handle and then reads the row; we do the
- * reverse. */
+/* The loop may promote the file meanwhile. It stores the new handle and then reads the row; we do the reverse. */
 static void track_light(struct curvine_file *f, const struct client_object *o, struct resume_file *row, uint64_t number)
 {
     *row = (struct resume_file){.number = number,

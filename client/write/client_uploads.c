@@ -107,8 +107,8 @@ static void on_response(struct client_master_call *m, int result)
         f->spilling = f->moving = f->since_ns;
         f->move_ns = f->moving ? now : 0;
     } else if (!x->idle) {
-        f->spilling =
-            f->since_ns && is_willing_to_spill(f) && ((a.outlook == OUTLOOK_THIS_FILE && now >= f->settled_ns) || impatient);
+        f->spilling = f->since_ns && is_willing_to_spill(f) &&
+                      ((a.outlook == OUTLOOK_THIS_FILE && now >= f->settled_ns) || impatient);
     } else if (a.outlook != OUTLOOK_THIS_FILE && a.outlook != OUTLOOK_MOVE) {
         end_spilling(in);
     }

@@ -23,8 +23,7 @@ static void write_end(struct client_io *io)
     struct client_inode *in = io->inode;
     if (io->request->op == CURVINE_WRITE && io->end) { /* place_write() has run */
         uint64_t from = io->end - io->request->value.n;
-        /* The next append continues after the part that arrived. */
-        bool goes_on_later = io->error && appends(io->request);
+        bool goes_on_later = io->error && appends(io->request); /* a retry appends after what has arrived */
         client_note_written(in, goes_on_later ? max(from, (uint64_t)in->layout.size) : from, io->end, io->error);
     }
     list_remove(&io->order);
@@ -168,8 +167,7 @@ static void end_gathered(struct client_io *io)
     client_inode_unref(in);
 }
 
-/* Appends run one at a time. If one overtook an earlier append that then failed, zeros would stand between the
- * records. */
+/* Appends run one at a time. If one overtook an earlier one that then failed, zeros would stand between them. */
 static bool waits_for_earlier_append(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -216,8 +214,7 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
 {
     struct client_inode *in = io->inode;
     io->go = go;
-    /* We may have lost the lease without a notice. */
-    if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns)
+    if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* the lease may have ended unnoticed */
         client_write_lease_end(in);
     if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used up the tries */
         in->writer->reopen_tries = 0;

@@ -70,7 +70,7 @@ void client_gather_expect_close(struct client_inode *in); /* NULL is fine */
 
 /* ---- client_write_lease.c ---- */
 
-void client_write_lease_end(struct client_inode *in);                  /* later writes have to request the lease again */
+void client_write_lease_end(struct client_inode *in); /* later writes have to request the lease again */
 void client_write_lease_called(struct client_inode *in, bool by_copy); /* NOTICE_WRITE_LEASE */
 
 /* ---- client_attr.c ---- */
@@ -81,8 +81,8 @@ bool client_attr_serve(struct client_call *call); /* true: served locally, and t
 
 void client_reopen_all(struct curvine *cv); /* call after reconnecting to a master */
 void client_reopen_some(struct curvine *cv);
-void client_reopen_one(struct curvine_file *f);       /* the next client_reopen_some() reports its handle */
-void client_reopen_recalled(struct client_inode *in); /* gets handles at once; counts in notices.recalled */
+void client_reopen_one(struct curvine_file *f);                 /* the next client_reopen_some() reports its handle */
+void client_reopen_recalled(struct client_inode *in);           /* gets handles at once; counts in notices.recalled */
 void client_reopen_tick(struct client_inode *in, uint64_t now); /* gets handles for files opened from the catalog */
 
 /* ---- client_sync.c ---- */
@@ -91,5 +91,4 @@ bool client_acks_early(const struct curvine *cv); /* true if a master may do so:
 void client_changes_lost(struct curvine *cv);     /* the next fsync reports the loss */
 /* Records whether masters acknowledge early, from the response to a request that was sent at sent_ns. */
 void client_acks_update(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns);
-/* The response to a directory's fsync. */
-int client_sync_decode(struct client_call *call, const void *body, uint32_t n);
+int client_sync_decode(struct client_call *call, const void *body, uint32_t n); /* for a directory's fsync */

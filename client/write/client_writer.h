@@ -149,11 +149,9 @@ bool client_fits_inline(const struct client_inode *in, uint64_t end);
 int client_write_inline(struct client_io *io, uint64_t at, const void *data, uint32_t n);
 /* NULL: that worker is not known to have written data. */
 struct client_touched *client_touched_find(struct client_inode *in, uint64_t worker);
-/* Notes that the next fsync has to reach this worker. boot: the worker's boot that holds our write in memory; 0: not
- * known. */
+/* The next fsync has to reach this worker. boot: the worker's boot that has our write in memory; 0: not known. */
 int client_touch(struct client_inode *in, uint64_t worker, uint64_t boot, enum client_unsynced why);
-/* Notes the workers in the layout of an open. fsync covers what any descriptor wrote before, as `cp a b; sync b`
- * expects. */
+/* Notes the workers in an open's layout, since fsync covers all earlier writes, as `cp a b; sync b` expects. */
 void client_touch_earlier(struct client_inode *in, const struct rec_layout *l);
 void client_writer_check(const struct client_inode *in);                /* asserts the invariants */
 bool client_write_idle(const struct client_inode *in, uint64_t before); /* all writes below that sequence have ended */
@@ -178,8 +176,7 @@ bool client_space_is_ample(const struct curvine *cv);
 
 /* Notes that [offset, offset + n) of the block is being written, allocated or punched, which may change its holes. */
 void client_holes_note(struct client_inode *in, struct client_extent *e, uint32_t offset, uint32_t n, bool punched);
-/* Before a commit, has the workers count the holes of the noted blocks. True: requests were sent, and then()
- * follows. */
+/* Has the workers count the holes of the noted blocks. True: requests were sent, and then() follows. */
 bool client_holes_count(struct client_inode *in, uint64_t closing,
                         void (*then)(struct client_inode *, uint64_t closing));
 
@@ -238,8 +235,7 @@ void client_size_rewind(struct client_inode *in); /* unfinished writes resend th
 
 /* ---- client_gather.c ---- */
 
-/* How many buffers one file may have. The master does not know of them and they may exceed a quota, so near a quota
- * there are fewer. */
+/* The most buffers of one file. The master cannot count them against a quota, so near a quota there are fewer. */
 static inline uint64_t client_gather_depth(const struct client_inode *in)
 {
     const bool near_quota = in->layout.size_limit && in->layout.size_limit < in->layout.size + 16 * CLIENT_IO_MAX;
@@ -263,8 +259,7 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns);
 
 /* ---- client_quota.c ---- */
 
-/* Checks whether the file may grow to `end`. True: io waits, and io->go() follows. False: it may, unless io->error is
- * set. */
+/* May the file grow to `end`? True: io waits, and io->go() follows. False: it may, unless io->error is set. */
 bool client_quota_waits(struct client_io *io, uint64_t end);
 void client_quota_advance(struct client_inode *in);
 

@@ -123,8 +123,7 @@ uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inod
     c->closed = true;
     const uint64_t size = atomic_exchange(&c->stretched_to, 0);
     if (size &&
-        /* Python keeps a descriptor for each mapping. */
-        (!c->follows_writers || has_descriptor(thread, inode, size) > 0))
+        (!c->follows_writers || has_descriptor(thread, inode, size) > 0)) /* Python keeps a descriptor per mapping */
         return CLIENT_FLUSH_BY_OTHER;
     c->mapped = false;
     if (c->follows_writers && c->truncated && !c->has_written && !may_stay_open(thread, inode, 0))

@@ -22,6 +22,5 @@ enum cvfs_access {
 
 /* May this NOTICE_ALL stand for a change that the mount has to follow? Any thread. */
 bool cvfs_access_is_in_doubt(const struct cvfs *fs, const struct rec_notice *n);
-/* Asks the leader whether the top directory is writable, and sets the kernel's flag. It blocks. One thread at a
- * time. */
+/* Asks the leader whether the top directory is writable, and sets the flag. It blocks. One thread at a time. */
 void cvfs_access_follow(struct cvfs *fs);

@@ -82,8 +82,8 @@ void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
 /* Returns the node id: the inode with its life. shown: the kernel gets this id in an entry. */
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
-/* The kernel may not cache this directory's attributes from the next `responses` responses (cvfs_notify.h). shown:
- * count one of them. */
+/* The kernel may not cache this directory's attributes from this many more responses (cvfs_notify.h). shown: count one
+ * of them. */
 void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t responses);
 bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 

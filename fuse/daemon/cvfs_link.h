@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The daemon's side of the link to its supervisor (rpc/rpc_supervisor.h): a thread that sends heartbeats and takes
- * orders. */
+/* The daemon's link to its supervisor (rpc/rpc_supervisor.h): a thread that sends heartbeats and takes orders. */
 #pragma once
 
 #include <pthread.h>

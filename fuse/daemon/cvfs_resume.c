@@ -12,7 +12,8 @@
  * - A successor starts only when its predecessor's link has ended. Otherwise two processes write the state.
  * - A request counts as waiting if the kernel does not return ENOENT for a refused interrupt. Otherwise finished or
  *   half-copied requests would run again.
- * - A change records its slot and sequence before it is sent, and its result before the slot is free. In a delegated directory it records its number in the log. Otherwise a repeated `mkdir` gives EEXIST.
+ * - A change records its slot and sequence before it is sent, and its result before the slot is free. In a delegated
+ *   directory it records its number in the log. Otherwise a repeated `mkdir` gives EEXIST.
  * - A file's row is marked before a write is acknowledged, and until all is committed. Otherwise a program continues
  *   behind a hole.
  * - An append is repeated only if that mark has not changed since it began. Otherwise it lands twice.

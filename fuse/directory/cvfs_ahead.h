@@ -42,13 +42,11 @@ struct cvfs_ahead_response {
 void cvfs_ahead_init(struct cvfs_ahead *a);
 void cvfs_ahead_fini(struct cvfs_ahead *a);
 
-/* name: at most CVFS_NAME_MAX bytes. changed_ns: a page that was requested before then is invalid. Any thread, like the
- * next. */
+/* name: at most CVFS_NAME_MAX bytes. changed_ns: pages requested before it are invalid. Any thread, like the next. */
 enum cvfs_ahead_how cvfs_ahead_lookup(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
                                       uint64_t changed_ns, struct cvfs_ahead_response *ret);
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
                      uint64_t requested_ns);
 
-/* Makes a text that sorts right before `name`, so that a listing after it begins with `name`. out: CVFS_NAME_MAX
- * bytes. */
+/* Makes a text that sorts right before `name`, so a listing after it begins with `name`. out: CVFS_NAME_MAX bytes. */
 uint32_t cvfs_ahead_from(struct text name, char *out);

@@ -75,8 +75,7 @@ static inline uint64_t cvfs_dir_page_end(const struct cvfs_dir *d)
     return d->cookie + d->page.count;
 }
 
-/* Returns the index in the page of the entry after cookie: `count` at the end of the last page, or -1 if it has to be
- * fetched. */
+/* Returns the page's index of the entry after cookie: `count` at the end of the last page, or -1: fetch it. */
 int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie);
 
 /* Returns the name after which to list for cookie ("" for the start). The name is borrowed until the page is taken. */

@@ -36,8 +36,7 @@ struct cvfs_atimes {
 /* Errors: -ENOMEM. mount_options: fuse.mount_options. */
 int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struct option_list *mount_options,
                       bool read_only);
-/* Both send the remaining times to the master, for the last time. stop also frees the table. If not started, they do
- * nothing. */
+/* Both send the last times to the master. stop also frees the table. If not started, they do nothing. */
 void cvfs_atimes_flush(struct cvfs_atimes *a);
 void cvfs_atimes_stop(struct cvfs_atimes *a);
 

@@ -24,8 +24,7 @@ struct cvfs_plain {
 int cvfs_plain_init(struct cvfs_plain *p);
 void cvfs_plain_fini(struct cvfs_plain *p);
 
-/* Notes that the inode has no extended attributes, until until_ns (clock_ns()); 0 withdraws that. Any thread, like the
- * next. */
+/* The inode has no extended attributes until until_ns (clock_ns()); 0 withdraws that. Any thread, like the next. */
 void cvfs_plain_set(struct cvfs_plain *p, uint64_t inode, uint64_t until_ns);
 bool cvfs_plain_is(struct cvfs_plain *p, uint64_t inode, uint64_t now_ns);
 

@@ -56,8 +56,7 @@ void cvfs_row_close(struct cvfs *fs, uint64_t number)
     if (!place)
         return;
     pthread_mutex_lock(&fs->places.lock);
-    /* Without memory the pair is not used again. */
-    (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t));
+    (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t)); /* an error leaks the pair */
     pthread_mutex_unlock(&fs->places.lock);
 }
 

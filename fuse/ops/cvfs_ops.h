@@ -37,8 +37,7 @@ void cvfs_write_drop_pages(struct cvfs_request *w); /* w is a waiter for a WRITE
 /* As cvfs_reply_error(), for a request that may be an append and may have taken place. */
 void cvfs_write_fail(struct cvfs_request *r, int code);
 
-/* Returns the mode after a write by another user than root: without set-uid, and without set-gid if the group may
- * execute. */
+/* The mode after a write by a user other than root: without set-uid, and without set-gid if the group may execute. */
 static inline uint32_t cvfs_without_setid(uint32_t mode)
 {
     mode &= ~(uint32_t)S_ISUID;

@@ -302,8 +302,7 @@ static void open_ordinarily(struct cvfs_request *r)
     }
     r->q.op = CURVINE_READ;
     r->q.flags =
-        /* The kernel may have the pages. */
-        r->q.attr.size > CHECKED_BYTES && was_read_lately(r) ? 0 : CLIENT_READ_FIRST;
+        r->q.attr.size > CHECKED_BYTES && was_read_lately(r) ? 0 : CLIENT_READ_FIRST; /* the kernel may have the data */
     r->q.offset = 0;
     r->q.length = 1;
     r->q.buffer = &r->first;

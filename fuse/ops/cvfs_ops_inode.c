@@ -87,8 +87,7 @@ static void changed_attr(struct cvfs_request *r)
 {
     if (r->q.valid & CURVINE_SET_SIZE)
         cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->in->pid, r->q.result < 0 ? NULL : &r->q.attr);
-    /* The kernel takes this response even if it is old. */
-    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns))
+    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns)) /* the kernel takes even an old response */
         r->q.lease_ms = 0;
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);

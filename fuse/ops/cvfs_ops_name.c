@@ -149,8 +149,7 @@ static void found_by_handle(struct cvfs_request *r)
     const struct curvine_attr *attr = &r->q.attr;
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result == -CV_UNKNOWN_MESSAGE ? -ESTALE : r->q.result);
-    /* The inode is no longer inside the mount. */
-    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT))
+    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
         return cvfs_reply_error(r, -ESTALE);
     cvfs_fill_entry(r, (struct curvine_text){0}, attr, r->start_ns, r->q.lease_ms, &out);
     if (r->a.n == 1)

@@ -130,8 +130,7 @@ static bool send_from_memory(struct cvfs_request *r, const struct curvine_piece 
     return true;
 }
 
-/* Reads into the slot, or straight to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: the READ has to be
- * submitted. */
+/* Reads into the slot, or straight to the kernel (*ret_sent). Returns the bytes, or -EAGAIN: submit the READ. */
 static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, uint64_t offset, uint32_t length,
                             bool *ret_sent)
 {

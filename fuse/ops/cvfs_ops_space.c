@@ -37,8 +37,7 @@ static void allocated(struct cvfs_request *r)
     cvfs_forget_await_unpaused(r, r->in->pid, reply_allocated);
 }
 
-/* The library takes the same modes. It returns EOPNOTSUPP for others (collapse, insert), as the kernel does before it
- * asks. */
+/* The library takes the same modes. Others (collapse, insert) get EOPNOTSUPP, as they do from the kernel itself. */
 void cvfs_op_fallocate(struct cvfs_request *r)
 {
     const struct fuse_fallocate_in *in = r->arg;

@@ -15,8 +15,7 @@
 
 bool cvfs_splice_fits(const struct curvine_piece *piece);
 
-/* Responds to request `unique` on the FUSE device with a piece that fits. False: the caller has to respond, by
- * copying. */
+/* Responds to request `unique` on the FUSE device with a piece that fits. False: the caller has to copy it. */
 bool cvfs_splice_respond(int device, uint64_t unique, const struct curvine_piece *piece, struct client_stamp stamp);
 
 /* Close this thread's pipe, if it has one. */

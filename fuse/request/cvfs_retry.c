@@ -255,8 +255,7 @@ static int run_on_last_attributes(struct cvfs_request *r)
 
 static int result_for_removed(struct cvfs_request *r)
 {
-    /* The lookup pins, prefetches, or is for a file handle. */
-    if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP)
+    if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP) /* it pins, prefetches, or has a file handle */
         return -ESTALE;
     switch (r->q.op) {
     case CURVINE_LOOKUP: return -ENOENT;
