@@ -311,6 +311,11 @@ uint64_t fill_peers_at(const struct fill_peers *p, unsigned place)
     return place < p->member_count ? p->members[PEERS_HOLDING][place].worker : 0;
 }
 
+unsigned fill_peers_count(const struct fill_peers *p)
+{
+    return max(p->member_count, 1u);
+}
+
 bool fill_peers_are_up(const struct fill_peers *p)
 {
     list_for_each (e, &p->peers) {

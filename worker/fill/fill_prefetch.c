@@ -21,6 +21,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/rate.h"
 #include "worker/fill/fill_peers.h"
 #include "worker/core/worker_history.h"
 
@@ -118,6 +119,7 @@ struct fill_prefetch {
     struct mark *marks;
     size_t directory_count, mark_count;
     struct list hungry; /* directories that may want guesses: the last used first */
+    struct rate pages;  /* of names. Each counts once for each worker */
     uint32_t flying;
     uint64_t flying_bytes;
     _Atomic uint32_t busy; /* guesses, questions and hits on their way */
@@ -265,11 +267,18 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     step_ended(p);
 }
 
+/* Every worker needs the same names, so the leader's work would grow with the workers. Each has an equal share of one budget. */
+static bool may_request_siblings(struct fill_prefetch *p)
+{
+    return !rate_delay_ns(&p->pages, loop_now(p->o.loop), bound(worker_prefetch_pages), NS_PER_S);
+}
+
 static void request_siblings(struct directory *d)
 {
     struct fill_prefetch *p = d->prefetch;
     const struct msg_siblings m = {d->inode, text_of(d->after), d->large ? UINT32_MAX : SMALL_BYTES};
     assert(!d->requesting);
+    rate_add(&p->pages, fill_peers_count(p->o.worker.core->peers));
     d->requesting = true;
     d->files.n = d->next = d->misses = 0;
     d->call = (struct worker_call){.done = on_response};
@@ -394,6 +403,8 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
         if (file) {
             d->next++;
             guess(d, a, file);
+        } else if (!may_request_siblings(p)) {
+            return false; /* until the next read */
         } else if (!d->ended) {
             request_siblings(d);
         } else if (all && !d->wrapped) {
@@ -463,10 +474,12 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
         a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses; /* then a new directory needs no proof */
     const bool in_order = skip_to(d, b->inode);
     d->shuffled |= d->entries && !in_order;
+    d->misses += d->entries && !in_order;
+    const bool needs_names = d->entries ? d->misses >= MISSES_PER_REQUEST && !(is_dense(d) && !list_empty(&d->link))
+                                        : trusted || d->reads > 1;
     if (in_order) {
         d->wanted = min(d->wanted + NEAR_FILES, WINDOW_FILES);
-    } else if (d->entries ? ++d->misses >= MISSES_PER_REQUEST && !(is_dense(d) && !list_empty(&d->link))
-                          : trusted || d->reads > 1) {
+    } else if (needs_names && may_request_siblings(p)) {
         snprintf(d->after, sizeof(d->after), "%s", name);
         d->wanted = trusted && !d->entries ? WINDOW_FILES / 2 : 0;
         d->unread = 0;

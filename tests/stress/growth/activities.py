@@ -117,8 +117,6 @@ KNOWN_FAULTS: dict[str, Mapping[str, Sequence[str]]] = {
     "pin": ON_THE_CACHE,
     # Until the leader has listed a directory, its samples cost requests of their own.
     "URL sampler": {"directories": LEADER},
-    # Each worker requests a directory's names for itself, to prefetch the files that it owns.
-    "first epoch": {"workers": ["the leader's rows", "the leader's bytes", *APPLY]},
 }
 
 ACTIVITIES = [

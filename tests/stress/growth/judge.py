@@ -12,6 +12,7 @@ from .meter import PERIODIC, Cost
 KIB, MIB = 1 << 10, 1 << 20
 TOLERANCE = 2
 SWEEP_PAGES_PER_S = 32  # of all workers together
+PREFETCH_PAGES_PER_S = 2048  # the same
 FIRST_LOOKUPS = 8 * 6  # the 8 threads of a rank start together, and each walks the same path
 PERIODIC_PER_S = 12  # of one worker or client
 
@@ -21,6 +22,7 @@ class Allowance(NamedTuple):
     for_rank: int = 0
     for_periodic: int = 0  # for each periodic request to the leader
     for_page: int = 0  # and further for each page of a sweep
+    for_prefetch: int = 0  # for each page of names that a worker prefetches by. These pages have a budget
     for_poll: int = 0  # and for each poll for uploads
     for_worker: int = 0  # a worker checks each key's rights, has a row in the map, and takes a part of a copy
     for_fetch: int = 0  # before the bucket, a worker queries the next ones in the block's order
@@ -29,11 +31,11 @@ class Allowance(NamedTuple):
 
 
 ALLOWANCES = {
-    "the leader's requests": Allowance(40, 40, for_worker=8, for_directory=5, for_slow_second=16),
+    "the leader's requests": Allowance(40, 40, for_prefetch=1, for_worker=8, for_directory=5, for_slow_second=16),
     "resolving requests": Allowance(20, 25, for_directory=5, for_slow_second=16),
-    "the leader's rows": Allowance(2500, 200, 4, 1100),  # a page of the catalog or of rights may lie across two ranges of inodes
-    "the leader's bytes": Allowance(50 * KIB, 15 * KIB, KIB, 16 * KIB, for_worker=30 * KIB),
-    "the apply thread's requests": Allowance(20, 4, for_page=1, for_poll=1, for_directory=4, for_slow_second=16),
+    "the leader's rows": Allowance(2500, 200, 4, 1100, 260),  # a page of the catalog or of rights may lie across two ranges of inodes
+    "the leader's bytes": Allowance(50 * KIB, 15 * KIB, KIB, 16 * KIB, 5 * KIB, for_worker=30 * KIB),
+    "the apply thread's requests": Allowance(20, 4, for_page=1, for_prefetch=1, for_poll=1, for_directory=4, for_slow_second=16),
     "a worker's requests": Allowance(20),
     "a worker's bytes": Allowance(20 * KIB, 2 * KIB),
     "all workers' requests": Allowance(20, for_worker=40, for_fetch=7, for_slow_second=10),
@@ -53,7 +55,7 @@ def allowance(name: str, activity: Activity, size: Size, cost: Cost) -> int:
     row, operations, ranks = ALLOWANCES[name], cost.operations, size.ranks * activity.has_ranks
     return (row.fixed + row.for_rank * ranks + row.for_worker * size.workers + row.for_fetch * cost.counts["the bucket's requests"] +
             row.for_periodic * sum(operations[periodic] for periodic in PERIODIC) +
-            row.for_page * operations["blocks_check"] + row.for_poll * operations["mirror_take"] +
+            row.for_page * operations["blocks_check"] + row.for_prefetch * operations["siblings"] + row.for_poll * operations["mirror_take"] +
             row.for_directory * size.directories * activity.has_ranks + int(row.for_slow_second * ranks * max(cost.seconds - 1, 0)))
 
 
@@ -63,8 +65,10 @@ def check_limits(activity: Activity, step: int, size: Size, samples: int, cost: 
     if activity.is_by_path and "resolving requests" in limits:
         limits["resolving requests"] += size.ranks * (size.directories + FIRST_LOOKUPS)
     limits["pages of sweeps"] = SWEEP_PAGES_PER_S * (cost.seconds + 2)
+    limits["pages for prefetching"] = PREFETCH_PAGES_PER_S * (cost.seconds + 1) + size.workers
     limits["periodic requests"] = PERIODIC_PER_S * (cost.seconds + 1) * (cost.members + size.ranks)
-    counts = cost.counts | {"pages of sweeps": cost.operations["blocks_check"], "periodic requests": sum(cost.operations[name] for name in PERIODIC)}
+    counts = cost.counts | {"pages of sweeps": cost.operations["blocks_check"], "pages for prefetching": cost.operations["siblings"],
+                            "periodic requests": sum(cost.operations[name] for name in PERIODIC)}
     for name, limit in limits.items():
         if counts[name] > limit:
             yield f"{name}: {counts[name]}, but at most {limit:.0f} are allowed"

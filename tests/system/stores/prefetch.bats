@@ -97,3 +97,15 @@ read_all() { # FILE OF KEYS
     read_all keys
     at_most 200 GET
 }
+
+@test "all workers share one budget for the names that they prefetch by" {
+    far_start
+    objects set 60 10 >keys
+    CV_TEST_BOUNDS=worker_prefetch_pages=3 workers=3 attach
+    c fs ls -R :/s >/dev/null
+    began=$SECONDS
+    sed 's|^|:/s/|' keys | xargs -P8 -n75 cv --dir c fs cat >/dev/null
+    pages=$(CLUSTER=c requests_of master siblings)
+    [ "$pages" -ge 3 ]
+    [ "$pages" -le $((3 * (SECONDS - began + 3))) ]
+}
