@@ -159,7 +159,8 @@ static int connect_cluster(struct serving *s)
     snprintf(s->state->config, sizeof(s->state->config), "%s", config ? config : "/");
     int r = client_open_resumable(&o, &s->state->session, cvfs_state_log(s->state), &s->link.client);
     if (r < 0)
-        return log_error(r, "%s at %s", auth_is_refusal(r) ? "connect to the master" : "no master answers", o.masters);
+        return log_error(r, "%s at %s", rpc_hello_is_refusal(r) ? "connect to the master" : "no master answers",
+                         o.masters);
     const struct cvfs_budget budget = cvfs_budget(s->o);
     client_allow_help(s->link.client);
     client_limit_memory(s->link.client, budget.write_bytes, budget.mapped_bytes);
@@ -281,7 +282,7 @@ static int check(const struct serving *s, int state_fd)
     int r = cvfs_state_open(state_fd, &state);
     if (r == 0 && (r = client_can_resume(&o, &state->session)) < 0) {
         snprintf(text, sizeof(text), "the new daemon cannot use the masters at %s: %s", o.masters, cv_error_text(r));
-        why = r == -CV_UNKNOWN_MESSAGE ? "the leading master is too old for that: upgrade the masters first" : text;
+        why = text;
     }
     (void)supervisor_send(s->link.fd, SUPERVISOR_CHECKED, r, r < 0 ? why : NULL, NULL, 0);
     return r < 0 ? log_error(r, "%s", why) : 0;

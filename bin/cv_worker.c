@@ -236,12 +236,14 @@ static int run(struct daemon *d, struct worker *w)
         return DAEMON_USAGE;
     if (worker_start(w) < 0 || daemon_http(d, o->http_listen, o->http_port) < 0)
         return DAEMON_FAILED;
+    if (o->feature_level_max && o->feature_level_max < META_LEVEL_MIN)
+        log_warn(0, "worker.feature_level_max is %u and counts as %u, the lowest level at which a cluster works",
+                 o->feature_level_max, META_LEVEL_MIN);
     const struct check_in_options self = {
         .role = RPC_WORKER,
         .name = worker_address(w),
         .id = core->worker,
-        .feature_level =
-            o->feature_level_max ? min(o->feature_level_max, (uint32_t)META_FEATURE_LEVEL) : META_FEATURE_LEVEL,
+        .feature_level = meta_level_max(o->feature_level_max),
         .cluster = core->cluster,
         .settings = &settings,
     };

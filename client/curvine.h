@@ -203,15 +203,14 @@ enum curvine_op {
      * Errors: -EEXIST, -CV_CONFLICT the condition is not met; -EXDEV the path is in another attachment; -EISDIR. */
     CURVINE_PUBLISH,
     /* As UNLINK or RMDIR, if the name still has if_inode and if_version. Errors: -CV_CONFLICT it has not; -EOPNOTSUPP for
-     * a directory below cv mount --rw; -CV_UNKNOWN_MESSAGE the master is too old. */
+     * a directory below cv mount --rw. */
     CURVINE_UNLINK_SAME,
     /* Remove the next few hundred names below a directory, each as UNLINK or RMDIR would. inode -> end (it is empty; otherwise ask
      * again); without a path also offset (how many). After an error, remove the rest name by name: that tells which name has the error, and it also works where
-     * this does not (-EOPNOTSUPP below cv mount --rw; -ELOOP deeper than 128 levels; -CV_UNKNOWN_MESSAGE the master is too old). */
+     * this does not (-EOPNOTSUPP below cv mount --rw; -ELOOP deeper than 128 levels). */
     CURVINE_REMOVE_BELOW,
     /* May this name be removed with all below it? It changes nothing, and does not check the permissions of deeper directories.
-     * inode, name -> attr. Errors: those of UNLINK and RMDIR; -EBUSY an attachment begins at or below it; -CV_UNKNOWN_MESSAGE the
-     * master is too old. */
+     * inode, name -> attr. Errors: those of UNLINK and RMDIR; -EBUSY an attachment begins at or below it. */
     CURVINE_REMOVE_CHECK,
     CURVINE_OP_COUNT
 };

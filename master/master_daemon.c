@@ -100,6 +100,9 @@ static int open_state(struct master *m)
         log_warn(0, "master.memory_bytes counts as 32GiB, which is the most; give the rest to master.cache_bytes");
     if (o->replicas > REPLICAS_MAX)
         log_warn(0, "master.replicas is %u and counts as %u", o->replicas, REPLICAS_MAX);
+    if (o->feature_level_max && o->feature_level_max < META_LEVEL_MIN)
+        log_warn(0, "master.feature_level_max is %u and counts as %u, the lowest level at which a cluster works",
+                 o->feature_level_max, META_LEVEL_MIN);
     struct meta_options mo = {
         .memory_bytes = min(memory_budget(o), MEMORY_BYTES_MAX),
         .slots = o->session_slots,

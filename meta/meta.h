@@ -106,6 +106,8 @@ enum meta_class {
 #define META_INNER_OPS_(INNER)                                                                                         \
     INNER(format)      /* arg: incarnation. Create the root. -EEXIST: it exists */                                     \
     INNER(incarnation) /* arg: the cluster's new incarnation. Ids and epochs jump above all earlier ones */            \
+    INNER(migrate)     /* take a step while meta_needs_migration() holds */                                            \
+    INNER(convert)     /* arg: attachment. Move a page of its old queue of write-back into its ledger */               \
     INNER(grant)       /* reserve more ids. Other requests do so too, once half a grant is left */                     \
     INNER(trash)       /* release trash entries that have expired, or to free space: meta_trash_tick() */              \
     INNER(quota_walk)  /* give some names the quota of their directory: meta_quota.h */                                \
@@ -578,6 +580,11 @@ uint64_t meta_forget_held_stamp(const struct meta *m);
 
 /* Stop leading: drop the open handles and ids. Uncommitted batches stay until they are committed or undone. [W] */
 void meta_follow(struct meta *m);
+
+/* A leader may serve only at META_LEVEL_MIN or above, and with a ledger for each attachment in mode fs. It runs
+ * META_OP_migrate while the first function holds, and serves once the second one does. [W] */
+bool meta_needs_migration(struct meta *m);
+bool meta_is_migrated(struct meta *m);
 
 /* Make the next due inner request, such as reserving ids, fencing an ended session or purging an orphan. False: none is
  * due. Call it when the apply thread is idle, and after commits. Run the request like any other. [W] */

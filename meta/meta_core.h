@@ -6,7 +6,7 @@
  *
  *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
- *      writeback/ledger/, rw/ and rounds/                  choose the next request to a store
+ *      writeback/ledger/ and rw/                           choose the next request to a store
  *      writeback/task/   the queue of write-back becomes tasks for workers
  *      step/             what operations share: names, content, quotas, the trash, provisional changes, checks of rows
  *      writeback/        the queue of changes for an attachment's store (writeback/writeback.h)
@@ -192,13 +192,11 @@ struct meta {
     _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
     uint64_t writeback_contact_ns,
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
-    uint64_t writeback_removed_ns[WRITEBACK_CHANGED_SLOTS], writeback_removed_anywhere_ns; /* rounds_past.c */
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
     struct fresh guessed;           /* directories whose listing was speculative; UINT64_MAX: all earlier ones too */
     struct fresh took;              /* directories whose listing takes long, with its duration in place of a time */
     uint16_t forgettings[1024];     /* by directory: how often cv free --names has forgotten names */
-    struct fresh markers; /* by marker: the place in the queue up to which no older file waits (rounds_order.c) */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id: as executed, as committed */
 
     bool leading, purge_allowed;
@@ -211,6 +209,10 @@ struct meta {
     bool purge_scan; /* there may be purgeable orphans outside the ring */
     uint64_t purge_cursor;
     uint64_t purge_again_ns; /* meta_catalog.h keeps some orphans until then; 0: none */
+    struct migration {
+        uint64_t batch;     /* of this leader's last META_OP_migrate */
+        uint32_t converted; /* META_OP_convert has no work in the attachments up to this id */
+    } migration;            /* op/meta_op_level.c */
     struct trash_state trash;
     struct forgetting forgetting;
     struct bookmarks bookmarks;
@@ -412,13 +414,10 @@ void put_grant(struct run *u);
 void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
-/* put_reserve() adds this for the hooks of writeback/writeback.h: two inodes with six rows each, their directory with
- * two, the counter row, and a row for each of the nearest directories above. Each of the two inodes may also add a key
- * to the index. */
-#define WRITEBACK_DOUBT_ROWS 8u
-#define WRITEBACK_INDEX_ROWS 9u
-#define WRITEBACK_HOOK_ROWS  (18u + WRITEBACK_DOUBT_ROWS + 2 * WRITEBACK_INDEX_ROWS)
-#define WRITEBACK_HOOK_BYTES (6656u + 2 * WRITEBACK_INDEX_ROWS * PUT_NAME_BYTES)
+/* put_reserve() adds this for the hooks of writeback/writeback.h: two inodes with their rows in the queue, the inbox
+ * and the claims, their directory, and the counter row. The rest is a margin. */
+#define WRITEBACK_HOOK_ROWS  44u
+#define WRITEBACK_HOOK_BYTES (6656u + 18 * PUT_NAME_BYTES)
 
 /* --- tables that are always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
 
@@ -473,6 +472,8 @@ struct meta_op {
 };
 
 int end_session(struct run *u, uint64_t id);
+/* The attachment whose old queue of write-back the leader converts next; 0: there is none now. */
+uint32_t migration_next_attachment(struct meta *m);
 
 const struct meta_op *meta_op_find(uint16_t type);
 const struct meta_op *meta_op_inner(enum meta_inner what);
@@ -534,7 +535,7 @@ static inline uint32_t lease_ms(const struct run *u)
 /* The key of the inode's object within its attachment. Errors: -ENOENT the attachment is gone; -ENODATA the inode is
  * not from the store; -ENAMETOOLONG. */
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
-/* Is the attachment's store a bucket, whose objects have headers? False below the feature level that uses them. */
+/* Is the attachment's store a bucket, whose objects have headers? */
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
 /* Is it a read-only bucket whose directories have no attributes? There, any key below a directory confirms it. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);

@@ -112,14 +112,11 @@ uint32_t workers_unpack(struct text packed, uint64_t ret[META_REPLICAS_MAX])
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row)
 {
     bool unknown = !(row->flags & EXTENT_TRACKED) || row->version < incarnation_base(m->incarnation);
-    return replicas_are_tracked(m) && row->replica_count > 1 &&
-           (row->flags & EXTENT_UNSETTLED || (unknown && row->valid_length));
+    return row->replica_count > 1 && (row->flags & EXTENT_UNSETTLED || (unknown && row->valid_length));
 }
 
 void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags)
 {
-    if (!replicas_are_tracked(m))
-        return;
     flags |= row->flags | (extent_is_unsettled(m, row) ? EXTENT_UNSETTLED : 0);
     row->flags = EXTENT_TRACKED | (row->replica_count > 1 ? flags : 0);
 }
@@ -131,8 +128,6 @@ void extent_forget_stale(struct meta_extent *row, uint64_t worker)
 
 void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker)
 {
-    if (!replicas_are_tracked(m))
-        return;
     extent_forget_stale(row, worker);
     if (row->stale_count == META_STALE_MAX)
         extent_forget_stale(row, row->stale[0]);
@@ -142,7 +137,7 @@ void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t wo
 
 void extent_mark_stale(const struct meta *m, struct meta_extent *row, uint64_t worker)
 {
-    assert(replicas_are_tracked(m) && extent_held_by(row, worker));
+    assert(extent_held_by(row, worker));
     assert(row->replica_count > 1);
     workers_remove(row->replicas, &row->replica_count, worker);
     extent_add_stale(m, row, worker);

@@ -14,11 +14,6 @@
 
 #include "meta/meta_core.h"
 
-static inline bool replicas_are_tracked(const struct meta *m)
-{
-    return m->level >= META_LEVEL_REPLICAS;
-}
-
 /* The number of replicas that the file, its attachment or the cluster sets. */
 uint32_t replicas_wanted(const struct meta *m, const struct meta_inode *i);
 /* How many replicas a writer makes itself. The repair adds the rest. */
@@ -43,7 +38,7 @@ static inline bool extent_held_by(const struct meta_extent *row, uint64_t worker
 }
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row);
 
-/* These change only the decoded row, and do nothing below level 7. extent_flag() with 0 just upgrades the row. */
+/* These change only the decoded row. extent_flag() with 0 just upgrades the row. */
 void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags);
 void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker);
 void extent_forget_stale(struct meta_extent *row, uint64_t worker);

@@ -1,3 +1,3 @@
 # meta: the namespace as a pure state machine
 meta_src := $(wildcard meta/*.c $(patsubst %,meta/%/*.c,format table batch lease access attachment \
-    writeback step writeback/task writeback/rounds writeback/rw writeback/ledger op run))
+    writeback step writeback/task writeback/rw writeback/ledger op run))

@@ -417,7 +417,7 @@ static void request_verdicts(struct worker_periodic *c)
 static void on_offer_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_periodic *c = container_of(call, struct worker_periodic, blocks_call);
-    if (c->stopped || (result < 0 && result != -CV_UNKNOWN_MESSAGE))
+    if (c->stopped || result < 0)
         page_over(c, false);
     else
         request_verdicts(c);

@@ -1,5 +1,25 @@
 ---
 # Upgrades one host at a time, voters first. It stops at the first host where the cluster is not healthy; run it again to continue.
+# Daemons before 0.5 do not work beside today's, so a cluster that has one is restarted as a whole.
+- name: Upgrade a cluster from before 0.5
+  hosts: journals:masters:workers
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Look at the hosts
+      ansible.builtin.import_role:
+        name: curvine.cluster.common
+        tasks_from: look
+
+    - name: Upgrade all hosts at once
+      ansible.builtin.include_role:
+        name: curvine.cluster.common
+        tasks_from: upgrade_at_once
+      vars:
+        found: "{{ ansible_play_hosts | map('extract', hostvars, 'curvine_host') | list }}"
+      when: (found | selectattr('has_old_packages') | list) or (found | selectattr('runs_old_daemons') | list)
+
 - name: Upgrade voters and workers
   hosts: journals:masters:workers
   become: true

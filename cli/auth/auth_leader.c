@@ -4,8 +4,6 @@
 #include "base/error.h"
 #include "client/rpc/client_query.h"
 
-#define KEYS_LEVEL 7 /* META_LEVEL_KEYS */
-
 void auth_leader_fini(struct auth_leader *l)
 {
     curvine_close(l->cv);
@@ -25,7 +23,5 @@ int auth_leader_query(struct cli *cli, struct auth_leader *l)
     l->body.n = 0;
     int r = client_query(l->cv, MSG_auth_status, msg_auth_status_desc(), &(struct msg_auth_status){0}, 0, &l->body);
     r = r ? r : msg_auth_status_response_decode(l->body.p, l->body.n, &l->status);
-    if (r == -CV_UNKNOWN_MESSAGE || (r == 0 && l->status.feature_level < KEYS_LEVEL))
-        return cli_fail(cli, -CV_LEVEL_TOO_LOW, "cv upgrade status", "use keys");
     return r < 0 ? cli_fail(cli, r, auth_hint(r), "ask the leader about keys") : CLI_OK;
 }

@@ -307,8 +307,6 @@ int cmd_auth_add(struct cli *cli, int argc, char **argv)
         (status = find_subtree(cli, l.cv, &o)) != CLI_OK ||
         (status = find_last_job(cli, l.cv, &o.key.after_job)) != CLI_OK)
         return status;
-    if (id_map.n && l.status.feature_level < ID_MAP_LEVEL)
-        return cli_fail(cli, -CV_LEVEL_TOO_LOW, "cv upgrade status", "make a key with a map");
     o.key.ends_ns = o.expires_ms ? l.status.wall_ns + o.expires_ms * NS_PER_MS : 0;
     if ((status = issue(cli, &l, &o.key, id, RECORD_ABSENT)) != CLI_OK)
         return status;

@@ -90,7 +90,7 @@ int backup_schedule_set(struct cli *cli, const struct backup_place *place, uint6
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
-    int r = query_standing(cv, &s) ?: s.status.feature_level < OPERATE_LEVEL ? -CV_LEVEL_TOO_LOW : 0;
+    int r = query_standing(cv, &s);
     if (r == 0 && every_ms)
         r = backup_plan_put(cv, (struct rec_backup_plan){text_of(place->where), place->params, every_ms, keep},
                             RECORD_ANY, &revision)

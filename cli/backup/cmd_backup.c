@@ -121,7 +121,7 @@ static void renew_grants(struct cli *cli, struct cluster_view *view)
     if (cluster_view_poll(cli, MASTERS_ABSENT_MS, view) != CLI_OK)
         return;
     int r = cluster_view_query(view, MSG_grants_renew, &(struct msg_grants_renew){cli_head()}, &body);
-    if (r < 0 && r != -CV_NOT_LEADER && r != -CV_UNKNOWN_MESSAGE)
+    if (r < 0 && r != -CV_NOT_LEADER)
         fprintf(stderr,
                 "cv backup: the leader did not hear of this backup: %s\n"
                 "A restore may not notice later changes of files that are open now; back up again.\n",

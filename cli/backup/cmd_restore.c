@@ -60,6 +60,9 @@ static int search_for_survivors(struct restore *x)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = cluster_view_glance(x->cli, &view);
     for (const struct master_says *s = view.list; status == CLI_OK && s < view.list + view.count; s++) {
+        if (s->error == -CV_DAEMON_TOO_OLD && x->id.same && !x->dry_run) /* it may be of this cluster */
+            return cli_fail(x->cli, s->error, "to restore all the same, stop all masters and journals first",
+                            "restore under the same id while the master %s runs", s->address);
         if (s->error || s->response.cluster.n != UUID_SIZE ||
             !uuid_equal(uuid_from_bytes(s->response.cluster), x->manifest.cluster))
             continue;

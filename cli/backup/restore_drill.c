@@ -20,7 +20,6 @@ struct schedule {
     struct curvine *cv;
     uint64_t revision;
     uint64_t began_ns; /* by the cluster's clock, with which the leader compares it */
-    bool takes_record;
     char like[BACKUP_NAME_SIZE];
 };
 
@@ -40,7 +39,6 @@ static int query_schedule(struct restore *x, struct schedule *s)
     if (r < 0 || a.cluster.n != UUID_SIZE)
         return cli_fail(x->cli, r ?: -CV_BAD_MESSAGE, NULL, "ask the leader");
     s->began_ns = a.wall_ns;
-    s->takes_record = a.feature_level >= DRILL_LEVEL;
     backup_name(uuid_from_bytes(a.cluster), 0, s->like);
     x->like = s->like;
     return CLI_OK;
@@ -128,7 +126,7 @@ int restore_drill(struct restore *x, const char *argument)
     status = status ?: restore_read(x);
     status = status ?: restore_check_cluster_keys(x, config);
     status = status ?: restore_and_check(x, backup_place_path(&x->place, x->name, backup));
-    if (status == CLI_OK && s.takes_record && !x->without_keys)
+    if (status == CLI_OK && s.cv && !x->without_keys)
         status = record_success(x->cli, &s);
     return status ?: cli_print(x->cli, describe(x, backup, clock_ms() - began_ms));
 }

@@ -149,11 +149,6 @@ static int check_processes(struct upgrade *u)
     int r = process_list_wait(&u->process_list, u->cv, deadline_ns, NULL, NULL);
     if (r == 0)
         r = check_journals(u, deadline_ns);
-    if (r == -CV_UNKNOWN_MESSAGE) {
-        cli_say(u->cli,
-                "Workers and mounts are not shown: the leader has an older version. Upgrade the masters first.\n");
-        return CLI_OK;
-    }
     if (r < 0)
         return cli_fail(u->cli, r, NULL, "ask for workers and mounts");
     const struct rec_process *first = u->process_list.processes, *end = first + u->process_list.count;

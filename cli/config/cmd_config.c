@@ -158,7 +158,7 @@ static struct wire_list read_settings(struct cli *cli, struct buf *body)
         r = msg_roster_response_decode(body->p, body->n, &a);
     if (r == 0)
         r = rec_settings_decode(a.settings.p, a.settings.n, &settings);
-    if (r < 0 && r != -CV_UNKNOWN_MESSAGE && !cluster_view_absent(&view))
+    if (r < 0 && !cluster_view_absent(&view))
         cli_say(cli, "cv config show: no leader answers, so this lacks what cv config set has changed\n");
     return settings.list;
 }

@@ -38,7 +38,7 @@ int cmd_config_list(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     int r = process_list_fetch(&process_list, cv);
-    if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* a leader of an earlier release has none */
+    if (r < 0)
         return cli_fail(cli, r, NULL, "read the settings");
     struct out *o = out_table(columns, array_size(columns));
     rec_for_each (setting, s, &process_list.settings) {

@@ -54,8 +54,6 @@ static struct text value_before(const struct change *c, struct text key, struct 
 
 static int fail(struct cli *cli, int r, const char *what)
 {
-    if (r == -CV_UNKNOWN_MESSAGE || r == -CV_LEVEL_TOO_LOW)
-        return cli_fail(cli, -CV_LEVEL_TOO_LOW, "cv upgrade status", "%s", what);
     if (r == -E2BIG)
         return cli_fail(cli, -CV_TABLE_FULL, "cv config list; curvine.yaml is the place for what differs on every host",
                         "%s", what);

@@ -28,9 +28,7 @@ void doctor_say(struct doctor *d, enum doctor_state state, const char *action, c
 
 void doctor_node_unreachable(struct doctor *d, const char *node, int error)
 {
-    const char *action = error == -CV_UNKNOWN_MESSAGE ? "upgrade it: cv upgrade status"
-                         : error == -EPERM            ? "sudo cv doctor"
-                                                      : "cv health";
+    const char *action = error == -EPERM ? "sudo cv doctor" : "cv health";
     doctor_say(d, DOCTOR_WARNING, action, "not checked from %s: %s", node, cv_error_text(error));
 }
 

@@ -39,7 +39,7 @@ int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to)
         return r;
     if (to->state == FREEZE_LISTING)
         snprintf(s->reason, sizeof(s->reason), TEXT_FMT, TEXT_ARG(response.reason));
-    return response.same ? -CV_LEVEL_TOO_LOW : -(int)response.error; /* an older master saw an update of no parameter */
+    return -(int)response.error;
 }
 
 void freeze_set_detach(struct freeze_set *s)

@@ -82,8 +82,7 @@ struct sum {
     uint64_t bytes, blocks;
 };
 
-#define PASSTHROUGH_LEVEL 7
-#define RDMA_TRIAL_NS     (4 * NS_PER_S)
+#define RDMA_TRIAL_NS (4 * NS_PER_S)
 
 struct why {
     struct cli *cli;
@@ -594,12 +593,6 @@ static void add_object(struct out *o, const struct rec_attachment *m, int r, con
     out_number_if(o, a->compared_ms != UINT64_MAX, a->compared_ms);
 }
 
-static bool is_below_level(const struct why *y, uint32_t level)
-{
-    struct cluster_view v cleanup(cluster_view_fini) = {0};
-    return cluster_view_glance(y->cli, &v) == CLI_OK && v.leader && v.leader->response.feature_level < level;
-}
-
 /* Would the kernel read it by itself, in a mount of this host? NULL: it is a directory. */
 static const char *passthrough_of(const struct why *y, const struct curvine_attr *attr)
 {
@@ -611,8 +604,6 @@ static const char *passthrough_of(const struct why *y, const struct curvine_attr
         return "no: it has less than 1 MiB";
     if (bytes_of(y, WAY_LOCAL, WAY_LOCAL) != attr->size)
         return "no: not all of it is cached on this host";
-    if (is_below_level(y, PASSTHROUGH_LEVEL))
-        return "no: it needs feature level 7 (cv upgrade status)";
     if (!kernel_is_at_least(6, 9))
         return "no: it needs Linux 6.9";
     return "possible, in mounts with fuse.passthrough";

@@ -71,7 +71,6 @@ static int fail(struct fsck *k, int r)
     if (r == -ECANCELED)
         return CLI_FAILED;
     const char *hint = r == -EPERM                          ? "run it as root, or as the user of the masters"
-                       : r == -CV_UNKNOWN_MESSAGE           ? "the leader is too old: cv upgrade status"
                        : r == -CV_BAD_FORMAT                ? "the way to it is damaged; check everything: cv fsck"
                        : r == -EIO || r == -CV_BAD_CHECKSUM ? "cv health explain MASTER_DAMAGED"
                                                             : NULL;

@@ -49,9 +49,7 @@ static void give_up_worker(struct fsck *k, unsigned w, int error)
     if (atomic_exchange(&k->pass.worker_errors[w], error) == 0)
         fsck_found(k, (struct fsck_finding){.worker = worker->worker}, "worker " TEXT_FMT ": %s",
                    TEXT_ARG(worker->address),
-                   worker->awaited                ? "it has not registered with the leader"
-                   : error == -CV_UNKNOWN_MESSAGE ? "it is too old, upgrade it"
-                                                  : cv_error_text(error));
+                   worker->awaited ? "it has not registered with the leader" : cv_error_text(error));
 }
 
 /* A new leader lists every stored worker as up. After a restore, one that has not registered may respond, but serve the old cluster. */
@@ -139,7 +137,7 @@ static int inspect(struct task *t, struct msg_block_inspect_response *a)
 {
     struct fsck *k = t->k;
     int r = can_query(k, t->worker) ? fsck_inspect(k, &t->at, k->inspect, a) : -CV_UNREACHABLE;
-    if (r == -CV_UNREACHABLE || r == -CV_NO_WORKER || r == -CV_DEADLINE || r == -CV_UNKNOWN_MESSAGE) {
+    if (r == -CV_UNREACHABLE || r == -CV_NO_WORKER || r == -CV_DEADLINE || r == -CV_DAEMON_TOO_OLD) {
         give_up_worker(k, t->worker, r);
         return -CV_UNREACHABLE;
     }

@@ -172,8 +172,6 @@ int fsck_links(struct fsck *k)
     }
     for (enum fsck_range range = FSCK_EXTENTS; r == 0 && k->pass.whole && range < FSCK_RANGES; range++) {
         r = fsck_scan(k, range, 0, take_damage, NULL);
-        if (r == -EINVAL && range >= FSCK_TRASH) /* an older master */
-            return 0;
     }
     return r;
 }

@@ -106,7 +106,7 @@ int cmd_jobs_list(struct cli *cli, int argc, char **argv)
         return status;
     struct out *o cleanup(out_free_p) = out_table(columns, LIST_COLUMNS);
     int r = job_record_each(cv, active ? add_open_row : add_row, o);
-    return r < 0 && r != -CV_UNKNOWN_MESSAGE ? cli_fail(cli, r, NULL, "list the jobs") : cli_print(cli, take(o));
+    return r < 0 ? cli_fail(cli, r, NULL, "list the jobs") : cli_print(cli, take(o));
 }
 
 static int show(struct cli *cli, struct curvine *cv, struct job_record *record)
@@ -214,7 +214,7 @@ static int connect_for_ids(struct cli *cli, int end, char **argv, struct curvine
 
 static int fail_job(struct cli *cli, int r, const char *id, const struct rec_job *job)
 {
-    if (r == -ENOENT || r == -CV_UNKNOWN_MESSAGE)
+    if (r == -ENOENT)
         cli_say(cli, "cv %s: there is no job %s\n  try: cv jobs list\n", cli->command->name, id);
     else if (r == -EALREADY)
         cli_say(cli, "cv %s: the state of job %s is '%s'\n  try: cv jobs %s %s\n", cli->command->name, id,

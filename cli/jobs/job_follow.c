@@ -305,7 +305,7 @@ static int refuse(struct job_order *o, struct curvine *cv, int r)
         : r == -E2BIG ? "split the list, sort it, or name directories with -r"
         : r == -CV_TABLE_FULL ? "wait for other jobs, or cancel some: cv jobs list"
                               : NULL;
-    return cli_fail(o->cli, r == -CV_UNKNOWN_MESSAGE ? -CV_LEVEL_TOO_LOW : r, hint, "start the job");
+    return cli_fail(o->cli, r, hint, "start the job");
 }
 
 static int say_detached(struct job_order *o)
@@ -333,7 +333,7 @@ int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map 
     interrupt_hold(true);
     interrupt_catch(NULL, NULL);
     int r = job_record_create(cv, &o->job, &o->spec);
-    const bool not_stored = r == -CV_UNKNOWN_MESSAGE || r == -CV_LEVEL_TOO_LOW || r == -CV_TABLE_FULL || r == -E2BIG;
+    const bool not_stored = r == -CV_TABLE_FULL || r == -E2BIG;
     if (r == 0 || (here && not_stored && !o->job.id && (o->job.kind == JOB_LOAD || o->job.kind == JOB_FREE)))
         r = job_record_set(&record, &o->job);
     if (r < 0)

@@ -75,7 +75,6 @@ const char *attachment_hint_for(int r)
     case ENOENT: return "make the directory above it first: cv fs mkdir -p :/PATH";
     case EACCES:
     case EPERM: return "only root and the owner of the directory above may attach here and change settings";
-    case CV_LEVEL_TOO_LOW: return "cv upgrade status says which masters are behind";
     default: return NULL;
     }
 }

@@ -135,10 +135,9 @@ static int find_worker(struct node *n, enum worker_duty duty)
 
 static int fail(struct node *n, int r, const char *verb)
 {
-    const char *hint = r == -EPERM                ? "as root, or as the user the masters run as"
-                       : r == -CV_CANCELLED       ? "the workers go on with it; cv node resume takes the worker back"
-                       : r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters first: cv upgrade status"
-                                                  : NULL;
+    const char *hint = r == -EPERM          ? "as root, or as the user the masters run as"
+                       : r == -CV_CANCELLED ? "the workers go on with it; cv node resume takes the worker back"
+                                            : NULL;
     return cli_fail(n->cli, r, hint, "%s worker %s", verb, n->name);
 }
 

@@ -129,8 +129,7 @@ static int judge(struct node_set *s, char **names, bool force, struct verdict *r
     *ret = (struct verdict){0};
     count_nodes(s, ret);
     int r = ret->stops_worker ? count_files(s, ret) ?: count_frozen(s, force, ret) : 0;
-    return r < 0 ? cli_fail(s->cli, r == -CV_UNKNOWN_MESSAGE ? -CV_LEVEL_TOO_LOW : r, NULL, "look for the replicas")
-                 : CLI_OK;
+    return r < 0 ? cli_fail(s->cli, r, NULL, "look for the replicas") : CLI_OK;
 }
 
 static void explain(const struct node_set *s, const struct verdict *v)
@@ -198,7 +197,7 @@ int cmd_node_maintain(struct cli *cli, int argc, char **argv)
         if (status != CLI_OK || (!is_ok(&v) && !force))
             return status ?: print_verdict(&s, &v);
         until_ns = s.view.leader->response.wall_ns + ms * NS_PER_MS;
-        r = s.view.leader->response.feature_level < OPERATE_LEVEL ? -CV_LEVEL_TOO_LOW : node_set_store(&s, until_ns);
+        r = node_set_store(&s, until_ns);
     }
     if (r == 0 && !is_ok(&v))
         explain(&s, &v);

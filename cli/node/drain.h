@@ -19,8 +19,7 @@ struct drain_options {
     uint64_t wait_ms; /* for files that are open for writing, since the last block moved */
 };
 
-/* Wait while blocks move, and show progress and failures on stderr. ret_left: what the worker still keeps. Errors: as drain_count();
- * -CV_UNKNOWN_MESSAGE the leader is of a release whose workers do not move blocks. */
+/* Wait while blocks move, and show progress and failures on stderr. ret_left: what the worker still keeps. Errors: as drain_count(). */
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left);
 

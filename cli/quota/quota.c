@@ -51,7 +51,7 @@ int quota_fail(const struct quota_command *c, int r, const char *what)
         hint = "the quota on the top of a key's subtree needs a key for a directory above it";
     else if (r == -CV_READ_ONLY_MOUNT)
         hint = "to limit what is cached of it: cv mount update :/PATH --cache-share N%";
-    return cli_fail(c->cli, r == -CV_UNKNOWN_MESSAGE ? -CV_LEVEL_TOO_LOW : r, hint, "%s :%s", what, c->path);
+    return cli_fail(c->cli, r, hint, "%s :%s", what, c->path);
 }
 
 int quota_query(const struct quota_command *c, uint64_t directory, struct msg_quota_get_response *ret)

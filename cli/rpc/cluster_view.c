@@ -148,7 +148,7 @@ static bool all_refuse(const struct cluster_view *m)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < m->count; i++)
-        n += auth_is_refusal(m->list[i].error) || (i && m->list[i].absent);
+        n += rpc_hello_is_refusal(m->list[i].error) || (i && m->list[i].absent);
     return n == m->count;
 }
 

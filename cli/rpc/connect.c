@@ -51,7 +51,7 @@ const char *cli_leaderless_hint(struct cli *cli)
 /* No session came about. Is anybody there at all? */
 static int fail_connect(struct cli *cli, int r, const char *named, const struct cluster_view *m)
 {
-    if (auth_is_refusal(r))
+    if (rpc_hello_is_refusal(r))
         return cli_fail(cli, r, NULL, "connect to %s", named);
     if (m->responses && !m->leader && cluster_view_any_left(m))
         return cli_fail(cli, -CV_WRONG_INCARNATION, "name its present masters: --cluster HOST:PORT",

@@ -30,7 +30,7 @@ int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block)
                                      .note = TEXT("a file has lost data")};
     if (r == 0)
         r = cli_record_put(cv, m, NULL);
-    return r == -CV_CONFLICT || r == -CV_TABLE_FULL || r == -CV_LEVEL_TOO_LOW ? 0 : r;
+    return r == -CV_CONFLICT || r == -CV_TABLE_FULL ? 0 : r;
 }
 
 int cli_lost_remove(struct curvine *cv, uint64_t inode, uint64_t revision)

@@ -18,7 +18,7 @@ struct process_list {
 
 void process_list_fini(struct process_list *r);
 
-/* Errors: -CV_UNKNOWN_MESSAGE the leader is of an earlier release; those of client_query(). */
+/* Errors: those of client_query(). */
 int process_list_fetch(struct process_list *r, struct curvine *cv);
 
 /* Look until awaited() (may be NULL) is false for every process that is present, or until deadline_ns. Those that have

@@ -4,12 +4,10 @@
 #include "base/error.h"
 #include "client/rpc/client_query.h"
 
-/* of_old_master: the result when the leader does not know the message. */
-static int query_leader(struct curvine *cv, uint16_t type, const void *message, struct buf *response, int of_old_master)
+static int query_leader(struct curvine *cv, uint16_t type, const void *message, struct buf *response)
 {
     response->n = 0;
-    int r = client_query(cv, type, message_desc(type), message, 0, response);
-    return r == -CV_UNKNOWN_MESSAGE ? of_old_master : r;
+    return client_query(cv, type, message_desc(type), message, 0, response);
 }
 
 int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_revision)
@@ -17,7 +15,7 @@ int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_re
     struct buf body cleanup(buf_fini) = {0};
     struct msg_record_put_response a;
     m.head = cli_head();
-    int r = query_leader(cv, MSG_record_put, &m, &body, -CV_LEVEL_TOO_LOW);
+    int r = query_leader(cv, MSG_record_put, &m, &body);
     if (r == 0)
         r = msg_record_put_response_decode(body.p, body.n, &a);
     if (r == 0 && ret_revision)
@@ -29,14 +27,14 @@ int cli_record_delete(struct curvine *cv, struct msg_record_delete m)
 {
     struct buf body cleanup(buf_fini) = {0};
     m.head = cli_head();
-    return query_leader(cv, MSG_record_delete, &m, &body, -ENOENT);
+    return query_leader(cv, MSG_record_delete, &m, &body);
 }
 
 int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body, struct rec_record *ret)
 {
     const struct msg_record_get m = {.head = cli_head(), .kind = (uint8_t)kind, .key = key};
     struct msg_record_get_response a;
-    int r = query_leader(cv, MSG_record_get, &m, body, -ENOENT);
+    int r = query_leader(cv, MSG_record_get, &m, body);
     if (r == 0)
         r = msg_record_get_response_decode(body->p, body->n, &a);
     if (r == 0)
@@ -52,7 +50,7 @@ int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body,
     uint32_t count = 0;
     body->n = 0;
     do {
-        int r = query_leader(cv, MSG_record_list, &m, &page, 0); /* m is encoded before the page is overwritten */
+        int r = query_leader(cv, MSG_record_list, &m, &page); /* m is encoded before the page is overwritten */
         if (r == 0)
             r = msg_record_list_response_decode(page.p, page.n, &a);
         if (r == 0)

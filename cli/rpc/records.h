@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however often it
- * is retried. Errors: those in wire/messages_record.def and of client_query(). A master without records counts as one
- * whose feature level is too low: it has none, and a put gets -CV_LEVEL_TOO_LOW.
+ * is retried. Errors: those in wire/messages_record.def and of client_query().
  */
 #pragma once
 

@@ -5,7 +5,7 @@
 #include "cli/rpc/connect.h"
 #include "wire/message.h"
 
-/* MSG repair_status. The response borrows from *body. Errors: of client_query(); -CV_UNKNOWN_MESSAGE the leader is too old. */
+/* MSG repair_status. The response borrows from *body. Errors: of client_query(). */
 int cli_repair_status(struct curvine *cv, struct text inodes, struct buf *body, struct msg_repair_status_response *ret);
 
 /* A note for people, if written data has several replicas or some waits for a copy. */

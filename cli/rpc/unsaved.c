@@ -19,7 +19,7 @@ void cli_say_unsaved(struct cli *cli, const char *path, const char *advice)
     int r = cluster_view_query(&view, MSG_writeback_status, &(struct msg_writeback_status){cli_head()}, &body);
     if (r == 0)
         r = msg_writeback_status_response_decode(body.p, body.n, &a);
-    if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* a leader of version 0.1 writes nothing back */
+    if (r < 0)
         cli_say(cli, "no leader answers, so it is unknown whether all changes are in their buckets: cv sync status\n");
     rec_for_each (writeback_attachment, m, &a.attachments) {
         if (!attachment_has_unsaved(&m, text_of(path + 1)))

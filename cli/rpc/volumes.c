@@ -62,12 +62,10 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
         struct msg_volume_list_response a = {0};
         int r = volumes_query(cv, w, &body, &a);
-        const char *why = r == -CV_UNKNOWN_MESSAGE ? "an earlier release, with one directory"
-                          : !w->up                 ? "the worker is down"
-                                                   : cv_error_text(r);
+        const char *why = !w->up ? "the worker is down" : cv_error_text(r);
         if (r < 0)
             add_row(o, w, &(struct rec_volume){.state = TEXT("unknown"), .reason = text_of(why)});
-        degraded |= r < 0 && r != -CV_UNKNOWN_MESSAGE;
+        degraded |= r < 0;
         rec_for_each (volume, v, &a.volumes) {
             add_row(o, w, &v);
             degraded |= v.reason.n != 0;

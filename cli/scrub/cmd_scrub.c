@@ -129,9 +129,7 @@ static int run(struct cli *cli, enum verb verb)
         r = give_order(&s, verb == PAUSE);
     if (r == 0 && cli_flag(cli, "wait"))
         r = await_end(&s);
-    const char *hint = r == -EPERM                ? "as root, or as the user the masters run as"
-                       : r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters first: cv upgrade status"
-                                                  : NULL;
+    const char *hint = r == -EPERM ? "as root, or as the user the masters run as" : NULL;
     return r < 0 ? cli_fail(cli, r, hint, "%s the scrub", verbs[verb]) : print(&s);
 }
 

@@ -145,8 +145,7 @@ int cmd_sync_clean(struct cli *cli, int argc, char **argv)
         c.all[c.count].attachment = m;
         int r = find(&c, &c.all[c.count++], TEXT(""));
         if (r < 0)
-            return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters" : NULL,
-                            "list the staging keys of :" TEXT_FMT, TEXT_ARG(m.path));
+            return cli_fail(cli, r, NULL, "list the staging keys of :" TEXT_FMT, TEXT_ARG(m.path));
     }
     if ((status = print(&c)) != CLI_OK || !c.found)
         return status;

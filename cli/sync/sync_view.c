@@ -61,7 +61,7 @@ int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument)
     tidy(path, v->path);
     int r = sync_view_renew(v);
     if (r < 0)
-        return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "upgrade the masters" : NULL, "ask what is unsaved");
+        return cli_fail(cli, r, NULL, "ask what is unsaved");
     if (v->attachments.count || !v->path[0])
         return CLI_OK;
     cli_say(

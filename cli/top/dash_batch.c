@@ -2,12 +2,12 @@
 /* cv top without a screen: frames one below the other, as text, JSON or YAML. */
 #include <errno.h>
 
-#include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/rpc/connect.h"
 #include "cli/top/dash.h"
+#include "rpc/rpc_hello.h"
 
 #define FIRST_RESPONSE_MS 10000
 #define HEADER_WIDTH      120
@@ -58,10 +58,8 @@ static int wait_for_first(struct dash *d)
     struct dash_live *l = d->live;
     uint64_t deadline_ms = clock_ms() + cli_timeout_ms(d->cli, FIRST_RESPONSE_MS);
     while (wait_for_frame(l, deadline_ms) && (l->news.error || !l->checked)) {
-        if (auth_is_refusal(l->news.error))
+        if (rpc_hello_is_refusal(l->news.error))
             return cli_fail(d->cli, l->news.error, NULL, "ask the leader");
-        if (l->news.error == -CV_UNKNOWN_MESSAGE)
-            return cli_fail(d->cli, l->news.error, "cv upgrade status", "the leader is older than cv top");
     }
     if (l->news.rows.n && !l->news.error)
         return CLI_OK;

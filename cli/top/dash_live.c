@@ -104,8 +104,8 @@ static void add_silence(const struct dash_live *l, struct rows *w)
 {
     const struct option_list *masters = &l->cluster->masters;
     struct buf why cleanup(buf_fini) = {0};
-    if (l->news.error == -CV_UNKNOWN_MESSAGE)
-        (void)buf_printf(&why, "it is older than cv top: cv upgrade status");
+    if (l->news.error == -CV_DAEMON_TOO_OLD)
+        (void)buf_printf(&why, "%s", cv_error_text(l->news.error));
     else
         for (uint32_t i = 0; i < masters->n; i++)
             (void)buf_printf(&why, "%s%s", i ? ", " : "trying ", masters->items[i]);
@@ -116,8 +116,7 @@ static void add_silence(const struct dash_live *l, struct rows *w)
 /* A new leader begins without events and graphs, just when what led to its election matters. The last frame has them. */
 static void keep_the_past(struct dash_live *l, struct row cluster)
 {
-    /* A leader of 0.4 gives only its term. */
-    const uint64_t leadership = row_number(cluster, F_leadership) ?: row_number(cluster, F_term);
+    const uint64_t leadership = row_number(cluster, F_leadership);
     struct text rest = rows_bytes(&l->frame);
     unsigned count = 0;
     if (leadership == l->leadership)

@@ -92,7 +92,7 @@ static void on_missed(const char *address, int error, const char *reason, void *
 {
     struct curvine *cv = user;
     cv->last_error = error;
-    if (auth_is_refusal(error) || error == -CV_WRONG_CLUSTER)
+    if (rpc_hello_is_refusal(error) || error == -CV_WRONG_CLUSTER)
         on_refused(cv, error);
 }
 
@@ -614,7 +614,7 @@ static int open_handle(const struct curvine_options *options, const char *master
         int why = cv->last_error;
         curvine_close(cv);
         return why == -CV_WRONG_CLUSTER || why == -CV_WRONG_INCARNATION || why == -EPROTONOSUPPORT ||
-                       auth_is_refusal(why)
+                       rpc_hello_is_refusal(why)
                    ? why
                    : r;
     }

@@ -237,7 +237,7 @@ static void on_opened(struct path_call *p, int result)
         return hand_over(p);
     read.flags = CLIENT_READ_FIRST;
     read.length = 1;
-    read.buffer = p->temporary;
+    read.buffer = &p->first_byte;
     path_step_anywhere(p, &read, on_first_byte);
 }
 

@@ -149,8 +149,7 @@ static void on_report_done(struct client_master_call *m, int result)
     bool current = c->cv->delegation_ops && c->reporting == c->cv->session;
     if (result == 0)
         result = msg_changes_response_decode(m->response.p, m->response.n, &a);
-    if (current && !a.ended &&
-        (result == 0 || result == -CV_LEVEL_TOO_LOW || result == -CV_UNKNOWN_MESSAGE || result == -EPERM)) {
+    if (current && !a.ended && (result == 0 || result == -EPERM)) {
         delegation_on_response(lock(c), result == 0 ? &a : NULL, clock_ns());
         unlock(c);
     }

@@ -182,10 +182,10 @@ static int take_changes(struct curvine *cv, int result, const struct rpc_frame *
 /* A leader that does not let us continue is asked to end the session, so that others get its locks at once. */
 static int take_resume(struct curvine *cv, int result)
 {
-    if (result != -CV_UNKNOWN_MESSAGE && result != -EPERM)
+    if (result != -EPERM)
         return result;
     if (!cv->resume.takes_over)
-        return 0; /* an older master leads by now */
+        return 0;
     log_warn(result, "the master does not let this daemon continue the session");
     cv->resume.refused = true;
     return 1;

@@ -51,7 +51,7 @@ struct path_call {
     struct catalog_state state; /* for a ticket */
     struct link_copy *copy;
     path_then *placed; /* after path_find_place() */
-    char temporary[40];
+    char first_byte;
 
     struct loop_job end_job, cancel_job;
     bool ends_anywhere; /* done() is the library's own */

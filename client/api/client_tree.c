@@ -61,46 +61,11 @@ static int remove_name(const struct tree_entry *entry, void *arg)
     return tree_is_gone(r) ? 0 : r;
 }
 
-/* For masters without MSG remove_check. Nothing above an attachment can be renamed, so its path is reliable. */
-static int check_attachments(struct curvine *cv, uint64_t top)
-{
-    struct buf body cleanup(buf_fini) = {0};
-    const struct msg_attachment_list request = {.head = client_thread_head()};
-    struct msg_attachment_list_response response;
-    int r = client_query(cv, MSG_attachment_list, msg_attachment_list_desc(), &request, 0, &body);
-    if (r == 0)
-        r = msg_attachment_list_response_decode(body.p, body.n, &response);
-    if (r < 0)
-        return r;
-    rec_for_each (attachment, a, &response.attachments) {
-        if (a.inode == top)
-            return -EBUSY;
-        struct curvine_request above = {.op = CURVINE_WALK, .inode = CURVINE_ROOT, .name = {a.path.p, a.path.n}};
-        while (above.name.n--) {
-            if (a.path.p[above.name.n] != '/' || !above.name.n)
-                continue;
-            r = curvine_run(cv, &above);
-            curvine_request_free(&above);
-            if (r == 0 && above.attr.inode == top)
-                return -EBUSY;
-            if (r < 0 && r != -EACCES)
-                return r;
-        }
-    }
-    return 0;
-}
-
 int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
                        struct curvine_attr *ret)
 {
     struct curvine_request q = {.op = CURVINE_REMOVE_CHECK, .caller = caller, .path = path, .path_flags = path_flags};
     int r = curvine_run(cv, &q);
-    if (r == -CV_UNKNOWN_MESSAGE) {
-        q = (struct curvine_request){.op = CURVINE_GETATTR, .caller = caller, .path = path, .path_flags = path_flags};
-        r = curvine_run(cv, &q);
-        if (r == 0 && S_ISDIR(q.attr.mode))
-            r = check_attachments(cv, q.attr.inode);
-    }
     if (r == 0)
         *ret = q.attr;
     return r;
@@ -132,8 +97,7 @@ int tree_check_below(struct curvine *cv, const struct curvine_caller *caller, co
     struct rights_check c = {{cv, caller, TREE_BEFORE, UINT32_MAX, check_name, &c, top, .removes = true}};
     if (!S_ISDIR(top->mode) || (caller ? caller->uid : client_thread_head().uid) == 0)
         return 0;
-    int r = tree_walk_run(&c.how, path, error_path, size);
-    return r == -CV_UNKNOWN_MESSAGE ? 0 : r;
+    return tree_walk_run(&c.how, path, error_path, size);
 }
 
 int tree_remove_below(struct curvine *cv, const struct curvine_caller *caller, uint64_t directory,

@@ -139,7 +139,7 @@ static void tested(struct request *r, const struct msg_lock_response *a)
     if (a->outcome == LOCK_REFUSED) {
         q->offset = a->other.first;
         q->size = a->other.last == LOCK_END ? 0 : a->other.last - a->other.first + 1;
-        q->max = r->locks->alone || a->session == r->locks->cv->session ? a->other.pid : 0;
+        q->max = a->session == r->locks->cv->session ? a->other.pid : 0;
     }
     finish(r, 0);
 }
@@ -279,7 +279,6 @@ static uint64_t question_of(const struct request *r)
 static void send_request(struct request *r)
 {
     struct client_locks *k = r->locks;
-    struct msg_lock_response a = {0};
     if (!compose(r) || k->cv->state == CLIENT_CLOSING)
         return finish(r, 0);
     if (r->q && r->q->file->lock_lost && r->message.lock.type != LOCK_NONE)
@@ -295,13 +294,9 @@ static void send_request(struct request *r)
     r->woken = false;
     r->message.question = question_of(r);
     r->message.round = k->round;
-    int result = k->alone ? locks_request(&k->copy, k->self, &r->message, &a) : forget_released(r);
+    int result = forget_released(r);
     if (result < 0)
         return finish(r, result);
-    if (k->alone) {
-        client_locks_note_all(k);
-        return apply_outcome(r, &a);
-    }
     r->call = (struct client_master_call){0};
     client_master_call(k->cv, &r->call, MSG_lock, false, false, msg_lock_desc(), &r->message, r->deadline_ns,
                        on_response);

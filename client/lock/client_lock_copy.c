@@ -12,7 +12,7 @@ static struct resume_lock entry_of(const struct rec_lock *l, const struct curvin
                                 l->pid,   l->type,  l->flock};
 }
 
-void client_locks_note_all(const struct client_locks *k)
+static void client_locks_note_all(const struct client_locks *k)
 {
     struct resume_session *s = k->cv->resume.state;
     if (!s)

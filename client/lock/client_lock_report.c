@@ -42,18 +42,14 @@ static void on_report_done(struct client_master_call *m, int result)
 {
     struct client_locks *k = container_of(m, struct client_locks, report.call);
     struct msg_locks_tell_response a;
-    bool alone = result == -CV_UNKNOWN_MESSAGE || result == -CV_LEVEL_TOO_LOW;
     if (result == 0)
         result = msg_locks_tell_response_decode(m->response.p, m->response.n, &a);
     if (result == 0)
         lose_refused(k, &a.refused);
     client_master_call_fini(m);
     k->report.busy = false;
-    if (k->cv->state == CLIENT_CLOSING || (result < 0 && !alone))
+    if (k->cv->state == CLIENT_CLOSING || result < 0)
         return; /* the tick tries again */
-    if (alone && !k->alone)
-        log_warn(-CV_LEVEL_TOO_LOW, "file locks count on this host only");
-    k->alone = alone;
     if (k->report.round != k->round)
         return client_locks_report(k);
     k->reported = k->listed = !k->reporting_idle;
@@ -111,9 +107,8 @@ void client_locks_doubt(struct client_locks *k)
 
 void client_locks_lost(struct client_locks *k)
 {
-    if (!k->alone)
-        list_for_each_safe (e, &k->self->account.holders)
-            lose_lock(k, list_entry(e, struct lock_holder, of_account));
+    list_for_each_safe (e, &k->self->account.holders)
+        lose_lock(k, list_entry(e, struct lock_holder, of_account));
     client_locks_doubt(k);
 }
 
@@ -124,7 +119,7 @@ static void on_tick(struct loop_timer *timer)
     if (!k->listed)
         return;
     loop_timer_start(k->cv->loop, timer, clock_ns() + TICK_MS * NS_PER_MS);
-    if (!k->report.busy && (!k->reported || k->alone || k->generation != k->cv->generation || is_idle(k)))
+    if (!k->report.busy && (!k->reported || k->generation != k->cv->generation || is_idle(k)))
         client_locks_doubt(k);
     client_locks_listen(k);
 }
@@ -153,7 +148,7 @@ static void on_woken(struct client_master_call *m, int result)
 void client_locks_listen(struct client_locks *k)
 {
     const bool needed = k->queued || (k->closes && k->self->account.ranges);
-    if (!needed || !k->reported || k->alone || k->wait.busy || k->cv->state == CLIENT_CLOSING)
+    if (!needed || !k->reported || k->wait.busy || k->cv->state == CLIENT_CLOSING)
         return;
     const struct msg_locks_wait m = {k->cv->session, k->seen};
     k->wait = (struct client_locks_call){.round = k->round, .busy = true};

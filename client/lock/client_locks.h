@@ -24,7 +24,6 @@ struct client_locks {
     uint64_t round;
     bool reported; /* the leader knows this round, so requests may be sent */
     bool listed;   /* our session's row may say that it uses locks */
-    bool alone;    /* the cluster's feature level has no locks: the copy decides */
     uint64_t generation, used_ns;
     struct loop_timer tick;
 
@@ -87,6 +86,5 @@ void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm
 /* As lock_table_set() and lock_table_drop(). file: the lock is taken through it; NULL: part of the lock is released. */
 int client_locks_set(struct client_locks *k, const struct rec_lock *l, struct curvine_file *file);
 void client_locks_drop(struct client_locks *k, struct lock_holder *h);
-void client_locks_note_all(const struct client_locks *k); /* journals the whole copy, after another kind of change */
 int client_locks_restore(struct client_locks *k, struct curvine_file *(*file_of)(void *arg, uint64_t number),
                          void *arg);

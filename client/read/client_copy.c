@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "client/read/client_read.h"
 
-#define UNREQUESTED_MS 10000 /* an older or too slow worker is not asked for this long */
+#define UNREQUESTED_MS 10000 /* a worker that is too slow is not asked for this long */
 
 struct client_worker *client_copy_worker(struct curvine *cv)
 {
@@ -27,7 +27,7 @@ enum block_keep client_copy_verdict(struct client_worker *w, int result, const s
     struct msg_block_keep_response a = {KEEP_NOT};
     if (result == 0)
         result = msg_block_keep_response_decode(f->body, f->header.body_len, &a);
-    if (result == -CV_UNKNOWN_MESSAGE || result == -CV_DEADLINE)
+    if (result == -CV_DEADLINE)
         w->keeps_nothing_until_ns = clock_ns() + UNREQUESTED_MS * NS_PER_MS;
     return result == 0 ? a.verdict : KEEP_NOT;
 }

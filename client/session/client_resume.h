@@ -25,7 +25,7 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
                           struct curvine **ret);
 
 /* Could this process continue that session? Changes nothing.
- * Errors: those of curvine_open(); -CV_UNKNOWN_MESSAGE the leader is too old. */
+ * Errors: those of curvine_open(). */
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state);
 
 /* Call in done() of the request that opened the file. Keeps *row up to date until the file is released. */

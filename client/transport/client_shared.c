@@ -89,7 +89,7 @@ static void on_memory(struct rpc_call *call, int result, const struct rpc_frame 
         return;
     }
     w->memory_again_ns = clock_ns() + AGAIN_MS * NS_PER_MS;
-    if (!client_worker_error(result) && result != -CV_UNKNOWN_MESSAGE)
+    if (!client_worker_error(result))
         log_warn(result, "memory shared with worker %016llx: content goes through the socket",
                  (unsigned long long)w->id);
 }

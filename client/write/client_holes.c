@@ -130,8 +130,6 @@ static void allocate_end(struct client_io *io)
     struct client_inode *in = io->inode;
     if (io->undoing)
         io->error = io->undoing;
-    if (io->error == -CV_UNKNOWN_MESSAGE) /* a worker of an older version */
-        io->error = -EOPNOTSUPP;
     if (!io->error) {
         in->writer->preallocated |= extends_file(io) && io->end > in->layout.size;
         if (extends_file(io))

@@ -95,7 +95,7 @@ static void on_response(struct client_master_call *m, int result)
     struct client_full *f = &in->writer->full;
     struct msg_writeback_room_response a = {0};
     uint64_t now = clock_ns();
-    if (result == 0) /* an older master does not know the request */
+    if (result == 0)
         result = msg_writeback_room_response_decode(m->response.p, m->response.n, &a);
     f->requesting = false;
     take_outlook(in, &a, now);

@@ -53,7 +53,7 @@ static void on_lease_response(struct client_master_call *m, int result)
     in->writer->lease.requesting = false;
     if (!a.granted) /* an open in flight may have lost the lease too, and its response may outlive this inode */
         *client_noticed_ns(in->cv, in->inode) = clock_ns();
-    if (a.granted || result == -CV_UNKNOWN_MESSAGE) /* an older master leads */
+    if (a.granted)
         take_write_lease(in, a.wanted);
     else if (result == -EBADF ? !client_reopen_bad(in, in->writer->grant_handle) : result < 0)
         client_io_wake_error(&in->writer->lease.waiting, result);

@@ -148,7 +148,7 @@ static void found_by_handle(struct cvfs_request *r)
     struct fuse_entry_out out;
     const struct curvine_attr *attr = &r->q.attr;
     if (r->q.result < 0)
-        return cvfs_reply_error(r, r->q.result == -CV_UNKNOWN_MESSAGE ? -ESTALE : r->q.result);
+        return cvfs_reply_error(r, r->q.result);
     if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
         return cvfs_reply_error(r, -ESTALE);
     cvfs_fill_entry(r, (struct curvine_text){0}, attr, r->start_ns, r->q.lease_ms, &out);

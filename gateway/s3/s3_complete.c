@@ -299,25 +299,14 @@ static int fill_data_file(struct call *c, const struct completion *m, const char
     return r < 0 ? r : closed < 0 ? closed : record_apply(c, ret->inode, &m->record, 0);
 }
 
-/* With --rw in an older cluster, the file leaves the staging directory under a temporary name. The second rename waits for the bucket. */
 static int complete_in_place(struct call *c, const struct completion *m)
 {
-    const char *path = upload_data_path(c, &m->upload, m->chosen[0]->size),
-               *temporary = upload_temporary_path(c, &m->upload);
+    const char *path = upload_data_path(c, &m->upload, m->chosen[0]->size);
     struct curvine_attr attr;
     int r = fill_data_file(c, m, path, &attr);
     if (r < 0)
         return r;
     r = object_publish_by(c, &(struct curvine_request){.path2 = path}, &m->condition);
-    if (r != -CV_UNKNOWN_MESSAGE && r != -CV_LEVEL_TOO_LOW)
-        return r == -EXDEV ? NOT_IN_PLACE : r;
-    r = 0;
-    if (attr.flags & CURVINE_BUCKET_FIRST) {
-        r = object_place(c, &(struct curvine_request){.op = CURVINE_RENAME, .path = path, .path2 = temporary});
-        path = temporary;
-    }
-    if (r == 0)
-        r = object_rename(c, path, &m->condition);
     return r == -EXDEV ? NOT_IN_PLACE : r; /* an attachment begins between the bucket and the key */
 }
 

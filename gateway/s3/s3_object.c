@@ -57,9 +57,8 @@ int record_put(struct curvine *cv, uint64_t inode, const struct record *record, 
 {
     struct buf text cleanup(buf_fini) = {0};
     record_format(record, &text);
-    int r = files_do(cv, .op = CURVINE_SETXATTR, .inode = inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n},
-                     .value = {(const char *)text.p, (uint32_t)text.n}, .flags = flags);
-    return r == -EOPNOTSUPP ? -CV_LEVEL_TOO_LOW : r;
+    return files_do(cv, .op = CURVINE_SETXATTR, .inode = inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n},
+                    .value = {(const char *)text.p, (uint32_t)text.n}, .flags = flags);
 }
 
 int record_apply(struct call *c, uint64_t inode, const struct record *record, uint32_t flags)

@@ -59,6 +59,6 @@ void applier_save_clock(struct master_applier *s)
     const uint32_t n = master_clock_save(&core->clock, longest_ms * NS_PER_MS, clock_ns(), value);
     s->owes_clock = false;
     const int r = put_record(s, (struct text){(const char *)value, n});
-    if (r < 0 && r != -CV_LEVEL_TOO_LOW)
+    if (r < 0)
         core->clock.save_ns = 0; /* again in the next turn */
 }

@@ -6,6 +6,9 @@
 #include <errno.h>
 
 #include "master/apply/master_applier_internal.h"
+#include "rpc/rpc_hello.h"
+
+#define OLD_DAEMONS_GONE_MS 3000 /* a daemon that looks for its leader connects about once a second */
 
 static void inner_fetched(struct io_op *op, int result)
 {
@@ -34,6 +37,26 @@ static bool every_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
+/* A version before 0.5 cannot start on a migrated cluster. So the level stays as long as such a daemon runs, and the
+ * administrator can still go back to it. */
+static bool may_migrate(struct master_applier *s)
+{
+    const uint64_t met_ns = rpc_hello_old_daemon_ns(), led_ns = s->core->led_since_ns;
+    const uint32_t level = meta_level(s->core->meta);
+    if (level >= META_LEVEL_MIN)
+        return true;
+    if (clock_ns() >= max(met_ns, led_ns) + OLD_DAEMONS_GONE_MS * NS_PER_MS) {
+        log_info("migrating the cluster from feature level %u to %u", level, META_LEVEL_MIN);
+        return true;
+    }
+    if (met_ns > led_ns && s->old_daemons_logged_ns < led_ns) {
+        s->old_daemons_logged_ns = met_ns;
+        log_warn(-CV_DAEMON_TOO_OLD, "not serving yet: the cluster stays at feature level %u while such a daemon runs",
+                 level);
+    }
+    return false;
+}
+
 /* The next one worth running. */
 static bool inner_next(struct master_applier *s)
 {
@@ -43,6 +66,9 @@ static bool inner_next(struct master_applier *s)
     meta_request_reset(&s->inner);
     if (!meta_is_formatted(m)) {
         meta_request_inner(&s->inner, META_OP_format, s->core->incarnation);
+    } else if (!s->core->leading && meta_needs_migration(m)) {
+        meta_request_inner(&s->inner, META_OP_migrate, 0);
+        return may_migrate(s);
     } else if (meta_incarnation(m) < s->core->incarnation && !s->expired_count) {
         /* Sessions of before may know slots and handles that this log does not: they end first. */
         meta_sessions(m, every_session, s);

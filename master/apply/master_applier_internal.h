@@ -113,11 +113,12 @@ struct master_applier {
 
     /* What the master asks of itself: one at a time. */
     struct meta_request inner;
-    bool inner_busy;         /* holds a request */
-    bool inner_fetching;     /* its rows are on the way; then it is prepared again */
-    bool inner_failed;       /* do not ask for more before the next tick */
-    bool owes_clock;         /* the journal has rejected the record of the time */
-    uint64_t clock_revision; /* of the last such record that we have made */
+    bool inner_busy;                /* holds a request */
+    bool inner_fetching;            /* its rows are on the way; then it is prepared again */
+    bool inner_failed;              /* do not ask for more before the next tick */
+    bool owes_clock;                /* the journal has rejected the record of the time */
+    uint64_t clock_revision;        /* of the last such record that we have made */
+    uint64_t old_daemons_logged_ns; /* when we last warned that they delay the migration */
     struct io_op inner_fetch;
     struct master_worker_row inner_worker; /* of a request that stores it */
     _Atomic bool poked;                    /* any thread, atomic: poke is posted */

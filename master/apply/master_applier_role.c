@@ -116,11 +116,11 @@ void applier_role_init(struct master_applier *s)
 
 /* ---- leading -------------------------------------------------------------------------------------------------------- */
 
-/* Requests are served from the moment there is a root, and counters are those of this incarnation. */
+/* Requests are served from the moment there is a root, counters are those of this incarnation, and the migration is committed. */
 void applier_serve_if_formatted(struct master_applier *s)
 {
     if (s->core->leading || applier_state(s) != APPLIER_LEADING || !meta_is_formatted(s->core->meta) ||
-        meta_incarnation(s->core->meta) < s->core->incarnation)
+        meta_incarnation(s->core->meta) < s->core->incarnation || !meta_is_migrated(s->core->meta))
         return;
     atomic_store_explicit(&s->core->leading, s->term, memory_order_release);
     s->serves_anew = true;

@@ -141,7 +141,7 @@ static int note_former(struct filler *f, const struct meta_worker_row *row)
 }
 
 /* As cv node remove --force does. They cannot join the copy, but may still serve the original. A client of 0.5 would write to them. */
-static int remove_workers(struct master_store *s, struct master_batch *b, uint32_t level)
+static int remove_workers(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
     uint8_t first[META_KEY_MAX], value[META_WORKER_MAX];
@@ -152,7 +152,7 @@ static int remove_workers(struct master_store *s, struct master_batch *b, uint32
     for (bool more = r == 0 && master_iter_seek(it, prefix); more; more = master_iter_next(it)) {
         struct meta_worker_row row;
         r = meta_worker_decode(get_be64(master_iter_key(it).p + 1), master_iter_value(it), &row);
-        if (r == 0 && row.duty != WORKER_REMOVED && level >= OPERATE_LEVEL && formers.space)
+        if (r == 0 && row.duty != WORKER_REMOVED && formers.space)
             r = note_former(&formers, &row);
         if (r < 0)
             break;
@@ -225,9 +225,7 @@ int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, c
     if (r == 0)
         r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);
     if (r == 0 && is_copy)
-        r = remove_workers(s, b, state.feature_level);
-    if (r == 0 && is_copy && state.feature_level >= META_LEVEL_RECORDS)
-        r = list_lost_files(s, b);
+        r = remove_workers(s, b) ?: list_lost_files(s, b);
     if (r < 0)
         return r;
     for (struct text name = {e->keys}; *name.p; name.p += name.n + (name.p[name.n] == ',')) {

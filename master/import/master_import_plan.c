@@ -58,7 +58,6 @@
  * Other attachments prefetch less:
  * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
  *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
- *   Below feature level 13, the leader also lists a directory before a look-up in it.
  * - If each object needs a HEAD for its metadata, the leader still renews listings, and still lists small directories
  *   ahead of a program that walks a tree.
  * - In that case, with prefetch=no, and in stores that are not buckets, the leader makes no guesses.

@@ -63,7 +63,7 @@ enum access_mode master_keys_mode(struct master_net *n)
     struct master_core *core = n->core;
     master_core_read_lock(core);
     enum access_mode mode = master_core_access(core);
-    bool decides = !mode && meta_level(core->meta) >= META_LEVEL_KEYS && master_core_leads(core);
+    bool decides = !mode && master_core_leads(core);
     master_core_unlock(core);
     if (decides)
         mode = auth_ring_mode(auth_process_ring());
@@ -253,7 +253,7 @@ int master_keys_encrypt(struct master_core *core, uint32_t attachment, struct wi
     char buffer[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
     struct encryption s = {.issuer = auth_ring_issuers(auth_process_ring(), buffer), .list = texts};
     int r = 0;
-    if (auth_ring_mode(auth_process_ring()) == ACCESS_OPEN || level_of(core) < META_LEVEL_KEYS)
+    if (auth_ring_mode(auth_process_ring()) == ACCESS_OPEN)
         return 0; /* some daemon may lack the key */
     if (!s.issuer.n)
         return -CV_NO_CLUSTER_KEY;

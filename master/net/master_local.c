@@ -134,14 +134,6 @@ static uint32_t incarnation(const struct local_request *o)
     return is;
 }
 
-static bool has_level(const struct local_request *o, uint32_t needed)
-{
-    master_core_read_lock(o->n->core);
-    uint32_t level = meta_level(o->n->core->meta);
-    master_core_unlock(o->n->core);
-    return level >= needed;
-}
-
 static bool has_too_many_names(const struct local_request *o)
 {
     master_core_read_lock(o->n->core);
@@ -209,8 +201,7 @@ static int serve_worker_register(struct local_request *o)
         r = register_unless_removed(o, &m);
     o->response.registered.attachments_version = attachments_version(o);
     o->response.registered.incarnation = incarnation(o);
-    o->response.registered.bundles = has_level(o, META_LEVEL_BUNDLES);
-    o->response.registered.volumes = has_level(o, META_LEVEL_TIERS);
+    o->response.registered.bundles = o->response.registered.volumes = true;
     if (r == 0)
         master_applier_poke(o->n->applier); /* its row */
     return r;
@@ -222,8 +213,7 @@ static int serve_worker_heartbeat(struct local_request *o)
     int r = msg_worker_heartbeat_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r == 0)
         r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->response.heartbeat, &o->texts);
-    o->response.heartbeat.bundles = has_level(o, META_LEVEL_BUNDLES);
-    o->response.heartbeat.volumes = has_level(o, META_LEVEL_TIERS);
+    o->response.heartbeat.bundles = o->response.heartbeat.volumes = true;
     o->response.heartbeat.forgets = o->response.heartbeat.expires && has_too_many_names(o);
     if (r == 0) {
         master_workers_receive_worker_report(o->workers, m.worker, m.report, o->now_ns);

@@ -57,8 +57,6 @@ static uint32_t on_wanted(void *arg)
 {
     struct master_repair *r = arg;
     struct rec_record born;
-    if (meta_level(r->core->meta) < META_LEVEL_REPLICAS)
-        return 1;
     if (r->options->replicas)
         return min(r->options->replicas, REPLICAS_MAX);
     bool is_new = meta_record_find(r->core->meta, RECORD_REPLICAS, TEXT(DEFAULT_KEY), &born);
@@ -111,7 +109,7 @@ static struct wishes wishes_of(struct master_repair *r)
     master_core_read_lock(r->core);
     struct wishes w = {.cluster = on_wanted(r)};
     w.most = w.cluster;
-    w.hash = hash_u64((uint64_t)meta_level(r->core->meta) << 8 | w.cluster);
+    w.hash = hash_u64(w.cluster);
     meta_attachments(r->core->meta, visit_attachment, &w);
     master_core_unlock(r->core);
     return w;

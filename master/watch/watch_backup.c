@@ -17,7 +17,6 @@ struct schedule {
     uint64_t revision, every_ns; /* 0: there is none */
     uint64_t stamp;              /* a key that was revoked must leave the newest backup at once */
     bool in_directory;           /* then each leader sees only its own backups */
-    bool has_drills;
     struct rec_backup_made last, drill;
 };
 
@@ -37,7 +36,7 @@ static struct schedule schedule_of(struct master_core *core)
     if (meta_record_find(core->meta, RECORD_BACKUP, TEXT(BACKUP_PLAN_KEY), &r) &&
         rec_backup_plan_decode(r.value.p, r.value.n, &plan) == 0) {
         s = (struct schedule){r.revision, plan.every_ms * NS_PER_MS, r.revision + master_core_access(core),
-                              plan.place.n && plan.place.p[0] == '/', meta_level(core->meta) >= DRILL_LEVEL};
+                              plan.place.n && plan.place.p[0] == '/'};
         read_made(core, TEXT(BACKUP_MADE_KEY), &s.last);
         read_made(core, TEXT(BACKUP_DRILL_KEY), &s.drill);
         for (r.key.n = 0; meta_record_next(core->meta, RECORD_KEY, r.key, &r);)
@@ -131,8 +130,8 @@ void watch_backup(struct master_watch *w, struct findings *f)
     if (w->backup.plan_revision != s.revision)
         watch_backup_cancel(w);
     w->backup.plan_revision = s.revision;
-    if (s.revision)
-        watch_backups(w, &s, f);
-    if (s.has_drills)
-        watch_drills(w, &s, f);
+    if (!s.revision)
+        return;
+    watch_backups(w, &s, f);
+    watch_drills(w, &s, f);
 }

@@ -72,8 +72,7 @@ static void check_gateways(struct master_watch *w, const struct wire_list *absen
     if (master_process_list_processes(w->o.process_list, PROCESS_GATEWAY, clock_ns(), &texts, &gateways) < 0)
         return;
     master_core_read_lock(w->o.core);
-    if (meta_level(w->o.core->meta) >= OPERATE_LEVEL)
-        remember_gateways(w, &gateways);
+    remember_gateways(w, &gateways);
     for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_NODE, r.key, &r);)
         if (r.key.n == sizeof(uint64_t))
             add_gateway(w, &r, &gateways, absent, f);

@@ -66,12 +66,11 @@ void watch_temporary(struct master_watch *w, struct findings *f)
     struct buf temporary cleanup(buf_fini) = {0};
     struct rec_record pin;
     master_core_read_lock(w->o.core);
-    const bool may = meta_level(w->o.core->meta) >= OPERATE_LEVEL;
     bool has_pins = meta_record_next(w->o.core->meta, RECORD_PIN, TEXT(""), &pin);
     /* A client may yet bring grants that the last leader did not store. */
     const bool settled = meta_all_reported(w->o.core->meta) ||
                          clock_ns() > w->o.core->led_since_ns + 2 * w->o.options->lease_ms * NS_PER_MS;
-    if (may && master_workers_temporary(w->o.workers, &temporary) == 0)
+    if (master_workers_temporary(w->o.workers, &temporary) == 0)
         match_records(w, &temporary);
     if (temporary.n)
         meta_attachments(w->o.core->meta, visit_frozen, &has_pins);
@@ -81,7 +80,7 @@ void watch_temporary(struct master_watch *w, struct findings *f)
         if (v.worker != w->vanished.worker || v.last_contact_ns != w->vanished.last_contact_ns)
             w->vanished = (struct vanished_search){v.worker, v.last_contact_ns};
         /* Pinned blocks are spread over all workers, and nobody records where. */
-        const int needed = !v.worker ? -ENOENT : !may || (has_pins && v.in) ? 1 : search(w, &w->vanished);
+        const int needed = !v.worker ? -ENOENT : has_pins && v.in ? 1 : search(w, &w->vanished);
         if (needed < 0)
             return;
         master_workers_judge_vanished(w->o.workers, v, needed, clock_ns());

@@ -284,10 +284,6 @@ static void add_problems(void *arg, const struct rec_writeback_attachment *attac
              attachment->paused ? "write-back is paused: cv sync resume" : "see cv sync status");
     if (is_overdue(attachment, age_ms))
         add_problem(arg, attachment, "UNSAVED_OLD", detail);
-    if (attachment->lacks_ledger)
-        add_problem(arg, attachment, "UPGRADE_UNFINISHED",
-                    "a job that forks can leave the bucket without a checkpoint, and one blocked file can stop all "
-                    "uploads; to mend that: cv upgrade finish");
     const uint64_t orphan_keys = master_orphan_keys_of(p->orphan_keys, attachment->attachment);
     snprintf(detail, sizeof(detail), "staging keys that no file owns: %" PRIu64 "; to see them: cv sync clean",
              orphan_keys);

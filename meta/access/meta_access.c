@@ -6,8 +6,6 @@
 #include "meta/access/meta_acl.h"
 #include "wire/meta_flags.h"
 
-_Static_assert(ID_MAP_LEVEL == META_LEVEL_ID_MAPS, "cv makes id maps from this level on");
-
 static void map_caller(struct meta_caller *c, const struct meta_rights *rights)
 {
     if (!id_map_to_cluster(rights->id_map, ID_USER, c->uid, &c->uid))

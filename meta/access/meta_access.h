@@ -9,8 +9,6 @@
 #include "meta/format/meta_format.h"
 #include "wire/meta_flags.h"
 
-#define META_LEVEL_ACCESS 13
-
 /* The row's flags after an update with these. */
 static inline uint32_t meta_access_flags(const struct meta_attachment_row *row, uint32_t update)
 {

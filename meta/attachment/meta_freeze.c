@@ -66,8 +66,6 @@ int freeze_step(struct run *u, const struct meta_attachment_row *attachment)
 {
     const struct rec_freeze *f = &u->q->message.attachment_update.freeze;
     struct meta_attachment_row row = *attachment; /* its texts are read before the row is replaced */
-    if (u->m->level < META_LEVEL_FREEZE)
-        return -CV_LEVEL_TOO_LOW;
     if (!read_only(u, row.attachment))
         return -EOPNOTSUPP;
     int r = u->q->message.attachment_update.params.count ? -EINVAL : check_step(&row, f);

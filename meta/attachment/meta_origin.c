@@ -73,7 +73,7 @@ int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX
 
 bool origin_is_bucket(const struct run *u, uint32_t attachment)
 {
-    return u->m->level >= META_LEVEL_PUBLISH && has_ufs(u, attachment) &&
+    return has_ufs(u, attachment) &&
            attachment_is_bucket(registry_find(&u->m->attachments, attachment)->attachment.uri);
 }
 

@@ -299,7 +299,7 @@ void meta_batch_undo(struct meta *m, uint64_t from)
     assert(from > m->batch_committed);
     fresh_clear(&m->listed);
     fresh_clear(&m->looked_up);
-    fresh_clear(&m->markers);
+    m->migration.converted = 0;
     registry_forget_hints(&m->counter_rows);
     if (from <= m->open.number && m->open.row_count)
         undo(m, row_of_open, &m->open, m->open.row_count);

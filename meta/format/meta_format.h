@@ -38,58 +38,19 @@
 
 #define META_ROW_VERSION 1
 
-/* Records of a level are written only when it is committed (MSG upgrade, cv upgrade finish).
- *      1  the beginning 2  ack modes of attachments: redo kinds level and attachment_set, an ack mode among the flags
- *      of an attachment row 3  holes: INODE_COUNTED and META_HAS_ALLOCATED of an inode row, version 2 of an extent row
- *   4..   what the META_LEVEL_* names below say
- * A row that needs nothing of a later level looks as it always did, so a program of version 0.1 reads whatever a
- * cluster holds whose level was not raised. */
-#define META_FEATURE_LEVEL 14 /* the highest this program knows */
-#define META_LEVEL_ACKS    2
-#define META_LEVEL_STORES  4 /* schemes besides file and s3, and parameters for writing and costs */
-#define META_LEVEL_INTENTS                                                                                             \
-    5 /* META_HAS_INTENT of a writeback row, the keyspaces with path keys, the parameter "attributes" */
-#define META_LEVEL_ROUNDS                                                                                              \
-    10 /* META_HAS_ROUND of a writeback row, version 2 of a counter row, the keyspaces and marks of rounds */
-#define META_LEVEL_HOLES  3
-#define META_LEVEL_DRAIN  4 /* version 2 of a worker row */
-#define META_LEVEL_PARAMS 3 /* parameters of attachments that version 0.1 has not */
-#define META_LEVEL_WRITEBACK                                                                                           \
-    4 /* ATTACHMENT_WRITEBACK, and with it the tables writeback and counter row, and META_HAS_WRITEBACK */
-#define META_LEVEL_RECORDS 4 /* the table record */
-#define META_LEVEL_POSIX   4 /* sessions that use locks, ACLs, immutable and append-only inodes, the trash */
-#define META_LEVEL_BUNDLES 5 /* workers may use block store format 2 */
-#define META_LEVEL_TIERS                                                                                               \
-    7 /* written data in further volumes; the parameters tier, cache_share and ttl; tiers of jobs */
-#define META_LEVEL_EVERYWHERE 8 /* jobs with JOB_EVERYWHERE */
-#define META_LEVEL_DELEGATION                                                                                          \
-    5 /* META_HAS_DELEGATION of an inode row, version 2 of a slot row, the redo kind changes */
-#define META_LEVEL_MARKS       6 /* MARK_EMPTIED, _CHANGES, _FULL, _SPILLS and _FAILED; steps with WRITEBACK_MAY_MOVE */
-#define META_LEVEL_KEYS        7 /* KEY and ACCESS records, version 3 of a session row, encrypted parameters */
-#define META_LEVEL_GATEWAY     8 /* INODE_STAGED, and the extended attribute OBJECT_XATTR */
-#define META_LEVEL_OBJECTS     6 /* parameters for markers, and for what is set on objects */
-#define META_LEVEL_REPLICAS    7 /* version 3 of an extent row, the redo kind replicas, the parameters replicas and copy */
-#define META_LEVEL_PROVISIONAL 8 /* the slot row of provisional changes */
-#define META_LEVEL_QUOTAS      8 /* the tables quota and quota_walk, META_HAS_QUOTA of an inode row, the redo kind quota */
-#define META_LEVEL_WRITERS     10 /* version 4 of an extent row */
-#define META_LEVEL_HOLDS       10 /* META_HAS_HOLD of a writeback row */
-#define META_LEVEL_ID_MAPS     9  /* keys with SQUASH_UNMAPPED and an id map */
-#define META_LEVEL_TRASH_OPEN  9  /* an orphan row for a file in the trash, while that counts in a quota */
-#define META_LEVEL_PREFETCH    10 /* the attachment parameter prefetch */
-#define META_LEVEL_ADDRESSES   13 /* the attachment parameters aliases, proxy and no_proxy */
-#define META_LEVEL_ENGINES     13 /* attachments of hf://, UFS_FLAG_FINAL, the attachment parameter evict */
-#define META_LEVEL_OLD_KEYS                                                                                            \
-    11 /* META_HAS_NAMED and _TAKEN_OVER of a writeback row, version 3 of a counter row, KEYSPACE_DOUBT */
-#define META_LEVEL_LEDGER                                                                                              \
-    13 /* META_HAS_FINALIZED and _LEDGER, version 4 of a counter row, the keyspaces from KEYSPACE_INBOX on */
-#define META_LEVEL_PUBLISH 12 /* META_HAS_PUBLISH of a writeback row, ufs_flags of an inode row, drafts in the queue */
-#define META_LEVEL_SILENCE 13 /* version 5 of a session row */
-#define META_LEVEL_NAMES   13 /* the parameters order, file_mode, dir_mode and append_only; INODE_UNCHECKED */
-#define META_LEVEL_FREEZE  13 /* version 3 of an attachment row, META_HAS_UFS_VERSION of an inode row */
-#define META_LEVEL_MARKER_PATHS                                                                                        \
-    13 /* a directory in the parameter markers: older masters would ignore all its patterns */
-#define META_LEVEL_OVERWRITES    10 /* META_HAS_OVERWRITES of an inode row */
+/* The feature level says which formats a cluster may write. docs/internals/formats.md lists the levels. Rows of all
+ * levels stay readable, but a leader raises a lower level to META_LEVEL_MIN before it serves (op/meta_op_level.c). */
+#define META_LEVEL_MIN           13
 #define META_LEVEL_TEMP_PREFIXES 14 /* LEDGER_TEMP_PREFIX of an inode row, ENTRY_TEMP_PREFIX of an entry */
+#define META_FEATURE_LEVEL       14 /* the highest that this program knows */
+
+/* The level that a daemon supports with this value of its option feature_level_max. */
+static inline uint32_t meta_level_max(uint32_t option)
+{
+    return !option || option > META_FEATURE_LEVEL ? META_FEATURE_LEVEL
+           : option < META_LEVEL_MIN              ? META_LEVEL_MIN
+                                                  : option;
+}
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095

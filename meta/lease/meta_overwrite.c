@@ -1,23 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which grants and commits overwrite bytes, and counts them (meta_overwrite.h). */
+/* Decides which grants and commits overwrite bytes (meta_overwrite.h). */
 #include "meta/lease/meta_overwrite.h"
 
 #include "wire/replica.h"
-
-static bool is_counted(const struct run *u)
-{
-    return u->m->level >= META_LEVEL_OVERWRITES;
-}
-
-void overwrite_count(const struct run *u, struct meta_inode *i)
-{
-    i->overwrites += is_counted(u);
-}
-
-uint64_t overwrite_shown(const struct run *u, const struct meta_inode *i)
-{
-    return is_counted(u) ? i->overwrites + 1 : 0;
-}
 
 /* Writers of 0.3 and before announce nothing. */
 bool overwrite_is_granted(const struct msg_write_grant *msg)
@@ -25,9 +10,9 @@ bool overwrite_is_granted(const struct msg_write_grant *msg)
     return msg->flags & GRANT_IN_PLACE || !(msg->flags & GRANT_ANNOUNCES);
 }
 
-bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
+bool overwrite_by_grant(const struct meta_inode *i, const struct msg_write_grant *msg)
 {
-    if (!is_counted(u) || !overwrite_is_granted(msg))
+    if (!overwrite_is_granted(msg))
         return false;
     return msg->flags & GRANT_IN_PLACE || i->flags & INODE_HAS_INLINE ||
            (uint64_t)msg->first_block << block_shift_of(i) < i->size;
@@ -57,7 +42,7 @@ bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t b
 
 int overwrite_stop(const struct run *u, const struct meta_inode *i)
 {
-    if (!is_counted(u) || !(i->flags & INODE_HAS_EXTENTS))
+    if (!(i->flags & INODE_HAS_EXTENTS))
         return 0;
     return notice_inheriting(u) ? -CV_BUSY : overwrite_renew(u, i, 0) ? -CV_FILE_CHANGED : 0;
 }

@@ -11,14 +11,9 @@
 
 #include "meta/meta_core.h"
 
-/* Count an overwrite. The caller puts the inode. */
-void overwrite_count(const struct run *u, struct meta_inode *i);
-/* The value for a layout: the count + 1, or 0 below its feature level. */
-uint64_t overwrite_shown(const struct run *u, const struct meta_inode *i);
-
 /* The first: may the writer overwrite after this grant? The second: does the grant count as an overwrite? */
 bool overwrite_is_granted(const struct msg_write_grant *msg);
-bool overwrite_by_grant(const struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg);
+bool overwrite_by_grant(const struct meta_inode *i, const struct msg_write_grant *msg);
 /* Does new inline content change a byte below the size? */
 bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after);
 

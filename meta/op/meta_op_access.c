@@ -69,8 +69,6 @@ int access_change(struct run *u, const struct msg_attachment_update *msg, struct
         return 0;
     if (row->freeze_state)
         return -CV_FROZEN;
-    if (u->m->level < META_LEVEL_ACCESS)
-        return -CV_LEVEL_TOO_LOW;
     if (!names_attributes(msg))
         return -EINVAL;
     int r = check_quotas(u, row) ?: check_handles(u, row->attachment, to_writable);

@@ -49,18 +49,6 @@ static int read_attachment_root(struct run *u, const struct msg_attachment_add *
     return dir->entries ? -ENOTEMPTY : 0;
 }
 
-static int check_ack(const struct run *u, uint8_t ack)
-{
-    if (ack > ATTACHMENT_ACK_APPLIED)
-        return -EINVAL;
-    return ack && u->m->level < META_LEVEL_ACKS ? -CV_LEVEL_TOO_LOW : 0;
-}
-
-static bool has_scheme(struct text uri, struct text scheme)
-{
-    return uri.n >= scheme.n && strncasecmp(uri.p, scheme.p, scheme.n) == 0;
-}
-
 static int check_attachment(const struct run *u, const struct msg_attachment_add *msg)
 {
     if (msg->mode < ATTACHMENT_CACHE || msg->mode > ATTACHMENT_SCRATCH ||
@@ -69,74 +57,22 @@ static int check_attachment(const struct run *u, const struct msg_attachment_add
     if (msg->flags & ATTACHMENT_WRITEBACK && msg->mode != ATTACHMENT_FS &&
         !(msg->mode == ATTACHMENT_CACHE && msg->flags & ATTACHMENT_WRITABLE))
         return -EINVAL;
-    if (msg->flags & ATTACHMENT_WRITEBACK && u->m->level < META_LEVEL_WRITEBACK)
-        return -CV_LEVEL_TOO_LOW;
     if (msg->path.n > META_PATH_MAX || msg->uri.n > META_PATH_MAX || msg->params.count > META_PARAMS_MAX)
         return -E2BIG;
     if ((msg->mode == ATTACHMENT_SCRATCH) != (msg->uri.n == 0))
         return -EINVAL;
-    if (u->m->level < META_LEVEL_STORES && msg->uri.n && !has_scheme(msg->uri, TEXT("s3:")) &&
-        !has_scheme(msg->uri, TEXT("file:")))
-        return -CV_LEVEL_TOO_LOW;
-    if (u->m->level < META_LEVEL_ENGINES && has_scheme(msg->uri, TEXT("hf:")))
-        return -CV_LEVEL_TOO_LOW;
-    int r = check_ack(u, msg->ack_mode);
-    if (r < 0)
-        return r;
+    if (msg->ack_mode > ATTACHMENT_ACK_APPLIED)
+        return -EINVAL;
     return u->m->attachments.count >= subtree_share(u, META_ATTACHMENTS_MAX) ? -ENOSPC : 0;
 }
 
-/* Each parameter has a feature level, because older programs refuse an attachment with an unknown parameter. */
-static int check_param(const struct run *u, struct text name, bool with_writeback)
-{
-    static const char *const first[] = {"endpoint",      "region",     "access_key", "secret_key",
-                                        "session_token", "addressing", "connections"};
-    static const char *const second[] = {"max_staleness",     "uid",     "gid",      "umask", "credentials", "profile",
-                                         "metadata_endpoint", "ca_file", "insecure", "times"};
-    static const char *const objects[] = {"markers", "encryption", "encryption_key", "storage_class",
-                                          "acl",     "tags",       "requester_pays"};
-    for (size_t i = 0; i < array_size(first); i++)
-        if (text_equal(name, text_of(first[i])))
-            return 0;
-    uint32_t needed = META_LEVEL_STORES;
-    if (attachment_replicas_set(&(struct attachment_replicas){0}, name, TEXT("")))
-        needed = META_LEVEL_REPLICAS;
-    if (text_equal(name, TEXT("attributes")))
-        needed = with_writeback ? META_LEVEL_INTENTS : META_LEVEL_OBJECTS;
-    for (size_t i = 0; i < array_size(objects); i++)
-        if (text_equal(name, text_of(objects[i])))
-            needed = META_LEVEL_OBJECTS;
-    for (size_t i = 0; i < array_size(second); i++)
-        if (text_equal(name, text_of(second[i])))
-            needed = META_LEVEL_PARAMS;
-    if (attachment_is_cache_param(name))
-        needed = META_LEVEL_TIERS;
-    if (text_equal(name, TEXT(ATTACHMENT_EVICT)))
-        needed = META_LEVEL_ENGINES;
-    if (text_equal(name, TEXT(ATTACHMENT_PREFETCH)))
-        needed = META_LEVEL_PREFETCH;
-    if (text_equal(name, TEXT("exclusive")))
-        needed = META_LEVEL_PUBLISH;
-    if (text_equal(name, TEXT("aliases")) || text_equal(name, TEXT("proxy")) || text_equal(name, TEXT("no_proxy")))
-        needed = META_LEVEL_ADDRESSES;
-    if (text_equal(name, TEXT("order")) || text_equal(name, TEXT("append_only")) ||
-        text_equal(name, TEXT("unique_names")) || text_equal(name, TEXT("file_mode")) ||
-        text_equal(name, TEXT("dir_mode")))
-        needed = META_LEVEL_NAMES;
-    return u->m->level < needed ? -CV_LEVEL_TOO_LOW : 0;
-}
-
 /* Validate the parameters, and encode them for the row into at most `capacity` bytes at p. */
-static int pack_params(const struct run *u, const struct wire_list *params, uint8_t *p, uint32_t capacity,
-                       struct meta_attachment_row *row)
+static int pack_params(const struct wire_list *params, uint8_t *p, uint32_t capacity, struct meta_attachment_row *row)
 {
     uint8_t *at = p;
     struct attachment_owner row_owner = {0};
     row->param_count = 0;
     rec_for_each (attachment_param, e, params) {
-        int r = check_param(u, e.name, row->flags & ATTACHMENT_WRITEBACK);
-        if (r < 0)
-            return r;
         if (!e.name.n || e.name.n > META_NAME_MAX)
             return -EINVAL;
         if (e.value.n > META_PATH_MAX || (size_t)(at - p) + e.name.n + e.value.n + 16 > capacity)
@@ -151,12 +87,9 @@ static int pack_params(const struct run *u, const struct wire_list *params, uint
         if (attachment_cache_set(&(struct attachment_cache){0}, e.name, e.value, NULL) < 0 ||
             (text_equal(e.name, TEXT(ATTACHMENT_EVICT)) && row->mode != ATTACHMENT_SCRATCH))
             return -EINVAL;
-        r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
+        const int r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
         if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK) && !text_equal(e.name, TEXT("attributes"))))
             return -EINVAL;
-        if (text_equal(e.name, TEXT("markers")) && e.value.n && memchr(e.value.p, '/', e.value.n) &&
-            u->m->level < META_LEVEL_MARKER_PATHS)
-            return -CV_LEVEL_TOO_LOW;
         at = meta_param_put(at, e.name, e.value);
         row->param_count++;
     }
@@ -205,7 +138,7 @@ static void attachment_add_put(struct run *u, struct meta_inode *parent, struct 
     row->attachment = u->m->attachment_next;
     row->inode = dir->id;
     row->created_ns = date_of(u);
-    if (begins_with_trash(row) && u->m->level >= META_LEVEL_POSIX)
+    if (begins_with_trash(row))
         row->trash_ms = u->m->options.trash_ms;
     if (row->trash_ms && row->flags & ATTACHMENT_WRITEBACK)
         row->flags |= ATTACHMENT_TRASH_IN_CACHE;
@@ -237,7 +170,7 @@ int op_attachment_add(struct run *u)
     if (r == 0)
         r = check_attachment(u, msg);
     if (r == 0)
-        r = pack_params(u, &msg->params, params, sizeof(params), &row);
+        r = pack_params(&msg->params, params, sizeof(params), &row);
     const bool evicts = r == 0 && eviction_limit_of(&row);
     if (evicts && u->m->quotas.all.count >= subtree_share(u, bound(meta_quotas)))
         r = -CV_TABLE_FULL;
@@ -324,7 +257,7 @@ int op_attachment_set(struct run *u)
         depend_on_batch(u, k->batch);
     if (!k || !k->now)
         return -ENOENT;
-    int r = check_ack(u, msg->ack_mode);
+    int r = msg->ack_mode > ATTACHMENT_ACK_APPLIED ? -EINVAL : 0;
     if (r < 0 || u->dry || meta_attachment_ack(&k->attachment) == msg->ack_mode)
         return r;
     r = put_reserve(u, 1, META_ATTACHMENT_MAX + 16);
@@ -353,12 +286,10 @@ static int update_params(struct run *u, const struct msg_attachment_update *msg,
     if (msg->flags & ~(uint32_t)(ATTACHMENT_CHECK | ATTACHMENT_WRITABLE | ATTACHMENT_WRITEBACK) ||
         (row->mode == ATTACHMENT_SCRATCH && !are_for_scratch(&msg->params)))
         return -EINVAL;
-    if (u->m->level < META_LEVEL_ACKS)
-        return -CV_LEVEL_TOO_LOW; /* for REDO_attachment_set */
     int r = access_change(u, msg, row) ?: meta_params_merge(row, &msg->params, &texts, &all);
     if (r == 0 && all.count > META_PARAMS_MAX)
         r = -E2BIG;
-    return r < 0 ? r : pack_params(u, &all, p, capacity, row);
+    return r < 0 ? r : pack_params(&all, p, capacity, row);
 }
 
 /* Are the parameters and flags equal? The order of parameters does not matter. */

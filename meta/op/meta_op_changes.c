@@ -201,7 +201,7 @@ static void claim(struct changes_run *t)
     t->response.quota = quota_within(u, &d);
     t->response.has_store = has_ufs(u, d.attachment);
     t->response.key_space = writeback_key_space(u, &d);
-    t->response.replicas = replicas_are_tracked(u->m) ? (uint8_t)replicas_written(u->m, &d) : 0;
+    t->response.replicas = (uint8_t)replicas_written(u->m, &d);
 }
 
 static void give_ids(struct changes_run *t)
@@ -221,7 +221,7 @@ static struct text choose_workers(const struct changes_run *t)
     struct meta_spread s = {.inode = t->log.ids_from, .block = (uint32_t)t->log.sequence, .wanted = REPLICAS_MAX};
     if (m->place)
         s.count = m->place(m->place_arg, s.inode, s.block, t->msg.near, m->options.replicas, s.workers);
-    if (s.count && t->msg.marks && replicas_are_tracked(m) && m->replicas.spread)
+    if (s.count && t->msg.marks && m->replicas.spread)
         m->replicas.spread(m->replicas.arg, &s);
     for (uint32_t k = 0; k < s.count; k++)
         if (meta_worker_duty(m, s.workers[k]) != WORKER_SERVING)
@@ -331,8 +331,6 @@ int op_changes(struct run *u)
     struct meta_request *q = u->q;
     struct changes_run t = {.u = u, .msg = q->message.changes};
     const struct meta_caller sender = q->caller;
-    if (u->m->level < META_LEVEL_DELEGATION)
-        return -CV_LEVEL_TOO_LOW;
     if (t.msg.changes.count > CHANGES_MAX || t.msg.quotas.n > DELEGATION_QUOTAS_MAX * sizeof(uint64_t) ||
         sender.session)
         return -EINVAL;

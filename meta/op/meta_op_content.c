@@ -224,19 +224,18 @@ static bool grant_renews(const struct grant *g, uint32_t k)
 static bool grant_unsettles(const struct grant *g, uint32_t k)
 {
     const struct meta_extent *row = &g->blocks[k].row;
-    return g->blocks[k].ours && replicas_are_tracked(g->u->m) && grant_flags(g, k) && row->replica_count > 1 &&
-           !(row->flags & EXTENT_UNSETTLED);
+    return g->blocks[k].ours && grant_flags(g, k) && row->replica_count > 1 && !(row->flags & EXTENT_UNSETTLED);
 }
 
 static void grant_put_row(struct grant *g, uint32_t k)
 {
     struct meta_extent *row = &g->blocks[k].row;
-    if (!g->blocks[k].old && replicas_are_tracked(g->u->m)) {
+    if (!g->blocks[k].old) {
         row->flags = EXTENT_TRACKED;
         row->version = g->inode.epoch;
     }
     extent_flag(g->u->m, row, grant_flags(g, k));
-    row->writer = g->u->m->level >= META_LEVEL_WRITERS ? g->u->q->caller.session : 0;
+    row->writer = g->u->q->caller.session;
     for (uint32_t w = 0; w < row->replica_count; w++) /* an empty block may have moved to a stale worker */
         extent_forget_stale(row, row->replicas[w]);
     if (!g->blocks[k].ours) {
@@ -252,9 +251,9 @@ static void grant_put(struct grant *g)
 {
     struct run *u = g->u;
     struct meta_inode *i = &g->inode;
-    const bool overwrites = overwrite_by_grant(u, i, &u->q->message.write_grant);
+    const bool overwrites = overwrite_by_grant(i, &u->q->message.write_grant);
     if (overwrites)
-        overwrite_count(u, i);
+        i->overwrites++;
     if (g->fresh && !was_acknowledged(u) && !u->provisional) /* else the file has its epoch since its creation */
         i->epoch = next_epoch(u, i);
     else if (g->fresh && !u->logged)
@@ -262,7 +261,7 @@ static void grant_put(struct grant *g)
     for (uint32_t k = 0; k < g->count; k++)
         if (!g->blocks[k].ours || grant_unsettles(g, k))
             grant_put_row(g, k);
-    content_count(u, i);
+    content_count(i);
     i->flags |= INODE_HAS_EXTENTS | (i->attachment ? INODE_DIRTY : 0);
     if (i->attachment)
         attachment_written(u, i->attachment);
@@ -326,14 +325,14 @@ int op_write_grant(struct run *u)
     if (r && delegation_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
     if (h && !was_acknowledged(u))
-        h->session->keeps_grants = !(msg->flags & GRANT_MARKS) || !replicas_are_tracked(u->m);
+        h->session->keeps_grants = !(msg->flags & GRANT_MARKS);
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
         g.blocks[k].ours =
             !grant_move(&g, k, msg) && !grant_renews(&g, k) && g.blocks[k].old && from && g.blocks[k].row.epoch >= from;
         g.fresh += !g.blocks[k].ours || grant_unsettles(&g, k);
     }
-    if (g.fresh || overwrite_by_grant(u, &g.inode, msg)) {
+    if (g.fresh || overwrite_by_grant(&g.inode, msg)) {
         r = grant_unchecked(&g) ? -CV_NO_SPACE : grant_place(&g, msg);
         if (r == 0)
             r = put_reserve(u, g.fresh + 1, PUT_INODE_BYTES + (uint64_t)g.fresh * EXTENT_BYTES);
@@ -472,7 +471,7 @@ static int commit_read(struct run *u, const struct meta_inode *i, const struct m
 /* After another grant the row may name workers that never saw the writer's version. */
 static void commit_replicas(const struct run *u, const struct rec_written_length *w, struct meta_extent *row)
 {
-    if (!replicas_are_tracked(u->m) || (!w->unsettled && !w->min_epoch))
+    if (!w->unsettled && !w->min_epoch)
         return;
     extent_flag(u->m, row, w->unsettled ? EXTENT_UNSETTLED : 0);
     if (w->version == row->version)
@@ -487,7 +486,7 @@ static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_wr
         assert(r == 0);
         row = before;
         row.valid_length = max(row.valid_length, w.valid_length);
-        if (w.holes && u->m->level >= META_LEVEL_HOLES)
+        if (w.holes)
             row.holes = min(w.holes - 1, row.valid_length);
         commit_replicas(u, &w, &row);
         if (row.valid_length == before.valid_length && row.holes == before.holes && row.flags == before.flags &&
@@ -608,7 +607,7 @@ int op_write_commit(struct run *u)
         if (r < 0)
             return r;
         if (overwrites)
-            overwrite_count(u, &i);
+            i.overwrites++;
         commit_put(u, &i, msg, capability == 0, overwrites);
     } else if (i.writeback_due_ns && (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0) {
         return r;

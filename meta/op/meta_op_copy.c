@@ -284,10 +284,8 @@ static void take_equal(const struct meta *m, struct copied *c, const uint64_t *e
             extent_add_stale(m, row, before.replicas[k]);
     if (complete)
         row->stale_count = 0;
-    if (replicas_are_tracked(m)) {
-        row->flags = EXTENT_TRACKED;
-        row->min_epoch = row->valid_length ? row->version : 0;
-    }
+    row->flags = EXTENT_TRACKED;
+    row->min_epoch = row->valid_length ? row->version : 0;
 }
 
 static int end_one(struct run *u, struct copied *c, const struct rec_copy_result *result)

@@ -27,7 +27,7 @@
 
 static int may_drain(const struct run *u)
 {
-    return !is_root(&u->q->caller) ? -EPERM : u->m->level < META_LEVEL_DRAIN ? -CV_LEVEL_TOO_LOW : 0;
+    return is_root(&u->q->caller) ? 0 : -EPERM;
 }
 
 static int read_worker_row(struct run *u, uint64_t worker, struct meta_worker_row *ret)

@@ -107,8 +107,7 @@ static bool can_list_again(const struct run *u, uint32_t attachment)
  * files, and let writers use them again. */
 static bool is_at_rest(struct run *u, const struct meta_inode *dir)
 {
-    return u->m->level >= META_LEVEL_LEDGER && writeback_is_idle(u, dir->attachment, UINT64_MAX) && !dir->quota &&
-           !delegation_may_exist(u, dir);
+    return writeback_is_idle(u, dir->attachment, UINT64_MAX) && !dir->quota && !delegation_may_exist(u, dir);
 }
 
 static bool is_being_listed(const struct run *u, uint64_t directory)

@@ -137,7 +137,7 @@ static int import_read_dir(struct import *m, uint64_t id)
     m->is_bucket = origin_is_bucket(m->u, m->dir.attachment);
     m->written = k->attachment.written;
     m->owner = &k->owner;
-    m->follows_growth = m->u->m->level >= META_LEVEL_NAMES && !k->attachment.freeze_state;
+    m->follows_growth = !k->attachment.freeze_state;
     m->is_freezing = k->attachment.freeze_state;
     return freeze_admits(m->u, &m->dir, m->what);
 }
@@ -224,7 +224,7 @@ static bool take_owner(const struct import *m, const struct meta_import_name *n,
  * object that a gateway has put is unknown at first. */
 static bool has_new_facts(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
-    return m->u->m->level >= META_LEVEL_PUBLISH && S_ISREG(i->mode) &&
+    return S_ISREG(i->mode) &&
            (i->ufs_flags != n->storage_class || (i->xattr_count && !i->ufs_mtime_ns && n->mtime_ns)) &&
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
@@ -387,7 +387,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
         i.ufs_mtime_ns = n->mtime_ns;
         i.ufs_length = n->size;
         i.ufs_etag = etag_of(n);
-        i.ufs_flags = u->m->level >= META_LEVEL_PUBLISH ? n->storage_class : 0;
+        i.ufs_flags = n->storage_class;
     } else {
         i.ufs_etag = marker_of(m, n);
         i.ufs_flags = text_equal(n->etag, TEXT(FINAL_ETAG)) ? UFS_FLAG_FINAL : 0;
@@ -525,7 +525,7 @@ static void import_put(struct import *m)
         w->replaced += m->actions[k] == REPLACE;
         w->removed += m->actions[k] == REMOVE;
         if (m->actions[k] != REMOVE)
-            import_make(m, n, n->unchecked && !m->was_checked[k] && m->u->m->level >= META_LEVEL_NAMES);
+            import_make(m, n, n->unchecked && !m->was_checked[k]);
     }
 }
 

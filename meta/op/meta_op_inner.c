@@ -39,8 +39,8 @@ int op_session_open(struct run *u)
                                          .host = msg->host,
                                          .program = msg->program,
                                          .mount_point = msg->mount_point,
-                                         .caches = msg->caches && u->m->level >= META_LEVEL_PUBLISH,
-                                         .holder = u->m->level >= META_LEVEL_KEYS ? u->q->rights.holder : 0};
+                                         .caches = msg->caches != 0,
+                                         .holder = u->q->rights.holder};
     uint64_t id = id_take(u);
     put_session(u, id, &row);
     put_op(u, REDO_session_open, id, 0, 0);
@@ -92,7 +92,7 @@ int inner_end_session(struct run *u)
     return end_session(u, u->q->arg);
 }
 
-/* --- formatting, restores, upgrades and ids ----------------------------------------------------------------------- */
+/* --- formatting, restores and ids --------------------------------------------------------------------------------- */
 
 int inner_format(struct run *u)
 {
@@ -104,7 +104,7 @@ int inner_format(struct run *u)
     int r = record_reserve(u, 3, PUT_INODE_BYTES);
     if (r < 0)
         return r;
-    if (m->options.notes_birth && m->options.level_max >= META_LEVEL_REPLICAS)
+    if (m->options.notes_birth)
         record_write(u, RECORD_REPLICAS, TEXT(DEFAULT_KEY), TEXT(""));
     struct meta_inode root = {.id = META_ROOT, .mode = S_IFDIR | 0755, .nlink = 2, .parent = META_ROOT, .change = 1};
     root.mtime_ns = root.atime_ns = root.ctime_ns = root.btime_ns = (int64_t)date_of(u);
@@ -138,27 +138,6 @@ int inner_incarnation(struct run *u)
     put_grant(u);
     put_row(u, META_TABLE_grant, key_of(key, meta_key_grant(1, key)),
             key_of(value, meta_limit_encode(m->attachment_next + (steps << 16), value)));
-    return 0;
-}
-
-/* The batch with this operation already has the new level, so a master that does not know that level stops there. */
-int op_upgrade(struct run *u)
-{
-    const struct msg_upgrade *msg = &u->q->message.upgrade;
-    struct meta *m = u->m;
-    if (!is_root(&u->q->caller))
-        return -EPERM;
-    u->q->response.upgrade.level = max(m->level, msg->level);
-    if (msg->level > m->options.level_max)
-        return -CV_FORMAT_TOO_NEW;
-    if (u->dry || msg->level <= m->level)
-        return 0;
-    int r = put_reserve(u, 1, 64);
-    if (r < 0)
-        return r;
-    m->level = msg->level;
-    put_grant(u); /* a batch must have a row */
-    put_op(u, REDO_level, 0, 0, msg->level);
     return 0;
 }
 

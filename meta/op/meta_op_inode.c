@@ -130,7 +130,7 @@ static int check_protection(const struct run *u, const struct msg_setattr *msg, 
         return -EOPNOTSUPP;
     if (!is_root(&u->q->caller) && (u->q->caller.uid != i->uid || msg->flags != (i->flags & PROTECTIONS)))
         return -EPERM;
-    return msg->flags && u->m->level < META_LEVEL_POSIX ? -CV_LEVEL_TOO_LOW : 0;
+    return 0;
 }
 
 static void set_owner(struct run *u, const struct msg_setattr *msg, struct meta_inode *i)

@@ -132,10 +132,6 @@ static int check_next(struct run *u, struct rec_job *job)
 static int check_job_put(struct run *u, const struct msg_job_put *msg, struct change *c)
 {
     const struct record_set *set = &u->m->records[RECORD_JOB];
-    if (u->m->level < (c->job.flags >> JOB_TIERS_SHIFT ? META_LEVEL_TIERS : META_LEVEL_RECORDS))
-        return -CV_LEVEL_TOO_LOW;
-    if (c->job.flags & JOB_EVERYWHERE && u->m->level < META_LEVEL_EVERYWHERE)
-        return -CV_LEVEL_TOO_LOW;
     if (!is_owner(u, &c->job) || (c->job.flags & JOB_STORES && (!is_root(&u->q->caller) || u->q->rights.confined)))
         return -EPERM;
     if (wire_size(rec_job_desc(), &c->job) > RECORD_VALUE_MAX || msg->content.n > JOB_PAGE_BYTES ||

@@ -42,8 +42,6 @@ static void put_uses_locks(struct run *u, bool uses)
 static int check_reported(const struct run *u, const struct msg_locks_tell *msg)
 {
     const struct locker *k = locker_find(&u->m->locks, u->q->caller.session);
-    if (u->m->level < META_LEVEL_POSIX)
-        return -CV_LEVEL_TOO_LOW;
     if (!msg->round || (msg->idle && msg->locks.count))
         return -EINVAL;
     rec_for_each (lock, l, &msg->locks)

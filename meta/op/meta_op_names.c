@@ -194,7 +194,7 @@ int op_mknod(struct run *u)
         int r = read_new_name(u, msg->parent, msg->name, &dir);
         return r < 0 ? r : -EPERM;
     }
-    if (whiteout && u->m->level >= META_LEVEL_LEDGER) { /* with --rw, no flush would report that the store lacks it */
+    if (whiteout) { /* with --rw, no flush would report that the store lacks it */
         int r = read_new_name(u, msg->parent, msg->name, &dir);
         if (r < 0 || writeback_goes_first(u, dir.attachment))
             return r < 0 ? r : -EOPNOTSUPP;
@@ -235,7 +235,7 @@ int op_link(struct run *u)
     struct meta_inode i, dir;
     char key[META_ORIGIN_KEY_MAX];
     int r = read_target(u, msg->inode, &i);
-    if (r == 0 && !i.nlink && S_ISREG(i.mode) && !(i.flags & INODE_STAGED) && writeback_judges(u, i.attachment) &&
+    if (r == 0 && !i.nlink && S_ISREG(i.mode) && !(i.flags & INODE_STAGED) && writeback_goes_first(u, i.attachment) &&
         check_name(msg->name) == 0 && !is_temporary(msg->name)) {
         const struct msg_publish same = {msg->head, msg->inode, msg->parent, msg->name, KEY_NOT_FOUND};
         a->lease_ms = u->m->options.lease_ms;

@@ -297,7 +297,7 @@ int op_object_list(struct run *u)
     int r = max(msg->prefix.n, msg->after.n) < META_UFS_AT_MAX ? read_directory(u, msg->inode, &dir) : -ENAMETOOLONG;
     if (r < 0)
         return r;
-    if (!dir.nlink || !writeback_judges(u, dir.attachment) || !origin_is_bucket(u, dir.attachment) ||
+    if (!dir.nlink || !writeback_goes_first(u, dir.attachment) || !origin_is_bucket(u, dir.attachment) ||
         writeback_keeps_parents(u, dir.attachment) || writeback_has_intent(&dir) ||
         writeback_counters(u, dir.attachment).spreading)
         return -EOPNOTSUPP;

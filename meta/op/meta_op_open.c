@@ -105,8 +105,6 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
     if (r == 0)
         r = handle_new(u, i, flags, handle);
     struct handle *h = r == 0 ? handle_find(&u->m->sessions, *handle) : NULL;
-    if (h && h->reopened_ns)
-        writeback_reopened(u, i);
     if (r == 0 && truncate) {
         truncation_put(u, i, truncation, mask_of(flags) & MAY_WRITE ? *handle : 0);
         put_inode(u, i);

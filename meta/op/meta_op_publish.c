@@ -362,8 +362,6 @@ static int read_all(struct publishing *p)
     }
     if (r < 0 || (r = read_place(p)) < 0 || (r = check_link(p)) < 0)
         return r;
-    if (writeback_is_on(u, p->dir.attachment) && u->m->level < META_LEVEL_PUBLISH)
-        return -CV_LEVEL_TOO_LOW;
     if (!p->replaced.id && (r = writeback_check_name(u, &p->dir, key_below(p), S_IFREG)) < 0)
         return r;
     if (!msg->inode && goes_first(p))

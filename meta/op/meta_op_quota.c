@@ -21,8 +21,6 @@ static int check_set(const struct run *u, const struct msg_quota_set *msg)
         return -EPERM;
     if (msg->inode == u->q->rights.subtree) /* only a key above the subtree may set its limit */
         return -CV_OUTSIDE_SUBTREE;
-    if (u->m->level < META_LEVEL_QUOTAS)
-        return -CV_LEVEL_TOO_LOW;
     if (msg->flags & ~limits && msg->flags != QUOTA_REMOVE && msg->flags != QUOTA_RECOUNT)
         return -EINVAL;
     return max(msg->bytes_limit, msg->files_limit) > QUOTA_LIMIT_MAX ? -ERANGE : 0;

@@ -106,18 +106,6 @@ static int check_limits(const struct run *u, const struct msg_record_put *msg, c
     return in_flight ? -CV_BUSY : -CV_TABLE_FULL;
 }
 
-static uint32_t level_of_kind(uint8_t kind)
-{
-    switch (kind) {
-    case RECORD_KEY:
-    case RECORD_ACCESS: return META_LEVEL_KEYS;
-    case RECORD_NODE:
-    case RECORD_BACKUP:
-    case RECORD_TRAFFIC: return OPERATE_LEVEL;
-    default: return META_LEVEL_RECORDS;
-    }
-}
-
 int op_record_put(struct run *u)
 {
     const struct msg_record_put *msg = &u->q->message.record_put;
@@ -125,8 +113,6 @@ int op_record_put(struct run *u)
     int r = read_record(u, msg->kind, msg->key, msg->if_revision, &t);
     if (r < 0 || u->dry)
         return r;
-    if (u->m->level < level_of_kind(msg->kind))
-        return -CV_LEVEL_TOO_LOW;
     if (msg->value.n > RECORD_VALUE_MAX)
         return -E2BIG;
     r = check_limits(u, msg, &t);

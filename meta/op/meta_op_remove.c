@@ -51,7 +51,7 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
 
 static int check_same(struct run *u, const struct meta_inode *i, const struct msg_unlink_same *same)
 {
-    if (writeback_goes_first(u, i->attachment) && (!writeback_judges(u, i->attachment) || S_ISDIR(i->mode)))
+    if (writeback_goes_first(u, i->attachment) && S_ISDIR(i->mode))
         return -EOPNOTSUPP;
     return i->id == same->if_inode && i->change == same->if_version ? 0 : -CV_CONFLICT;
 }

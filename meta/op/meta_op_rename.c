@@ -28,8 +28,8 @@ struct rename {
 /* Has the rename gone to the bucket already? Then that decides NOREPLACE, since the target's object was there first. */
 static bool bucket_decides(const struct rename *n)
 {
-    return writeback_judges(n->u, n->parent.attachment) && writeback_has_intent(&n->moved) && S_ISREG(n->moved.mode) &&
-           S_ISREG(n->other.mode) && n->moved.id != n->other.id;
+    return writeback_goes_first(n->u, n->parent.attachment) && writeback_has_intent(&n->moved) &&
+           S_ISREG(n->moved.mode) && S_ISREG(n->other.mode) && n->moved.id != n->other.id;
 }
 
 static int read_names(struct rename *n)

@@ -129,8 +129,6 @@ static void note_repair_needed(const struct run *u, uint64_t inode)
 int op_replica_stale(struct run *u)
 {
     struct marking k = {.u = u, .msg = &u->q->message.replica_stale};
-    if (!replicas_are_tracked(u->m))
-        return -CV_LEVEL_TOO_LOW;
     if (!k.msg->workers.n || k.msg->workers.n % 8 || k.msg->workers.n > 8 * META_WORKERS_MAX)
         return -EINVAL;
     int r = read_target(u, k.msg->inode, &k.inode);
@@ -219,8 +217,6 @@ static int take_reports(struct run *u, bool put)
 int op_replica_report(struct run *u)
 {
     const struct msg_replica_report *msg = &u->q->message.replica_report;
-    if (!replicas_are_tracked(u->m))
-        return -CV_LEVEL_TOO_LOW;
     if (msg->blocks.count > REPLICA_BATCH_MAX || msg->cause < REPLICA_INTERRUPTED || msg->cause > REPLICA_MISSING)
         return -EINVAL;
     int r = take_reports(u, false);
@@ -304,8 +300,6 @@ static int take_all_found(struct run *u, bool put)
 int op_replica_found(struct run *u)
 {
     const uint32_t count = u->q->message.replica_found.replicas.count;
-    if (!replicas_are_tracked(u->m))
-        return 0;
     int r = count > REPLICAS_FOUND_MAX ? -EINVAL : take_all_found(u, false);
     if (r < 0 || u->dry)
         return r;
@@ -340,8 +334,6 @@ int op_replica_list(struct run *u)
     const struct msg_replica_list *msg = &u->q->message.replica_list;
     struct rec_block_id at = {msg->inode, msg->index};
     struct listing l = {0};
-    if (!replicas_are_tracked(u->m))
-        return -CV_LEVEL_TOO_LOW;
     int r = extents_page(u, &at, false, (uint32_t)bound(master_repair_rows), list_if_held, &l);
     u->q->response.replica_list =
         (struct msg_replica_list_response){wire_list_of(&u->q->data, l.count), at.inode, at.index};

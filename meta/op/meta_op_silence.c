@@ -31,7 +31,7 @@ static bool note_if_changed(void *search, struct session *s)
 static uint32_t find_changed(const struct meta *m, struct search *k)
 {
     k->count = 0;
-    if (m->level < META_LEVEL_SILENCE || !m->leases.lock)
+    if (!m->leases.lock)
         return 0;
     k->leases = m->leases.lock(m->leases.arg, &k->now_ns);
     session_each(&m->sessions, note_if_changed, k);

@@ -182,8 +182,6 @@ int op_trash_keep(struct run *u)
         return -ENOENT;
     if (k->attachment.mode == ATTACHMENT_CACHE || msg->keep_ms > TRASH_KEEP_MAX_MS)
         return -EINVAL;
-    if (u->m->level < META_LEVEL_POSIX)
-        return -CV_LEVEL_TOO_LOW;
     int r = u->dry ? 0 : put_reserve(u, 1, META_ATTACHMENT_MAX + META_KEY_MAX);
     if (r < 0 || u->dry)
         return r;

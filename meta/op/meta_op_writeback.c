@@ -3,7 +3,6 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/meta_handlers.h"
 #include "meta/writeback/ledger/ledger.h"
-#include "meta/writeback/rounds/rounds.h"
 #include "meta/writeback/rw/rw.h"
 #include "meta/writeback/task/writeback_pass.h"
 
@@ -11,11 +10,9 @@
 #define IDLE_HOLD_MAX_MS 15000u /* released workers give a poll up after 20 s */
 
 /* If not, only a change of the counters can give a worker a task. */
-static bool has_work(const struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
+static bool has_work(const struct meta_writeback_counters *counters)
 {
-    return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting ||
-           counters->round_state || counters->round_wanted_ns ||
-           (!counters->generation && writeback_gets_ledger(u, attachment));
+    return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting;
 }
 
 /* Each worker polls for each attachment, so the hold grows with their product. */
@@ -25,17 +22,11 @@ static uint32_t idle_hold_ms(const struct meta *m)
     return (uint32_t)min(max(ms, (uint64_t)META_HOLD_MS), (uint64_t)IDLE_HOLD_MAX_MS);
 }
 
-static int plan(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
+static int plan(struct run *u, uint32_t attachment)
 {
-    if (counters->generation)
-        return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting
-                   ? ledger_take(u)
-                   : 0;
-    if (writeback_gets_ledger(u, attachment) && !notice_inheriting(u)) /* it has to know the open files */
-        return ledger_begin_conversion(u, attachment);
-    if (u->q->changed || !(counters->queued || counters->round_state || counters->round_wanted_ns))
-        return 0;
-    return writeback_goes_first(u, attachment) ? rw_take(u) : rounds_take(u);
+    if (writeback_has_ledger(u, attachment))
+        return ledger_take(u);
+    return u->q->changed ? 0 : rw_take(u);
 }
 
 int op_writeback_take(struct run *u)
@@ -46,8 +37,7 @@ int op_writeback_take(struct run *u)
     if (!writeback_is_on(u, msg->attachment))
         return -ENOENT;
     const uint8_t paused = writeback_paused(u, &counters);
-    const bool idle =
-        paused == WRITEBACK_PAUSED || (paused && !counters.queued) || !has_work(u, msg->attachment, &counters);
+    const bool idle = paused == WRITEBACK_PAUSED || (paused && !counters.queued) || !has_work(&counters);
     u->q->awaits_counters = idle;
     u->q->hold_ms = idle ? idle_hold_ms(u->m) : META_HOLD_MS;
     if (worker && !u->dry) /* a worker keeps its own large files while we hold its poll */
@@ -57,7 +47,7 @@ int op_writeback_take(struct run *u)
     if (idle)
         return 0;
     int r = paused ? writeback_pass_sweep(u)
-                   : (counters.queued ? writeback_release_lost(u) : 0) ?: plan(u, msg->attachment, &counters);
+                   : (counters.queued ? writeback_release_lost(u) : 0) ?: plan(u, msg->attachment);
     if (u->q->changed)
         u->q->hold_ms = 0;
     return u->q->changed ? 0 : r;
@@ -75,7 +65,7 @@ int op_writeback_report(struct run *u)
         return ledger_report(u);
     struct writeback_item t;
     int r = writeback_outcome_read(&t, u);
-    return r < 0 ? r : writeback_goes_first(u, t.inode.attachment) ? rw_report(&t) : rounds_report(&t);
+    return r < 0 ? r : writeback_goes_first(u, t.inode.attachment) ? rw_report(&t) : -ESTALE;
 }
 
 static void depend_on_counters(struct run *u, uint32_t attachment)
@@ -113,8 +103,6 @@ int op_writeback_status(struct run *u)
             .kept = t.kept,
             .max_dirty_bytes = k->writeback.max_dirty_bytes,
             .max_dirty_age_ms = k->writeback.max_dirty_age_ms,
-            .lacks_ledger = k->attachment.mode == ATTACHMENT_FS && u->m->level < META_LEVEL_LEDGER &&
-                            u->m->options.level_max >= META_LEVEL_LEDGER,
         };
         depend_on_counters(u, m.attachment);
         r = rec_writeback_attachment_append(&u->q->data, &m);
@@ -131,8 +119,7 @@ int op_writeback_list(struct run *u)
     return !writeback_is_on(u, attachment)       ? -ENOENT
            : u->q->message.writeback_list.kept   ? writeback_list_kept(u)
            : writeback_has_ledger(u, attachment) ? ledger_list(u)
-           : writeback_goes_first(u, attachment) ? rw_list(u)
-                                                 : rounds_list(u);
+                                                 : rw_list(u);
 }
 
 int op_writeback_control(struct run *u)

@@ -123,8 +123,6 @@ static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text v
         return r;
     struct meta_inode i = old;
     r = acl_set(&u->q->caller, &i, kind, value);
-    if (r == 0 && (i.acl.n || i.default_acl.n) && u->m->level < META_LEVEL_POSIX)
-        r = -CV_LEVEL_TOO_LOW;
     u->result.inode = id;
     if (r < 0 || u->dry ||
         (i.mode == old.mode && text_equal(i.acl, old.acl) && text_equal(i.default_acl, old.default_acl)))
@@ -236,8 +234,6 @@ int op_setxattr(struct run *u)
         return r;
     const bool object = is_object(msg->name), shown = object ? object_record_show(u, &i, &u->q->data) == 0 : has;
     u->q->data.n = 0;
-    if (object && u->m->level < META_LEVEL_GATEWAY)
-        return -CV_LEVEL_TOO_LOW;
     if (object && msg->value.n > OBJECT_RECORD_MAX)
         return -E2BIG;
     if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0) /* its old tag may have begun a removal */

@@ -8,7 +8,6 @@
 #include "meta/access/meta_subtree.h"
 
 #define SLOW_LISTING_SLOTS 4096u
-#define MARKER_SLOTS       4096u
 
 #define OVERLAY_BUCKETS (1u << 14)
 
@@ -20,7 +19,7 @@ static struct meta_options options_of(const struct meta_options *o)
     r.id_grant = r.id_grant ? r.id_grant : 1u << 20;
     r.slots = r.slots ? min(r.slots, (uint32_t)META_SLOTS_MAX) : 64;
     r.lease_ms = r.lease_ms ? r.lease_ms : 1000;
-    r.level_max = r.level_max ? min(r.level_max, (uint32_t)META_FEATURE_LEVEL) : META_FEATURE_LEVEL;
+    r.level_max = meta_level_max(r.level_max);
     r.block_shift = r.block_shift ? max(12u, min(r.block_shift, 30u)) : META_BLOCK_SHIFT;
     r.fresh_slots =
         r.fresh_slots ?: (uint32_t)(bound(meta_fresh) * min(max(r.memory_bytes >> 26, UINT64_C(1)), UINT64_C(128)));
@@ -147,8 +146,6 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = fresh_init(&m->took, SLOW_LISTING_SLOTS);
     if (r == 0)
-        r = fresh_init(&m->markers, MARKER_SLOTS);
-    if (r == 0)
         r = load(m, base);
     if (r == 0 && !(m->delta = delta_new(m->state.applied)))
         r = -ENOMEM;
@@ -180,7 +177,6 @@ struct meta *meta_free(struct meta *m)
     fresh_fini(&m->looked_up);
     fresh_fini(&m->guessed);
     fresh_fini(&m->took);
-    fresh_fini(&m->markers);
     used_fini(&m->forgetting.used);
     used_fini(&m->forgetting.shown);
     mounted_fini(&m->forgetting.mounted);
@@ -240,6 +236,7 @@ void meta_lead(struct meta *m, uint32_t epoch)
     m->inherited_ns = m->time_ns;
     m->quotas.walking = m->quotas.all.count > 0;
     m->quotas.walk_from = 0;
+    m->migration = (struct migration){0};
     session_forget_reported(&m->sessions);
     session_each(&m->sessions, expect_locks, &m->locks);
     m->inherited_ids = m->next_id = m->id_requested = max(m->id_limit, (uint64_t)META_FIRST_ID);
@@ -303,6 +300,11 @@ bool meta_next_inner(struct meta *m, struct meta_request *q)
         meta_request_inner(q, META_OP_fence, 0);
         m->fences.n -= sizeof(q->fence);
         memcpy(&q->fence, m->fences.p + m->fences.n, sizeof(q->fence));
+        return true;
+    }
+    const uint32_t converting = migration_next_attachment(m);
+    if (converting) {
+        meta_request_inner(q, META_OP_convert, converting);
         return true;
     }
     m->quotas.purge_first = !m->quotas.purge_first;

@@ -69,8 +69,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         .base_bytes = i->base_bytes,
         .block_shift = (uint8_t)block_shift_of(i),
         .replicas = (uint8_t)replicas_wanted(u->m, i),
-        .marks = replicas_are_tracked(u->m),
-        .overwrites = overwrite_shown(u, i),
+        .marks = true,
+        .overwrites = i->overwrites + 1,
         .size_limit = content_size_limit(u->m, i),
         .attachment = i->attachment,
     };
@@ -93,9 +93,9 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
 /* --- allocated bytes ---------------------------------------------------------------------------------------------- */
 
 /* A file with base content is not counted, because that content also lies in blocks without a row. */
-void content_count(const struct run *u, struct meta_inode *i)
+void content_count(struct meta_inode *i)
 {
-    if (i->flags & INODE_HAS_EXTENTS || i->base_bytes || u->m->level < META_LEVEL_HOLES)
+    if (i->flags & INODE_HAS_EXTENTS || i->base_bytes)
         return;
     i->flags |= INODE_COUNTED;
     i->allocated = 0;
@@ -353,7 +353,7 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
         handle_end_grants(&u->m->sessions, i->id, 0);
     }
     if (shrinks)
-        overwrite_count(u, i);
+        i->overwrites++;
     u->m->now.bytes += c->size - i->size;
     i->size = c->size;
     eviction_resized(u, i);

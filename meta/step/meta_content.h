@@ -17,7 +17,7 @@ uint64_t content_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_space_on_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* layout.size_limit */
 /* Maintain i->allocated: begin counting before the first extent row, and adjust it when a row changes. */
-void content_count(const struct run *u, struct meta_inode *i);
+void content_count(struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
 int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);

@@ -59,8 +59,8 @@ int move_request(struct run *u, const struct meta_inode *i, const struct msg_wri
     struct meta *m = u->m;
     struct meta_extent row;
     const uint64_t session = u->q->caller.session;
-    if (!msg->worker || !m->replicas.spread || !m->replicas.noted || !replicas_are_tracked(m) ||
-        !write_handle(u, msg->handle, i->id) || handle_shared(&m->sessions, i->id, session))
+    if (!msg->worker || !m->replicas.spread || !m->replicas.noted || !write_handle(u, msg->handle, i->id) ||
+        handle_shared(&m->sessions, i->id, session))
         return 0;
     int r = extent_read(u, i->id, msg->block, &row);
     if (r < 0 || u->dry)

@@ -267,8 +267,7 @@ int provisional_begin(struct run *u, struct session *s)
     struct subject subject;
     struct slot *slot;
     uint32_t mark = texts_mark(u);
-    if ((head_flags(u) & (OP_KEEPS | OP_PROVISIONAL | OP_DURABLE)) != (OP_KEEPS | OP_PROVISIONAL) ||
-        u->m->level < META_LEVEL_PROVISIONAL)
+    if ((head_flags(u) & (OP_KEEPS | OP_PROVISIONAL | OP_DURABLE)) != (OP_KEEPS | OP_PROVISIONAL))
         return 0;
     int r = session_slot(s, session_provisional_slot(s), &slot);
     if (r < 0)

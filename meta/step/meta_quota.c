@@ -190,7 +190,7 @@ bool quota_follow(struct run *u, struct meta_inode *i, const struct meta_inode *
 void quota_await_close(struct run *u, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX], value[16];
-    if (u->m->level >= META_LEVEL_TRASH_OPEN && quota_find(u->m, i->quota) && handle_any(&u->m->sessions, i->id))
+    if (quota_find(u->m, i->quota) && handle_any(&u->m->sessions, i->id))
         put_row(u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, i->id, key)),
                 key_of(value, meta_u64_encode(u->now_ns, value)));
 }
@@ -198,7 +198,7 @@ void quota_await_close(struct run *u, const struct meta_inode *i)
 void quota_await_no_more(struct run *u, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
-    if (u->m->level >= META_LEVEL_TRASH_OPEN && S_ISREG(i->mode))
+    if (S_ISREG(i->mode))
         put_no_row(u, META_TABLE_orphan, key_of(key, meta_key_id(META_TABLE_orphan, i->id, key)));
 }
 

@@ -191,7 +191,7 @@ static bool walks_through(const struct run *u, struct text name)
 static enum meta_sought sought_of(const struct run *u, struct text name)
 {
     const uint32_t flags = is_lookup_or_walk(u) ? u->q->message.head.flags : 0;
-    if (!(flags & OP_WANTS_FILE) || walks_through(u, name) || u->m->level < META_LEVEL_NAMES)
+    if (!(flags & OP_WANTS_FILE) || walks_through(u, name))
         return SOUGHT_ANY;
     return flags & OP_AS_OBJECT ? SOUGHT_OBJECT : SOUGHT_FILE;
 }
@@ -212,16 +212,14 @@ static bool may_request_one_name(const struct run *u, const struct meta_inode *d
 {
     if (!writeback_is_on(u, dir->attachment))
         return !listed_whole(u, dir->attachment);
-    return is_lookup_or_walk(u) && u->m->level >= META_LEVEL_LEDGER &&
-           (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES);
+    return is_lookup_or_walk(u) && (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES);
 }
 
 /* In a large, listed, writable directory, a change renews the whole listing, which serves the next changes. But it need
  * not wait for the end of that listing. */
 static bool is_large_and_known(const struct run *u, const struct meta_inode *dir)
 {
-    return writeback_is_on(u, dir->attachment) && u->m->level >= META_LEVEL_LEDGER && is_listed(u, dir) &&
-           dir->entries >= META_IMPORT_NAMES;
+    return writeback_is_on(u, dir->attachment) && is_listed(u, dir) && dir->entries >= META_IMPORT_NAMES;
 }
 
 /* Prepare q->unlisted, and return -CV_NOT_LISTED. Errors: -ENOENT the directory has no key in the store. */
@@ -495,8 +493,7 @@ _Static_assert(INODE_STAGED == ATTR_STAGED && INODE_UNCHECKED == ATTR_UNCHECKED,
 /* A logged mkdir of STAGING_NAME is not staged, since its mount has already shown the inode without the flag. */
 bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n)
 {
-    return parent->flags & INODE_STAGED || (S_ISDIR(n->mode) && text_equal(n->name, TEXT(STAGING_NAME)) && !u->logged &&
-                                            u->m->level >= META_LEVEL_GATEWAY);
+    return parent->flags & INODE_STAGED || (S_ISDIR(n->mode) && text_equal(n->name, TEXT(STAGING_NAME)) && !u->logged);
 }
 
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret)

@@ -92,8 +92,6 @@ int trash_has_entries(struct run *u, uint32_t attachment)
 void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
 {
     struct trash_state *t = &m->trash;
-    if (m->level < META_LEVEL_POSIX)
-        return;
     t->now_ns = max(wall_ns, m->time_ns);
     if (t->now_ns > t->space_until_ns) /* before that, the workers' figures do not show the freed space */
         t->wanted_bytes = wanted_bytes;

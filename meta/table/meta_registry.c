@@ -162,5 +162,5 @@ int registry_committed(struct registry *k, uint64_t id, struct text value)
 void registry_forget_hints(struct registry *k)
 {
     for (uint32_t i = 0; i < k->count; i++)
-        k->rows[i]->hint_ns = k->rows[i]->awaited_ns = k->rows[i]->indexed = 0;
+        k->rows[i]->hint_ns = k->rows[i]->awaited_ns = 0;
 }

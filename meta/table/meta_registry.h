@@ -33,7 +33,6 @@ struct registry_row {
     uint64_t served_ns;  /* of a counter row with a ledger: all inodes due before it have been served */
     uint64_t swept;      /* of a counter row: the inode at which writeback_pass_sweep() continues */
     uint64_t sweep_ns;   /* and when it continues */
-    uint64_t indexed;    /* of a counter row: how far this leader has completed the index of rounds_index.h */
     struct {
         uint64_t wanted_bytes, waited_ns, progress_ns;
         uint64_t large, large_bytes; /* the largest file's inode, and its size */

@@ -41,10 +41,8 @@ void writeback_replaces(struct meta_inode *i, const struct meta_inode *other);
 void writeback_name_taken(struct meta_inode *i);              /* another file has its name now */
 void writeback_restored(struct run *u, struct meta_inode *i); /* from the trash, with unsaved content */
 
-/* Do changes of names go to the attachment's store first (task/writeback_first.h)? */
+/* Do changes of names go to the attachment's store first (task/writeback_first.h)? The store then evaluates their conditions, too. */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);
-/* Does the store judge the conditions of such changes, too? */
-bool writeback_judges(const struct run *u, uint32_t attachment);
 static inline int key_condition_error(enum key_condition c)
 {
     return c == KEY_ABSENT || c == KEY_NOT_FOUND ? -EEXIST : -CV_CONFLICT;
@@ -94,9 +92,6 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
 bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle); /* COMMIT_LOST */
 /* The caller has changed the content through this handle. replaces: also bytes that the file had. */
 void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces);
-
-/* A closed file has been opened for writing. Puts the inode if a new leader must know that. */
-void writeback_reopened(struct run *u, struct meta_inode *i);
 
 /* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);

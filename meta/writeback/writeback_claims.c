@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which inode claims a key of the store or is on its way there, and when a key last changed. */
-#include "meta/writeback/writeback_rounds.h"
+#include "meta/writeback/writeback_item.h"
 
 #define PATH_HASHES 60u /* deeper directories count as one */
 
@@ -85,7 +85,6 @@ void writeback_claim(struct run *u, const struct meta_inode *i, struct text key)
 {
     writeback_number_put(u, i->attachment, KEYSPACE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)), i->id);
     path_put(u, i->attachment, KEYSPACE_BELOW, key, S_ISDIR(i->mode), i->id);
-    rounds_index_put(u, i, key, true);
 }
 
 uint64_t *writeback_changed_at(const struct run *u, struct text key)
@@ -120,6 +119,5 @@ void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text ke
 {
     writeback_note_changed(u, key);
     path_put(u, i->attachment, KEYSPACE_BELOW, key, S_ISDIR(i->mode), 0);
-    rounds_index_put(u, i, key, false);
     writeback_keyspace_remove(u, i->attachment, KEYSPACE_CLAIM, writeback_claim_place(key, S_ISDIR(i->mode)));
 }

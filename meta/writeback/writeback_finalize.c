@@ -4,8 +4,8 @@
  * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
  * The store then keeps its object until the next seal.
  *
- * A ledger also records the sealed version (writeback_inbox.h). Without one, appends leave no mark, since any beginning of a
- * log is a good one. And a blocked file stops rounds, so there only a change that would damage an object leaves one.
+ * A ledger also records the sealed version (writeback_inbox.h). With --rw, appends leave no mark, since any beginning of a
+ * log is a good one.
  *
  * - S1. A file is sealed when the program that opened it closes it. A change without a handle seals it too. The leader seals an open file for
  *   --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close seals a file with its last
@@ -27,10 +27,16 @@
 #include "meta/writeback/writeback_inbox.h"
 #include "wire/meta_flags.h"
 
+/* In mode fs, only an inode that the ledger has not adopted yet has such a mark. */
+static uint32_t unfinalized_mark(const struct run *u, const struct meta_inode *i)
+{
+    return is_cached(u, i->attachment) ? MARK_UNFINALIZED : OLD_MARK_UNFINALIZED;
+}
+
 static bool is_unfinalized(const struct run *u, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) && i->writeback_due_ns && writeback_is_on(u, i->attachment) &&
-           (i->writeback_flags & writeback_unfinalized_mark(u, i) || i->ledger_flags & LEDGER_UNFINALIZED);
+           (i->writeback_flags & unfinalized_mark(u, i) || i->ledger_flags & LEDGER_UNFINALIZED);
 }
 
 static bool has_writer_at_work(const struct run *u, const struct meta_inode *i)
@@ -53,12 +59,10 @@ bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i)
     return i->writeback_flags & MARK_FAILED || writeback_is_abandoned(u, i);
 }
 
-static bool needs_finalization(const struct run *u, const struct meta_inode *i, uint64_t handle, bool replaces)
+static bool has_append_flag(const struct run *u, uint64_t handle)
 {
     const struct handle *h = handle_find(&u->m->sessions, handle);
-    if (is_cached(u, i->attachment))
-        return replaces || !h || !(h->flags & O_APPEND);
-    return replaces && i->ufs_at.n;
+    return h && h->flags & O_APPEND;
 }
 
 void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces)
@@ -72,16 +76,15 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
         i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNFINALIZED |
                           (replaces ? LEDGER_REPLACED : 0) | (finalizes ? 0 : LEDGER_OLD_WRITER);
     else if (!finalizes)
-        i->writeback_flags &= ~writeback_unfinalized_mark(u, i);
-    else if (needs_finalization(u, i, handle, replaces))
-        i->writeback_flags |= writeback_unfinalized_mark(u, i);
+        i->writeback_flags &= ~(uint32_t)MARK_UNFINALIZED;
+    else if (replaces || !has_append_flag(u, handle))
+        i->writeback_flags |= MARK_UNFINALIZED;
 }
 
 /* A shard only grows, too. So without O_APPEND, only the name tells a log from the data of a marker. */
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
-    const struct handle *h = handle_find(&u->m->sessions, handle);
-    return (h && h->flags & O_APPEND) || special_name_is(SPECIAL_LOG, i->writeback_name);
+    return has_append_flag(u, handle) || special_name_is(SPECIAL_LOG, i->writeback_name);
 }
 
 bool writeback_is_log(const struct run *u, const struct meta_inode *i)
@@ -128,7 +131,7 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
         return false;
     if (i->ledger_flags)
         return finalize_in_ledger(u, i, by, handle);
-    i->writeback_flags &= ~writeback_unfinalized_mark(u, i);
+    i->writeback_flags &= ~unfinalized_mark(u, i);
     return true;
 }
 

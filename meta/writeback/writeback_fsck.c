@@ -50,7 +50,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
     if (r < 0 || u->dry || (r = writeback_item_reserve(u, 0)) < 0)
         return r;
     if (missing & 1 << KEYSPACE_ITEM) {
-        i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | MARK_ROUND);
+        i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT);
         writeback_row_put(u, i, &(struct meta_writeback_row){0});
     }
     if (missing & 1 << KEYSPACE_MOVE)

@@ -192,7 +192,7 @@ static int admit_emptying(struct run *u, const struct meta_inode *i)
 
 bool writeback_state_is_needed(const struct writeback_item *t)
 {
-    return t->inode.writeback_flags & (MARK_URGENT | MARK_FULL | MARK_ROUND) || is_cached(t->u, t->inode.attachment) ||
+    return t->inode.writeback_flags & (MARK_URGENT | MARK_FULL) || is_cached(t->u, t->inode.attachment) ||
            writeback_is_overdue(t);
 }
 
@@ -221,10 +221,10 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
     t->row.unchecked = writeback_fits_task(i);
     bool held = t->row.unchecked || (needed && !deaf);
     i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_HELD) | (held ? MARK_HELD : 0);
-    t->row.hold_epoch = held && t->u->m->level >= META_LEVEL_HOLDS ? i->epoch + 1 : 0;
+    t->row.hold_epoch = held ? i->epoch + 1 : 0;
 }
 
-/* Below META_LEVEL_HOLDS, the leader before may have been one that ignores the mark. */
+/* A leader below feature level 10 stored no hold_epoch, and may have ignored the mark. */
 static bool is_held(const struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
 {
     return i->writeback_flags & MARK_HELD && (row->hold_epoch || row->task_id > u->m->inherited_ns);

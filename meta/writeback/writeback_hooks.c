@@ -4,7 +4,6 @@
 
 #include "meta/writeback/writeback_inbox.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_rounds.h"
 #include "wire/meta_flags.h"
 
 #define UPLOADING_NS    (10000 * WRITEBACK_MS) /* since a worker last reported progress */
@@ -16,10 +15,8 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {
     if (!writeback_is_on(u, attachment) || read_only(u, attachment))
         return 0;
-    return (is_cached(u, attachment) ? ATTR_CLOSE_SAVES : 0) |
-           (u->m->level >= META_LEVEL_PUBLISH ? ATTR_PUBLISHES : 0) |
+    return ATTR_PUBLISHES | (is_cached(u, attachment) ? ATTR_CLOSE_SAVES | ATTR_STORE_FIRST : 0) |
            (origin_is_bucket(u, attachment) ? ATTR_IN_BUCKET : 0) |
-           (writeback_goes_first(u, attachment) ? ATTR_STORE_FIRST : 0) |
            (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
 }
 
@@ -45,8 +42,7 @@ static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
         i->writeback_due_ns =
             marks & MARK_CARRIED && is_cached(u, i->attachment) ? u->now_ns | 1 : u->now_ns + WRITEBACK_DELAY_NS;
     i->writeback_name = writeback_name_of(i);
-    i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_SAVED | MARK_PLACED)) | marks;
-    rounds_queued(u, i);
+    i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_SAVED) | marks;
 }
 
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
@@ -80,8 +76,7 @@ void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_n
 
 static bool is_large_and_staged(const struct run *u, const struct meta_inode *i)
 {
-    return i->flags & INODE_STAGED && S_ISREG(i->mode) && i->size >= WRITEBACK_LARGE_BYTES && i->attachment &&
-           u->m->level >= META_LEVEL_PUBLISH;
+    return i->flags & INODE_STAGED && S_ISREG(i->mode) && i->size >= WRITEBACK_LARGE_BYTES && i->attachment;
 }
 
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks)
@@ -114,7 +109,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
-    if (writeback_is_ordered(u, i->attachment))
+    if (writeback_has_ledger(u, i->attachment))
         i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
@@ -144,7 +139,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
 {
     const struct meta_inode before = *i;
-    if (u->m->level < META_LEVEL_MARKS || !writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
+    if (!writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
         return;
     if (!i->writeback_due_ns && (i->nlink || i->ufs_at.n || i->trashed_ns))
         return;
@@ -162,8 +157,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
         return;
     if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY)) /* perhaps since a lower feature level */
         changed |= writeback_changes(i);
-    uint32_t which = u->m->level >= META_LEVEL_MARKS ? MARK_CHANGES | changed << MARK_CHANGES_SHIFT : 0;
-    writeback_mark(u, i, MARK_ATTRIBUTES | which);
+    writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
         writeback_bring_forward(u, i, u->now_ns);
     if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* or they go with the next seal */
@@ -185,8 +179,7 @@ static void needs_object(struct run *u, struct meta_inode *dir)
 void writeback_emptied(struct run *u, struct meta_inode *dir)
 {
     bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
-    if (u->m->level >= META_LEVEL_MARKS && !dir->entries &&
-        (has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) && writeback_has_place(u, dir))
+    if (!dir->entries && (has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) && writeback_has_place(u, dir))
         needs_object(u, dir);
 }
 
@@ -209,9 +202,7 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
 
 int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
 {
-    if (!writeback_has_place(u, i))
-        return 0;
-    return rounds_read_leaving(u, i) ?: origin_pin(u, i, key);
+    return writeback_has_place(u, i) ? origin_pin(u, i, key) : 0;
 }
 
 /* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
@@ -262,7 +253,6 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
         return;
     }
     const struct meta_inode before = *i;
-    rounds_left(u, i, !new_name.n);
     if (i->nlink && writeback_has_ledger(u, i->attachment))
         note_departure(u, i);
     if (new_name.n) {
@@ -379,13 +369,12 @@ bool writeback_may_open_removed(const struct session *s, const struct meta_inode
 bool writeback_is_at_cutoff(const struct run *u, uint32_t attachment)
 {
     const struct meta_writeback_counters counters = writeback_counters(u, attachment);
-    return !writeback_paused(u, &counters) &&
-           ((counters.cutoff_wanted_ns && !counters.outdated) || rounds_is_at_cutoff(u, &counters));
+    return !writeback_paused(u, &counters) && counters.cutoff_wanted_ns && !counters.outdated;
 }
 
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
 {
-    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_is_ordered(u, i->attachment) &&
+    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_has_ledger(u, i->attachment) &&
            !writeback_keeps_name(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
 }
 
@@ -393,7 +382,7 @@ bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
 static int recheck_soon(struct run *u, struct meta_inode *i)
 {
     const struct meta_inode before = *i;
-    if (u->dry || !(i->flags & INODE_HAS_EXTENTS) || i->writeback_flags & (MARK_BUSY | MARK_BLOCKED | MARK_ROUND) ||
+    if (u->dry || !(i->flags & INODE_HAS_EXTENTS) || i->writeback_flags & (MARK_BUSY | MARK_BLOCKED) ||
         i->writeback_due_ns <= u->now_ns + WRITEBACK_DELAY_NS || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
         return 1;
     i->writeback_due_ns = u->now_ns;
@@ -431,8 +420,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX])
 {
     bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/') || is_large_and_staged(u, i) ||
-                         (S_ISDIR(i->mode) && i->attachment && u->m->level >= META_LEVEL_LEDGER &&
-                          !registry_find(&u->m->attachments, i->attachment));
+                         (S_ISDIR(i->mode) && i->attachment && !registry_find(&u->m->attachments, i->attachment));
     if (!may_have_rows || has_ufs(u, i->attachment))
         return 0;
     writeback_key(i->attachment, KEYSPACE_ITEM, (struct writeback_place){0}, key);
@@ -445,8 +433,7 @@ void writeback_attached(struct run *u, uint32_t attachment)
         return;
     writeback_counters_put(u, attachment,
                            &(struct meta_writeback_counters){.incarnation = u->m->incarnation,
-                                                             .generation = writeback_gets_ledger(u, attachment)});
-    rounds_attached(u, attachment);
+                                                             .generation = writeback_has_ledger(u, attachment)});
 }
 
 void writeback_detached(struct run *u, uint32_t attachment)
@@ -581,7 +568,7 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes)
 bool writeback_makes_space(const struct run *u, uint32_t attachment, uint64_t *ret_bytes)
 {
     *ret_bytes = writeback_counters(u, attachment).pending_bytes;
-    return writeback_is_on(u, attachment) && u->m->level >= META_LEVEL_MARKS && !writeback_is_paused(u, attachment);
+    return writeback_is_on(u, attachment) && !writeback_is_paused(u, attachment);
 }
 
 bool writeback_spills(const struct meta_inode *i)

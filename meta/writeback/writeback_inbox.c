@@ -24,12 +24,13 @@ void writeback_finalize_now(struct run *u, struct meta_inode *i)
 static void convert_file(struct run *u, struct meta_inode *i)
 {
     const uint32_t marks = i->writeback_flags;
-    const bool incomplete = marks & (MARK_FAILED | writeback_unfinalized_mark(u, i));
-    bool was_closed = marks & (MARK_REOPENED | MARK_FAILED);
+    const bool incomplete = marks & (MARK_FAILED | OLD_MARK_UNFINALIZED);
+    const bool may_be_open = notice_inheriting(u); /* ledger_may_finalize() decides once the leader knows */
+    bool was_closed = marks & (OLD_MARK_REOPENED | MARK_FAILED) || may_be_open;
     handle_for_each (h, &u->m->sessions, i->id)
         was_closed |= h->reopened_ns > i->writeback_since_ns;
     i->ledger_flags |= LEDGER_REPLACED; /* nothing has recorded whether it only grew */
-    if (!incomplete && (marks & MARK_SAVED || !writeback_has_writers(u, i)))
+    if (!incomplete && (marks & MARK_SAVED || !(may_be_open || writeback_has_writers(u, i))))
         return writeback_finalize_now(u, i);
     i->ledger_flags |= LEDGER_UNFINALIZED | (incomplete ? 0 : LEDGER_OLD_WRITER) |
                        (was_closed ? LEDGER_AWAITS_FINALIZATION : 0) |
@@ -38,8 +39,6 @@ static void convert_file(struct run *u, struct meta_inode *i)
 
 void writeback_inbox_adopt(struct run *u, struct meta_inode *i)
 {
-    const uint32_t of_rounds =
-        MARK_IN_THE_WAY | MARK_DOUBTED | MARK_TWIN | MARK_CLASHES | MARK_PLACED | MARK_ROUND | MARK_REOPENED;
     if (i->ledger_flags & LEDGER_KNOWN)
         return;
     i->ledger_flags = LEDGER_KNOWN;
@@ -48,7 +47,7 @@ void writeback_inbox_adopt(struct run *u, struct meta_inode *i)
     if (S_ISREG(i->mode) && (i->flags & INODE_DIRTY || !i->ufs_at.n || i->writeback_flags & MARK_SPILLS))
         convert_file(u, i);
     i->ledger_flags |= LEDGER_MOVED | (i->ufs_at.n > 1 && i->ufs_at.p[0] == '/' ? LEDGER_CLAIMS : 0);
-    i->writeback_flags &= ~of_rounds;
+    i->writeback_flags &= ~(uint32_t)OLD_MARKS;
     writeback_inbox_add(u, i, true);
     i->changed_ns = min(i->changed_ns, writeback_changed_ns(i));
 }

@@ -10,6 +10,15 @@
 
 #include "meta/writeback/writeback_item.h"
 
+/* The marks that mode fs had below feature level 13. They share their bits with the marks of --rw. */
+enum writeback_old_mark {
+    OLD_MARK_UNFINALIZED = MARK_DOUBTED,
+    OLD_MARK_REOPENED =
+        MARK_UNFINALIZED, /* the file was closed and opened again, and the store lacks the closed state */
+    OLD_MARKS =
+        OLD_MARK_UNFINALIZED | OLD_MARK_REOPENED | MARK_IN_THE_WAY | MARK_TWIN | MARK_CONFLICT_REPORTED | 3 << 28,
+};
+
 /* Call it before any other change of the ledger's fields. An inode that was queued below level 13 gets its seal, and enters the inbox. */
 void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
 /* reorders: its key or version is new, so it goes after all earlier changes. */

@@ -6,8 +6,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "meta/writeback/writeback_rounds.h"
-
 #define RENEWAL_NS (3000 * WRITEBACK_MS) /* a worker that lives renews its lease sooner */
 #define ITEM_ROWS  32u
 
@@ -38,9 +36,8 @@ void writeback_restamp(struct run *u, const struct meta_inode *before, const str
     struct meta_writeback_row row;
     uint64_t was = writeback_stamp(before);
     if (!after->writeback_due_ns || writeback_row_read(u, after, &row) < 0 ||
-        (row.stamp != was && row.saved_stamp != was && row.round_stamp != was))
+        (row.stamp != was && row.saved_stamp != was))
         return;
-    row.round_stamp = row.round_stamp == was ? writeback_stamp(after) : row.round_stamp;
     row.stamp = row.stamp == was ? writeback_stamp(after) : row.stamp;
     row.saved_stamp = row.saved_stamp == was ? writeback_stamp(after) : row.saved_stamp;
     writeback_row_put(u, after, &row);
@@ -129,16 +126,13 @@ static int read_item(struct writeback_item *t, struct run *u, uint64_t inode, bo
         return -ENOENT;
     t->before = t->inode;
     r = t->inode.writeback_due_ns ? read_item_row(t) : 0;
-    t->stage_before = t->row.round_stage;
-    t->doubtful_before = t->row.round_doubtful;
     if (r == 0)
         r = origin_pin(u, &t->inode, t->at_bytes);
     if (r < 0)
         return r == -ENAMETOOLONG ? 0 : r;
     t->at = writeback_object_of(&t->inode);
     r = t->inode.nlink && !(t->inode.flags & INODE_STAGED) ? writeback_item_path(t, NULL, t->path_bytes, &t->path) : 0;
-    t->wanted = t->row.intent ? t->row.new_key : writeback_is_member(&t->inode) ? t->row.round_key : t->path;
-    t->below_queued |= writeback_is_member(&t->inode) && !text_equal(t->path, t->wanted);
+    t->wanted = t->row.intent ? t->row.new_key : t->path;
     return r;
 }
 
@@ -168,7 +162,6 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
 {
     struct meta_inode *i = &t->inode;
     i->writeback_due_ns = due_ns;
-    rounds_item_put(t);
     i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT | (t->row.step ? 0 : MARK_HELD));
     if (due_ns) {
         i->writeback_flags |=

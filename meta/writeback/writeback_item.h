@@ -2,7 +2,7 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
- *    the planners, which choose the next request: ledger/, rw/ and the frozen rounds/
+ *    the planners, which choose the next request: ledger/ for mode fs, and rw/ for --rw
  *    in task/:
  *      writeback_pass.c     the queue without a ledger  writeback_outcome.c its reports
  *      writeback_first.c    changes of names that go to the store first                 writeback_space.c    writers in a full cache
@@ -44,14 +44,14 @@ enum writeback_keyspace {
     /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
     KEYSPACE_BELOW,       /* the same as KEYSPACE_CLAIM */
     KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
-    KEYSPACE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
-    KEYSPACE_INDEX,       /* in mode fs: rounds_index.h */
-    /* While a round runs. */
-    KEYSPACE_MEMBER = 16, /* stage and time of the last change, inode */
-    KEYSPACE_RESERVED,    /* two hashes of a key: the member that is to write it */
-    KEYSPACE_COPY,        /* 0, inode: a marker's bytes of the cut */
-    KEYSPACE_PAST,        /* 0, inode: its name of the cut */
-    KEYSPACE_DOUBT, /* 0, directory: when an unsaved file below it was last removed. It stays until a later round is whole */
+    KEYSPACE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes */
+    /* Only in mode fs below feature level 13. ledger_convert.c deletes their rows. */
+    KEYSPACE_INDEX,
+    KEYSPACE_MEMBER = 16,
+    KEYSPACE_RESERVED,
+    KEYSPACE_COPY,
+    KEYSPACE_PAST,
+    KEYSPACE_DOUBT,
     /* With writeback_has_ledger() only. */
     KEYSPACE_INBOX = 32, /* unrecorded_ns, inode */
     KEYSPACE_KEY,        /* two hashes of a key: its row ledger_key */
@@ -81,24 +81,19 @@ enum writeback_mark {
     MARK_HELD = 1 << 27,      /* its upload holds a state: writeback_hold.c */
     MARK_TRUNCATED = 1 << 16, /* a handle has emptied it, and may still be writing */
     /* With writeback_goes_first() only. */
-    MARK_INTENT = 1024,  /* its row has one */
-    MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
+    MARK_INTENT = 1024,             /* its row has one */
+    MARK_DOUBTED = 8192,            /* an intent was withdrawn: the store is to be listed again */
+    MARK_CONFLICT_REPORTED = 32768, /* a close or fsync has failed with the row's conflict: rw_conflict.c */
+    MARK_UNFINALIZED = 1 << 30,     /* its content has changed since it was last finalized: writeback_finalize.c */
     /* In all modes. */
     MARK_SAME = 2048,            /* its step writes nothing that its object lacks */
     MARK_TWIN = 4096,            /* its spare equals its object, unless a failed delete has taken effect */
     MARK_EMPTIED = 16384,        /* a directory that a bucket may show only because of keys that go now */
-    MARK_CLASHES = 32768,        /* its key is in the way of a file or directory, or has others below it */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
-    /* With writeback_has_rounds() only. */
-    MARK_PLACED = 1 << 28,   /* the store has it under its name, and only its spare is left */
-    MARK_ROUND = 1 << 29,    /* it is a member of the round, and has not arrived */
-    MARK_REOPENED = 1 << 30, /* it was closed and opened again, and the store lacks the closed state */
 };
 #define MARK_CHANGES_SHIFT 18
-#define MARK_DESCRIBED     (1u << 31) /* its record has changed since it was queued. Only from level 12 on */
-/* With --rw: a close or fsync has failed with the row's conflict (rw_conflict.c). No bit is free, and only rounds need this one. */
-#define MARK_CONFLICT_REPORTED MARK_CLASHES
+#define MARK_DESCRIBED     (1u << 31) /* its record has changed since it was queued */
 
 /* ledger_flags of an inode row */
 enum ledger_flag {
@@ -136,9 +131,7 @@ struct writeback_item {
     struct meta_writeback_row row;
     struct rec_writeback_object at; /* its object */
     struct text path;      /* the key that its path stands for; empty: it has no name, or the path is too long */
-    struct text wanted;    /* path, the new_key of its intent, or a member's key of the cut */
-    uint8_t stage_before;  /* its place in KEYSPACE_MEMBER */
-    bool doubtful_before;  /* the same */
+    struct text wanted;    /* path, or the new_key of its intent */
     bool below_intent;     /* a directory above it has one */
     bool below_exclusive;  /* and that is an exclusive rename */
     bool below_spreading;  /* a directory above it has not queued all its names */
@@ -211,7 +204,7 @@ static inline bool writeback_is_unsaved(const struct writeback_item *t)
 {
     return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
 }
-/* enum writeback_change. Below META_LEVEL_MARKS nothing records what was set. */
+/* enum writeback_change. Version 0.2 did not record what was set. */
 static inline uint8_t writeback_changes(const struct meta_inode *i)
 {
     return i->writeback_flags & MARK_CHANGES ? (uint8_t)((i->writeback_flags & MARK_CHANGE_BITS) >> MARK_CHANGES_SHIFT)
@@ -234,14 +227,10 @@ static inline bool writeback_is_leaving(const struct writeback_item *t)
 {
     return t->row.intent == INTENT_REMOVE || t->row.intent == INTENT_YIELD;
 }
-static inline bool writeback_is_member(const struct meta_inode *i)
-{
-    return i->writeback_flags & MARK_ROUND;
-}
 /* Is the store to get it under a name that it may have lost here? */
 static inline bool writeback_keeps_name(const struct meta_inode *i)
 {
-    return writeback_is_member(i) || i->ledger_flags & LEDGER_HAS_ENTRY;
+    return i->ledger_flags & LEDGER_HAS_ENTRY;
 }
 static inline bool writeback_has_name(const struct meta_inode *i)
 {
@@ -263,7 +252,7 @@ static inline bool writeback_is_draft(const struct run *u, const struct meta_ino
 {
     if (i->nlink || !S_ISREG(i->mode))
         return S_ISREG(i->mode) && i->flags & INODE_STAGED;
-    return !i->trashed_ns && !writeback_is_member(i) && handle_of_unnamed(&u->m->sessions, i->id);
+    return !i->trashed_ns && handle_of_unnamed(&u->m->sessions, i->id);
 }
 /* Does anybody need an upload of its content? */
 static inline bool writeback_content_is_wanted(const struct writeback_item *t)
@@ -276,7 +265,7 @@ static inline bool writeback_content_is_wanted(const struct writeback_item *t)
 /* May the store lack it, or have it in another state or place? */
 static inline bool writeback_is_lacking(const struct meta_inode *i)
 {
-    return i->writeback_due_ns && !(i->writeback_flags & (MARK_SAVED | MARK_PLACED));
+    return i->writeback_due_ns && !(i->writeback_flags & MARK_SAVED);
 }
 static inline bool writeback_key_begins(struct text key, struct text prefix)
 {
@@ -307,9 +296,7 @@ bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i);
 uint64_t writeback_changed_ns(const struct meta_inode *i);
 
 /* --- writeback_keyspaces.c --- */
-bool writeback_has_ledger(const struct run *u, uint32_t attachment);
-bool writeback_gets_ledger(const struct run *u, uint32_t attachment); /* by its mode and the feature level */
-bool writeback_is_ordered(const struct run *u, uint32_t attachment);  /* by a ledger or by rounds */
+bool writeback_has_ledger(const struct run *u, uint32_t attachment); /* it writes back in mode fs */
 /* Where a scan by time begins. Requests that overtake each other still ask for the same rows. */
 static inline uint64_t writeback_scan_start(uint64_t ns)
 {
@@ -389,7 +376,7 @@ struct writeback_backlog {
     uint64_t done_bytes; /* by the steps that run, that of the one inode too */
 };
 int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
-/* Is it a removed file with written blocks that no program and no round can read any more? */
+/* Is it a removed file with written blocks that no program and no upload can read any more? */
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
 /* Add or remove its row in KEYSPACE_STAGED, if it is a staged file that could spill. */
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
@@ -403,11 +390,6 @@ void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_n
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
 /* --- writeback_finalize.c --- */
-/* The mark of unsealed changes. No bit is free, so each mode uses one that only the other mode needs. Older masters ignore it. */
-static inline uint32_t writeback_unfinalized_mark(const struct run *u, const struct meta_inode *i)
-{
-    return is_cached(u, i->attachment) ? MARK_REOPENED : MARK_DOUBTED;
-}
 /* Has it unsealed changes, and no writer that could seal them? */
 bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i);
 /* That, or a write has failed: the store must not get this content. */

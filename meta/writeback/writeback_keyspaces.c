@@ -13,27 +13,12 @@ bool writeback_is_on(const struct run *u, uint32_t attachment)
 
 bool writeback_goes_first(const struct run *u, uint32_t attachment)
 {
-    return writeback_is_on(u, attachment) && is_cached(u, attachment) && u->m->level >= META_LEVEL_INTENTS;
-}
-
-bool writeback_judges(const struct run *u, uint32_t attachment)
-{
-    return writeback_goes_first(u, attachment) && u->m->level >= META_LEVEL_PUBLISH;
-}
-
-bool writeback_is_ordered(const struct run *u, uint32_t attachment)
-{
-    return writeback_is_on(u, attachment) && !is_cached(u, attachment) && u->m->level >= META_LEVEL_ROUNDS;
-}
-
-bool writeback_gets_ledger(const struct run *u, uint32_t attachment)
-{
-    return u->m->level >= META_LEVEL_LEDGER && writeback_is_ordered(u, attachment);
+    return writeback_is_on(u, attachment) && is_cached(u, attachment);
 }
 
 bool writeback_has_ledger(const struct run *u, uint32_t attachment)
 {
-    return writeback_gets_ledger(u, attachment) && writeback_counters(u, attachment).generation;
+    return writeback_is_on(u, attachment) && !is_cached(u, attachment);
 }
 
 /* --- keyspaces ---------------------------------------------------------------------------------------------------------- */

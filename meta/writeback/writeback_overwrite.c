@@ -25,7 +25,6 @@ int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, 
         r = read_links(u, &i, &row);
     if (r == 0 && row.predecessor == inode && (writeback_has_name(&i) || row.successor))
         *ret = (struct writeback_successor){.id = i.id,
-                                            .is_member = writeback_is_member(&i),
                                             .is_open = i.nlink && writeback_has_writers(u, &i),
                                             .inherits_now = writeback_step_inherits(&i, row.step, row.key) &&
                                                             (row.running || u->now_ns < row.fence_until_ns)};
@@ -45,7 +44,7 @@ int writeback_overwrite_read(struct run *u, const struct meta_inode *replaced, c
 {
     struct meta_writeback_row row;
     struct writeback_successor earlier;
-    if (!S_ISREG(replaced->mode) || !writeback_is_ordered(u, replaced->attachment) || !writeback_has_place(u, replaced))
+    if (!S_ISREG(replaced->mode) || !writeback_has_ledger(u, replaced->attachment) || !writeback_has_place(u, replaced))
         return 0;
     int r = read_links(u, draft, &row);
     if (r < 0 || (r = read_links(u, replaced, &row)) < 0 ||

@@ -8,10 +8,8 @@
  *         overwrite it. It makes way for others under a staging key.
  *      2. A step that inherits and a step that may move the original never run at the same time.
  *      3. An inode leaves the chain if it has no original and will write no object before its successor.
- *      4. With rounds, an inode that overwrites the original has it as its spare, and is its own predecessor. If it cannot keep that spare, a new inode
- *         takes it and becomes the first of the chain.
- *      5. With rounds, an inode that returns from the trash leaves the original to its successor in the same way.
- *      6. An inode that owes headers (writeback_record.h) passes them on before it leaves, and before its successor inherits.
+ *      4. In a queue from below feature level 13, an inode can be its own predecessor. The original is then its obsolete object.
+ *      5. An inode that owes headers (writeback_record.h) passes them on before it leaves, and before its successor inherits.
  */
 #pragma once
 
@@ -26,7 +24,7 @@ int writeback_overwrite_check_record(struct run *u, const struct meta_inode *i);
 
 struct writeback_successor {
     uint64_t id; /* 0: nobody is going to inherit */
-    bool is_member, is_open;
+    bool is_open;
     bool inherits_now; /* a worker may be looking at the original */
 };
 int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, struct writeback_successor *ret);
@@ -44,5 +42,5 @@ bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct te
 /* Will the file's later objects inherit from the one that the item's step writes? After a copy to a staging key, the source may count. */
 bool writeback_step_lasts(const struct writeback_item *t);
 
-/* If rule 6 applies, it only passes its headers on, and stays. Without `put`, this only has the rows fetched. */
+/* If rule 5 applies, it only passes its headers on, and stays. Without `put`, this only has the rows fetched. */
 int writeback_leave_chain(struct run *u, uint64_t inode, bool put);

@@ -29,7 +29,7 @@ static int read_any_record(struct run *u, const struct meta_inode *i, struct tex
 
 static bool may_owe(const struct run *u, const struct meta_inode *i)
 {
-    return origin_is_bucket(u, i->attachment) && writeback_is_ordered(u, i->attachment);
+    return origin_is_bucket(u, i->attachment) && writeback_has_ledger(u, i->attachment);
 }
 
 int writeback_record_draft_read(struct run *u, const struct meta_inode *draft)

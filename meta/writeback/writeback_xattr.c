@@ -280,7 +280,7 @@ int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struc
     struct changes c;
     if (!writeback_has_place(u, i))
         return 0;
-    if (value && u->m->level >= META_LEVEL_LEDGER && is_cached(u, i->attachment) && is_missed(name))
+    if (value && is_cached(u, i->attachment) && is_missed(name))
         return -EOPNOTSUPP;
     const bool of_user = name.n > USER.n && memcmp(name.p, USER.p, USER.n) == 0;
     int r = changes_read(u, i, &c);
@@ -366,7 +366,6 @@ struct packing {
     struct buf *list, names;
     uint32_t count, left_out;
     bool sets_all, removes;
-    bool knows_names; /* the worker does. One of 0.3 sets all that it gets, and can only remove all others. */
 };
 
 static void packing_fini(struct packing *p)
@@ -390,7 +389,7 @@ static int pack_changed(struct packing *p, const struct xattrs *all, struct text
         struct rec_writeback_xattr *x = xattrs_find(all, name);
         if (!name.n || (x && !x->value.p))
             continue;
-        int r = x ? pack(p, x, CHANGED_BYTES) : xattrs_reach(all, name) && p->knows_names;
+        int r = x ? pack(p, x, CHANGED_BYTES) : xattrs_reach(all, name);
         p->left_out += r == 0;
         p->removes |= !x && r > 0;
         if (r < 0 || (r > 0 && (r = add_name(&p->names, name)) < 0))
@@ -432,7 +431,7 @@ static bool builds_on_previous(const struct writeback_item *t, const struct rec_
 
 int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
 {
-    struct packing p cleanup(packing_fini) = {.list = list, .knows_names = t->u->q->message.writeback_take.early};
+    struct packing p cleanup(packing_fini) = {.list = list};
     struct xattrs all cleanup(xattrs_fini) = {0};
     struct changes c;
     struct meta_inode i = t->inode;
@@ -445,15 +444,10 @@ int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeba
     const bool is_outdated = c.digest && !all.has_more && c.digest != xattrs_digest(&all);
     p.sets_all = is_put || is_outdated || xattr_changes_have(c.names, ANY_NAME) || !builds_on_previous(t, task, &c);
     p.left_out = removes && !is_put && (is_outdated || !c.counts); /* an older master has not said which */
-    r = pack_changed(&p, &all, c.names);
-    /* A worker of 0.2 inherits nothing from the previous object. */
-    if (r == 0 && (p.knows_names || p.sets_all || !c.counts || t->u->m->level < META_LEVEL_MARKS))
-        r = pack_others(&p, &all);
-    if (!p.knows_names)
-        task->changed &= (uint8_t)~WRITEBACK_REMOVED_XATTR;
-    else if (p.removes) /* no mark says so below META_LEVEL_MARKS, or if it was inherited */
+    r = pack_changed(&p, &all, c.names) ?: pack_others(&p, &all);
+    if (p.removes) /* no mark says so if 0.2 has queued the change, or if it was inherited */
         task->changed |= WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR;
-    if (r == 0 && p.knows_names && (i.xattr_count || removes))
+    if (r == 0 && (i.xattr_count || removes))
         r = pack_names(&p, is_put);
     task->xattrs = wire_list_of(list, p.count);
     return r < 0 ? r : (int)p.left_out;

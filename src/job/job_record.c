@@ -80,7 +80,7 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
     return 0;
 }
 
-/* The parameters borrow from *body afterwards. An older master stores them as they are. */
+/* The parameters borrow from *body afterwards. */
 static int encrypt_params(struct curvine *cv, struct wire_list *params, struct buf *body)
 {
     struct msg_seal_params_response a;
@@ -91,7 +91,7 @@ static int encrypt_params(struct curvine *cv, struct wire_list *params, struct b
     r = r ? r : msg_seal_params_response_decode(body->p, body->n, &a);
     if (r == 0)
         *params = a.params;
-    return r == -CV_UNKNOWN_MESSAGE ? 0 : r;
+    return r;
 }
 
 static int put_spec(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec)

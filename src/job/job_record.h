@@ -21,7 +21,7 @@ int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret);
 /* Store the next version of the job, and a page unless content is empty. Errors: -CV_CONFLICT somebody else changed it. */
 int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struct text content);
 
-/* Store a new job; sets its id. Errors: -CV_LEVEL_TOO_LOW, -CV_UNKNOWN_MESSAGE the cluster keeps no jobs; -CV_TABLE_FULL;
+/* Store a new job; sets its id. Errors: -CV_TABLE_FULL;
  * -E2BIG the spec; -EPERM. */
 int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec);
 

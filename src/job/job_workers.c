@@ -181,7 +181,7 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
     struct msg_cache_look_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_cache_look, &(struct msg_cache_look){.pins = pins}, &a};
     int r = job_workers_call_all(p, &c, add_cache_state, &sum);
-    if (r < 0 && r != -CV_UNKNOWN_MESSAGE) /* an older worker: the map is all we know */
+    if (r < 0)
         return r;
     pthread_mutex_lock(&p->mutex);
     for (unsigned i = 0; i < p->map.count; i++) {

@@ -617,7 +617,7 @@ static void attempt_failed(struct rpc_client *c, int error)
     c->state = CLIENT_IDLE;
     if (!c->closing)
         report(c, error, NULL);
-    bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || auth_is_refusal(error);
+    bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || rpc_hello_is_refusal(error);
     fail_all(c, &c->waiting, refused ? error : -CV_UNREACHABLE);
     fail_all(c, &c->sent, -CV_CLOSED);
     free_when_quiet(c); /* last: what is called above may have made calls, which fail by jobs of their own */
@@ -632,7 +632,7 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
         c->state = CLIENT_PAUSING;
         return loop_timer_start(c->loop, &c->timer, 0);
     }
-    if (c->state == CLIENT_GREETING && auth_is_refusal(reason) && !c->reason[0])
+    if (c->state == CLIENT_GREETING && rpc_hello_is_refusal(reason) && !c->reason[0])
         snprintf(c->reason, sizeof(c->reason), "%s", cv_error_text(reason));
     for (uint32_t i = 0; i < c->place_count; i++)
         if (c->places[i].call || c->places[i].late || c->places[i].slot)

@@ -2,11 +2,40 @@
 #include "rpc/rpc_hello.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <unistd.h>
 
+#include "auth/auth_rights.h"
 #include "auth/auth_ring.h"
 #include "base/cleanup.h"
+#include "base/clock.h"
 #include "base/error.h"
+
+#define OLDEST_MINOR 5 /* of version 0 */
+
+static _Atomic uint64_t old_daemon_ns; /* any thread, atomic */
+
+/* Masters and workers of all releases name themselves like "cv-worker 0.4.0". A client of any age is welcome. */
+static int check_daemon_version(uint8_t role, struct text program)
+{
+    char name[64];
+    snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(program));
+    const char *version = strstr(name, " 0.");
+    if ((role != RPC_MASTER && role != RPC_WORKER) || !version || strtoul(version + 3, NULL, 10) >= OLDEST_MINOR)
+        return 0;
+    old_daemon_ns = clock_ns();
+    return -CV_DAEMON_TOO_OLD;
+}
+
+bool rpc_hello_is_refusal(int error)
+{
+    return auth_is_refusal(error) || error == -CV_DAEMON_TOO_OLD;
+}
+
+uint64_t rpc_hello_old_daemon_ns(void)
+{
+    return old_daemon_ns;
+}
 
 static bool cluster_known(const uint8_t *cluster)
 {
@@ -48,7 +77,10 @@ int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, 
         response->reason = TEXT("the cluster was restored since: restart to join its new incarnation");
         return -CV_WRONG_INCARNATION;
     }
-    return 0;
+    const int r = check_daemon_version(hello->role, hello->program);
+    if (r < 0)
+        response->reason = text_of(cv_error_text(r));
+    return r;
 }
 
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response)
@@ -59,7 +91,7 @@ int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_respons
         return -CV_WRONG_CLUSTER;
     if (self->incarnation && response->incarnation && self->incarnation != response->incarnation)
         return -CV_WRONG_INCARNATION;
-    return 0;
+    return check_daemon_version(response->role, response->program);
 }
 
 struct auth_ring *rpc_self_ring(const struct rpc_self *self)

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "wire/message.h"
@@ -28,11 +29,17 @@ struct rpc_self {
 };
 
 /* Does what a client said fit? Returns 0 with the version to speak in answer->version, or the code to refuse with, and
- * answer->reason (static text). -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT. */
+ * answer->reason (static text). -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT, -CV_DAEMON_TOO_OLD. */
 int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_response *response);
 
 /* The client's view of a response. Errors as above. */
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response);
+
+/* Will the peer refuse us, or we the peer, until somebody changes a key or a version? */
+bool rpc_hello_is_refusal(int error);
+
+/* When this process last refused a daemon with -CV_DAEMON_TOO_OLD, by clock_ns(); 0: never. Any thread. */
+uint64_t rpc_hello_old_daemon_ns(void);
 
 void rpc_hello_fill(const struct rpc_self *self, struct msg_hello *ret);
 

@@ -75,7 +75,7 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
         .type = MSG_hello_response,
         .flags = FRAME_RESPONSE,
         .request_id = f->header.request_id,
-        .aux = (uint32_t)-r,
+        .aux = r == -CV_DAEMON_TOO_OLD ? EPROTONOSUPPORT : (uint32_t)-r, /* that daemon does not know our code */
         .incarnation = s->options.self.incarnation,
     };
     rpc_conn_send(p->conn, &header, msg_hello_response_desc(), &response);

@@ -10,7 +10,6 @@
 
 #include "base/text.h"
 
-#define ID_MAP_LEVEL  9      /* META_LEVEL_ID_MAPS */
 #define ID_RANGES_MAX 340    /* of each kind, as in Linux */
 #define ID_UNKNOWN    65534u /* what a client sees of an id that its map lacks */
 

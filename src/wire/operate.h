@@ -17,9 +17,6 @@
 #include "base/bytes.h"
 #include "base/text.h"
 
-#define OPERATE_LEVEL 12 /* the feature level that they need */
-#define DRILL_LEVEL   13 /* BACKUP_DRILL_KEY */
-
 #define MAINTENANCE_KEY  "maintenance"
 #define BACKUP_PLAN_KEY  "plan"
 #define BACKUP_MADE_KEY  "made"

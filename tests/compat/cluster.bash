@@ -67,3 +67,13 @@ has_silent_sessions() { # COUNT
     "$CV_TOOLS/cv-rows" "$(dirname "$(find copy -name CURRENT)")" $CLUSTER >rows.txt &&
         [ "$(grep -c '^session .* silent 1' rows.txt)" = "$1" ]
 }
+
+level() { c cluster status --json | jq -ne input.feature_level; }
+
+# The ledgers have taken over the old queues. Only renamed directories may still wait for a worker: converting 1.
+is_migrated() {
+    rm -rf copy
+    [ "$(level)" -ge 13 ] && c backup "$PWD/copy" &&
+        "$CV_TOOLS/cv-rows" "$(dirname "$(find copy -name CURRENT)")" $CLUSTER >rows.txt &&
+        ! grep -E ' converting ([2-9]|1[0-9])' rows.txt
+}

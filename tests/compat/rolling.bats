@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A cluster of the last release is upgraded host by host, with the commands of docs/operating/upgrading.md. It goes back to that release,
+# A cluster of RELEASE, by default the last one, is upgraded host by host, with the commands of docs/operating/upgrading.md. It goes back to that release,
 # is upgraded again, and gets the new feature level. All the while, programs keep files open and compare every byte, and may see no error.
 # A job rotates checkpoints through the mount that is upgraded last, and the bucket must always have a whole one.
 # run-bats: 200 s, once
@@ -136,6 +136,9 @@ roll() { # PROGRAMS HOST...
 
 level() { c upgrade status --json | jq -ne input.feature_level; }
 
+# 0.6 has today's level already.
+is_not_finished() { [ "$old_level" = "$TOP_LEVEL" ] || run -1 c upgrade finish; }
+
 lead() { # HOST
     c raft transfer "$(c raft status --json | jq -re --arg address "127.0.0.$1:$journal_port" '.members[] | select(.address == $address).node')" >/dev/null
     loads_go_on
@@ -261,11 +264,11 @@ todays_workers_log_no_damage() {
 
     roll "$CV_BIN" 1
     lead 1 # old followers apply what a new leader writes
-    run -1 c upgrade finish
+    is_not_finished
     roll "$CV_BIN" 2
     lead 3 # and the other way round
     roll "$CV_BIN" 3
-    run -1 c upgrade finish # a worker is left
+    is_not_finished # a worker is left
     roll "$CV_BIN" 4
     [ "$(level)" = "$old_level" ]
     until_ok 60 c health # Ansible goes on only then

@@ -40,7 +40,6 @@ struct worker_core {
     _Atomic uint32_t works;       /* requests on disk threads now; any thread */
     _Atomic uint32_t registered;  /* 1: known to the master that leads; any thread */
     _Atomic uint32_t incarnation; /* of the master last registered with; 0: none yet; any thread */
-    _Atomic bool bundles;         /* the master allows them; any thread */
     /* The cluster's time at the last heartbeat; 0: the leader does not say. The same, less what is in doubt; since when. Any thread */
     _Atomic uint64_t date_ns, sure_date_ns, doubt_age_ns;
     _Atomic bool expires; /* this worker deletes expired files; any thread */

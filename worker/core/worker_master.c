@@ -272,9 +272,6 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     m->heartbeat_ms = a.heartbeat_ms ? a.heartbeat_ms : BEAT_DEFAULT_MS;
     m->dropped = 0; /* its own numbers */
     m->lot++;
-    m->o.core->bundles = a.bundles;
-    if (a.volumes)
-        worker_volumes_allow_all(m->o.core->volumes);
     m->o.core->registered = 1;
     m->o.core->incarnation = a.incarnation;
     WORKER_COUNT(m->o.metrics, registrations, 1);
@@ -400,14 +397,11 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
         return;
     }
     WORKER_COUNT(m->o.metrics, heartbeats, 1);
-    m->o.core->bundles = a.bundles;
     m->o.core->sure_date_ns = a.time.wall_ns - min(a.time.wall_ns, a.time.doubt_ns);
     m->o.core->doubt_age_ns = a.time.doubt_age_ns;
     m->o.core->date_ns = a.time.wall_ns;
     m->o.core->expires = a.expires;
     m->o.core->forgets = a.forgets;
-    if (a.volumes)
-        worker_volumes_allow_all(m->o.core->volumes);
     if (a.register_again) {
         m->state = SEEKING;
         seek(m);

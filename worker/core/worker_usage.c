@@ -27,7 +27,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
 {
     struct worker_usage *u = container_of(call, struct worker_usage, call);
     u->sending = false;
-    if (result == 0 || result == -CV_UNKNOWN_MESSAGE)
+    if (result == 0)
         u->stores.n = u->directories.n = u->count = u->directory_count = 0;
 }
 

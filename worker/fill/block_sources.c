@@ -186,7 +186,7 @@ static void on_owner_response(struct peer_call *call, int result, const struct r
     s->open = s->count = 0;
     if (result == 0)
         result = msg_block_feed_response_decode(f->body, f->header.body_len, &a);
-    if (result < 0 && result != -CV_UNKNOWN_MESSAGE) { /* an older owner feeds everybody itself */
+    if (result < 0) {
         give_up_owner(s, owner.worker);
         query_sources(s);
     } else {

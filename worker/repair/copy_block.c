@@ -21,7 +21,6 @@ struct part {
     uint64_t worker;
     struct rec_block block; /* as our requests name it */
     bool ok, missing;
-    bool blind; /* an earlier release, which has no sums */
     bool written;
     uint64_t boot; /* at the first write: the sync fails if its host has restarted since */
     struct rec_lineage lineage;
@@ -62,14 +61,13 @@ static void request_sums(struct copy *c, struct part *p)
 {
     struct msg_block_sums_response a = {0};
     int r = call_peer(c, p, MSG_block_sums, &(struct msg_block_sums){p->block, p == c->target}, NULL, 0);
-    p->blind = r == -CV_UNKNOWN_MESSAGE;
     if (r == 0)
         r = msg_block_sums_response_decode(c->response.p, c->response.n, &a);
     if (r == 0 && !a.missing && a.sums.n != 8 * c->chunks)
         r = -CV_BAD_MESSAGE;
     p->lineage = a.lineage;
-    p->missing = a.missing || (p->blind && p == c->target);
-    if ((r < 0 && !p->blind) || (p->missing && p != c->target))
+    p->missing = a.missing;
+    if (r < 0 || (p->missing && p != c->target))
         fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED);
     if (r == 0 && !p->missing && p == c->target) /* as in change() */
         p->block.min_epoch = p->block.version;
@@ -95,7 +93,7 @@ static int send_lineage(struct copy *c, struct part *p)
         return 0;
     p->lineage = c->lineage;
     int r = call_peer(c, p, MSG_block_lineage, &(struct msg_block_lineage){p->block, c->lineage}, NULL, 0);
-    return r < 0 && r != -CV_UNKNOWN_MESSAGE ? fail(c, p, r) : 0;
+    return r < 0 ? fail(c, p, r) : 0;
 }
 
 static struct part *source_of(struct copy *c, uint32_t chunk)
@@ -110,8 +108,7 @@ static struct part *source_of(struct copy *c, uint32_t chunk)
 /* A stale replica may have missed a truncation, so a chunk that it leaves to the bucket need not be content. */
 static bool differs(const struct copy *c, const struct part *p, const struct part *source, uint32_t chunk)
 {
-    return p != source && (p->blind || source->blind || p->sums[chunk] != source->sums[chunk] ||
-                           (p == c->target && p->sums[chunk] == SUM_BASE));
+    return p != source && (p->sums[chunk] != source->sums[chunk] || (p == c->target && p->sums[chunk] == SUM_BASE));
 }
 
 /* ---- moving bytes ------------------------------------------------------------------------------------------------------- */
@@ -185,34 +182,26 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
 
 /* ---- a new replica ------------------------------------------------------------------------------------------------------- */
 
-static bool is_zeros(const struct buf *b)
-{
-    return b->p[0] == 0 && memcmp(b->p, b->p + 1, b->n - 1) == 0;
-}
-
-static int copy_data(struct copy *c, uint32_t at, uint32_t end, bool gap)
+static int copy_data(struct copy *c, uint32_t at, uint32_t end)
 {
     int r = 0;
     for (uint32_t n; r == 0 && at < end; at += n) {
         n = min(end - at, CHUNK_BYTES - at % CHUNK_BYTES);
         r = read_piece(c, at, n);
-        if (r == 0 && (!gap || !is_zeros(&c->data)))
+        if (r == 0)
             r = write_piece(c, c->target, at);
     }
     return r;
 }
 
-/* In a block without holes, what is not data was reserved by fallocate(2). A data file that was truncated looks like a
- * hole, so the gap is read unless sums have shown that. The last byte gives the copy its length. */
+/* In a block without holes, what is not data was reserved by fallocate(2). The last byte gives the copy its length. */
 static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint32_t end)
 {
     assert(at < end && source != c->target);
     const struct msg_block_space space = {
         .block = c->target->block, .offset = at, .length = end - at, .how = BLOCK_ALLOCATE};
     int r = c->plan->holes ? 0 : change(c, c->target, MSG_block_space, &space, NULL, 0, end);
-    if (r == 0 && source->blind)
-        r = copy_data(c, at, end, true);
-    return r == 0 && end == c->plan->block.valid_length ? copy_data(c, end - 1, end, false) : r;
+    return r == 0 && end == c->plan->block.valid_length ? copy_data(c, end - 1, end) : r;
 }
 
 /* Find the next range of data, [data, hole), at or after an offset. A small block is not worth the request. */
@@ -245,7 +234,7 @@ static void copy_whole(struct copy *c)
         if (r == 0 && next.data > at)
             r = copy_gap(c, source, at, next.data);
         if (r == 0)
-            r = copy_data(c, next.data, next.hole, false);
+            r = copy_data(c, next.data, next.hole);
     }
     assert(r != 0 || c->target->block.valid_length == c->plan->block.valid_length);
     c->target->ok = r == 0;

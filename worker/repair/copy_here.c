@@ -10,8 +10,7 @@ static bool write_whole(struct worker_core *c, const struct msg_block_write *m, 
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     struct block_whole whole = {worker_block_grant(&m->block), data, n};
-    if (!m->whole || n > BLOCK_PACKED_MAX || !c->bundles ||
-        worker_route_take(c->volumes, &m->block, ROUTE_WRITE, true, &route) < 0)
+    if (!m->whole || n > BLOCK_PACKED_MAX || worker_route_take(c->volumes, &m->block, ROUTE_WRITE, true, &route) < 0)
         return false;
     block_write_wholes(worker_route_store(route), &whole, 1);
     if (whole.result < 0)

@@ -26,7 +26,7 @@ static int report(struct worker_audit *a, enum replica_cause cause, const struct
     const struct msg_replica_report m = {a->core->worker, cause, wire_list_of(&list, count)};
     if (r == 0 && count)
         r = copy_thread_call(&a->thread, MSG_replica_report, &m, NULL);
-    return r == -CV_LEVEL_TOO_LOW || r == -CV_UNKNOWN_MESSAGE ? 0 : r;
+    return r;
 }
 
 /* ---- power cuts and damage ------------------------------------------------------------------------------------------------ */
@@ -99,9 +99,9 @@ static int audit_page(struct worker_audit *a)
     uint32_t n = 0;
     int r = copy_thread_call(&a->thread, MSG_replica_list,
                              &(struct msg_replica_list){a->core->worker, a->at.inode, a->at.index}, &response);
-    a->running = r != -CV_LEVEL_TOO_LOW && r != -CV_UNKNOWN_MESSAGE;
+    a->running = true;
     if (r < 0 || (r = msg_replica_list_response_decode(response.p, response.n, &page)) < 0)
-        return a->running ? r : 0;
+        return r;
     rec_for_each (block, b, &page.blocks) {
         const bool awaited = worker_volumes_await_disk(a->core->volumes); /* the disk may return during the check */
         if (r < 0 || (r = is_missing(a, &b)) <= 0)

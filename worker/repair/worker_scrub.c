@@ -132,8 +132,7 @@ static bool follow_order(struct worker_scrub *s)
 {
     uint64_t interval_ns = s->core->options->scrub_interval_ms * NS_PER_MS;
     pthread_mutex_lock(&s->lock);
-    bool stoppable = worker_volumes_all_allowed(s->core->volumes); /* below that feature level no pause can be stored */
-    bool may = stoppable && s->ordered && !s->order.paused, requested = s->order.requested_ns > s->state.requested_ns;
+    bool may = s->ordered && !s->order.paused, requested = s->order.requested_ns > s->state.requested_ns;
     bool begins =
         may && (requested || (!s->state.running && interval_ns && clock_wall_ns() > s->since_ns + interval_ns));
     if (begins) {

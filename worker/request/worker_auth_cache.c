@@ -321,11 +321,6 @@ static void free_when_quiet(struct worker_auth_cache *g)
 
 static int decode_response(const struct worker_auth_cache *g, struct question *q)
 {
-    if (q->result == -CV_UNKNOWN_MESSAGE && auth_is_plain_user(&g->who)) { /* an older leader has no such rules */
-        q->response = (struct msg_capability_response){
-            .role = AUTH_READ_WRITE, .name = TEXT(""), .every_file = true, .owns_job = true, .valid_ms = GRACE_MS};
-        return 0;
-    }
     int r = q->result ? q->result : msg_capability_response_decode(q->body.p, q->body.n, &q->response);
     return r == 0 && q->response.rights.n != q->bytes / ID_BYTES ? -CV_BAD_MESSAGE : r;
 }

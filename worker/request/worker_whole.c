@@ -113,10 +113,6 @@ void worker_whole_begin(struct worker_request *q)
     }
     if (r == 0)
         r = worker_open_allowed(q);
-    /* An older worker would not know that the export lasts until the boot, and would punch the file. That comes with
-     * the same feature level as volumes. */
-    if (r == 0 && !worker_volumes_all_allowed(q->net->core->volumes))
-        r = -CV_LEVEL_TOO_LOW;
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
     worker_request_work(q, whole_work, respond);

@@ -252,7 +252,7 @@ void worker_write_begin(struct worker_request *q)
         r = -EINVAL;
     if (r < 0)
         return end(q, r);
-    if (!m.whole || m.expires || q->offset || q->length > BLOCK_PACKED_MAX || !q->net->core->bundles || is_fenced(q))
+    if (!m.whole || m.expires || q->offset || q->length > BLOCK_PACKED_MAX || is_fenced(q))
         worker_change(q, write_work, written);
     else if (crc32c(0, q->data, q->length) != q->crc)
         end(q, -CV_BAD_CHECKSUM);

@@ -152,7 +152,6 @@ struct worker_volumes {
     _Atomic uint32_t tiers;        /* in service */
     _Atomic uint32_t generation;   /* rises when the set changes: remembered routes are void */
     _Atomic uint32_t failures;     /* since the start */
-    _Atomic bool all_allowed;      /* worker_volumes_allow_all() */
     _Atomic bool had_disk;         /* some volume is or was a disk */
     _Atomic bool has_shares;       /* some policy has a cache share */
     _Atomic uint32_t probe_ms;     /* between two probes of a volume */
@@ -187,7 +186,6 @@ struct worker_volumes {
     uint32_t next_id, saved_failures, seen_generation;
     uint64_t sequence, next_boot; /* of the inventory */
     bool has_inventory;
-    _Atomic bool saved_allowed; /* tests wait for it */
 };
 
 #define volume_for_each(vol, v) for (struct volume *vol = (v)->volumes; vol < (v)->volumes + (v)->count; vol++)

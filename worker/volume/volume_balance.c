@@ -155,7 +155,7 @@ static void consider_down(struct batch *batch, const struct seen *seen)
 static bool demote(struct volume *vol, uint64_t space, bool pressed)
 {
     struct batch batch = {.from = vol};
-    struct page page = {.written_too = vol->all->all_allowed && is_full_of_written(vol)};
+    struct page page = {.written_too = is_full_of_written(vol)};
     pthread_mutex_lock(&vol->down_lock);
     const uint64_t bytes =
         (uint64_t)min(max((int64_t)space - volume_below(vol, VOLUME_LOW_LEVEL), (int64_t)0), (int64_t)STEP_BYTES);
@@ -293,15 +293,13 @@ static void consider_out(struct batch *batch, const struct seen *seen)
         return add(batch, b->inode, b->index, use.bytes, to, must);
     volume_unholdp(&to);
     if (must)
-        batch->error = b->dirty && !vol->all->all_allowed ? -CV_LEVEL_TOO_LOW : -CV_NO_SPACE;
+        batch->error = -CV_NO_SPACE;
 }
 
 /* A volume that has failed meanwhile keeps the reason of its failure. */
 static void say_why_it_stays(struct volume *vol)
 {
-    const char *why = vol->leave_error == -CV_NO_SPACE ? "the others have no room for its written or pinned data"
-                      : vol->leave_error == -CV_LEVEL_TOO_LOW
-                          ? "written data moves from feature level 7 on (cv upgrade status)"
+    const char *why = vol->leave_error == -CV_NO_SPACE       ? "the others have no room for its written or pinned data"
                       : vol->leave_error == -CV_DATA_DAMAGED ? "it has damaged files (cv fsck names them)"
                                                              : cv_error_text(vol->leave_error);
     pthread_mutex_lock(&vol->all->lock);

@@ -20,7 +20,7 @@ struct volume_inventory_head {
     uint64_t boot;       /* the boot that writers get after the next start, if no volume's boot has changed */
     uint32_t next_id;    /* of a directory */
     uint32_t home;       /* id of the volume with the worker's own files */
-    uint8_t all_allowed; /* written data may lie in any of them */
+    uint8_t all_allowed; /* 1: written data may lie in any of them. Only 0.6 and earlier read it */
     uint8_t had_disk;    /* so memory takes no written data, even when it is all that is left */
     uint8_t zero[6];
 } __attribute__((packed));

@@ -107,7 +107,6 @@ int volume_inventory_load(struct worker_volumes *v, const struct worker_dir *dir
     v->sequence = head.sequence;
     v->next_boot = head.boot;
     v->next_id = head.next_id;
-    v->all_allowed = v->saved_allowed = head.all_allowed;
     v->had_disk = head.had_disk;
     *ret_home = head.home;
     r = enter_volumes(v, &newest, head.count);
@@ -125,7 +124,7 @@ static int encode(struct worker_volumes *v, struct buf *out)
         .boot = v->next_boot,
         .next_id = v->next_id,
         .home = v->home ? v->home->id : 0,
-        .all_allowed = v->saved_allowed,
+        .all_allowed = true,
         .had_disk = v->had_disk,
     };
     uint8_t crc[4];
@@ -217,7 +216,6 @@ int volume_inventory_save(struct worker_volumes *v, const struct volume *probe)
     if (failures != v->saved_failures) /* the next process does not know which inodes have lost writes */
         v->next_boot = random_u64() | 1;
     v->saved_failures = failures;
-    v->saved_allowed = v->all_allowed;
     if (!v->has_inventory)
         return 0;
     v->sequence = max(v->sequence + 1, clock_wall_ns()); /* also above that of a volume that is away */

@@ -575,8 +575,6 @@ void volume_members_tend(struct worker_volumes *v)
     (void)open_due(v);
     if (v->seen_generation != v->generation)
         settle(v);
-    else if (v->saved_allowed != v->all_allowed)
-        (void)volume_inventory_save(v, NULL);
 }
 
 static int find_written(struct volume *vol, void *arg)

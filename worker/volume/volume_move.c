@@ -92,8 +92,6 @@ static int copy(struct volume *from, struct step *s)
     if (r < 0)
         return r;
     s->written = block_copy_is_written(&s->plan);
-    if (s->written && !from->all->all_allowed)
-        return -CV_LEVEL_TOO_LOW;
     if (block_interrupted_has(from->store, m->inode)) /* its writing row does not move along */
         return -CV_BUSY;
     r = check_not_exported(from, s) ?: clear_target(s);
@@ -271,9 +269,7 @@ int worker_volumes_spill(struct worker_volumes *v, const struct rec_block *b, ui
     volume_move(from, &move, 1);
     if (move.result == -CV_NO_SPACE)
         to->full_until_ns = clock_ns() + FULL_NS;
-    return move.result == -CV_DATA_DAMAGED || move.result == -CV_LEVEL_TOO_LOW ? -CV_NO_SPACE
-           : move.result < 0                                                   ? -CV_BUSY
-                                                                               : 0;
+    return move.result == -CV_DATA_DAMAGED ? -CV_NO_SPACE : move.result < 0 ? -CV_BUSY : 0;
 }
 
 int worker_volumes_bring(struct worker_volumes *v, const struct rec_block *b, unsigned tiers)

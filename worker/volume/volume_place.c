@@ -50,14 +50,6 @@ bool volume_misplaces(const struct volume *vol, uint32_t attachment)
            !writes_in_memory(&p);
 }
 
-static bool has_first(const struct worker_volumes *v)
-{
-    for (uint32_t i = 0; i < v->count; i++)
-        if (v->volumes[i].state != VOLUME_UNUSED && !v->volumes[i].closing && v->volumes[i].id == VOLUME_FIRST_ID)
-            return true;
-    return false;
-}
-
 static bool has_serving(const struct worker_volumes *v)
 {
     for (uint32_t i = 0; i < v->count; i++)
@@ -71,8 +63,6 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
     const struct worker_volumes *v = vol->all;
     if (vol->closing)
         return false;
-    if (!v->all_allowed && has_first(v)) /* a worker of an earlier release would search only there */
-        return vol->id == VOLUME_FIRST_ID;
     if (vol->state != VOLUME_SERVING && has_serving(v))
         return false;
     return vol->tier != TIER_MEM || !v->had_disk || writes_in_memory(p);

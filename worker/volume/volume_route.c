@@ -388,7 +388,7 @@ bool worker_route_failed(const struct worker_route *r)
 
 bool worker_route_may_move(const struct worker_route *r)
 {
-    return !r->route->all->lone && r->route->all->all_allowed;
+    return !r->route->all->lone;
 }
 
 uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes)

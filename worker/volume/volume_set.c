@@ -305,13 +305,3 @@ bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment)
         v->o.unknown(v->o.arg);
     return awaited;
 }
-
-void worker_volumes_allow_all(struct worker_volumes *v)
-{
-    v->all_allowed = true;
-}
-
-bool worker_volumes_all_allowed(const struct worker_volumes *v)
-{
-    return v->all_allowed;
-}

@@ -241,7 +241,7 @@ void worker_volumes_stop(struct worker_volumes *v)
     wake(v);
     pthread_mutex_unlock(&v->lock);
     pthread_join(v->thread, NULL);
-    if (v->failures != v->saved_failures || v->all_allowed != v->saved_allowed)
+    if (v->failures != v->saved_failures)
         (void)volume_inventory_save(v, NULL);
     volume_queues_stop(v);
     volume_for_each (vol, v)

@@ -49,10 +49,6 @@ void worker_volumes_stop(struct worker_volumes *v);
  * this returns. Logs. BLOCKING. Errors: as worker_volumes_open(); then nothing changes. */
 int worker_volumes_set_dirs(struct worker_volumes *v, const struct option_list *dirs, const char *origin);
 
-/* The feature level lets written data lie in any volume, not only in the first. */
-void worker_volumes_allow_all(struct worker_volumes *v);
-bool worker_volumes_all_allowed(const struct worker_volumes *v);
-
 struct volume_policy {
     uint32_t attachment;
     bool scratch;

@@ -189,11 +189,6 @@ static struct ufs_attributes attributes_of(struct task *t)
         } else if (a.xattr_count < w->xattrs.count) {
             t->xattrs[a.xattr_count++] = (struct ufs_xattr){x.name, x.value};
         }
-    if (w->changed & WRITEBACK_REMOVED_XATTR && !a.removes_xattrs)
-        log_warn(0,
-                 "write back inode %llu: a removed extended attribute stays in the store, since a master of 0.3 does "
-                 "not name it",
-                 (unsigned long long)w->inode);
     return a;
 }
 

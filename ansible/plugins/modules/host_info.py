@@ -17,6 +17,8 @@ RETURN = '''
 packages: {description: 'What is installed, of client, gateway, journal, master and worker.', type: list, returned: success}
 clusters: {description: The cluster id of each service that has data., type: dict, returned: success}
 has_cluster_key: {description: Whether the host has the file., type: bool, returned: success}
+has_old_packages: {description: 'Whether a journal, master or worker before 0.5 is installed.', type: bool, returned: success}
+runs_old_daemons: {description: Whether one runs., type: bool, returned: success}
 intent: {description: What an interrupted run left for the journal to do., type: dict, returned: success}
 '''
 
@@ -24,9 +26,13 @@ intent: {description: What an interrupted run left for the journal to do., type:
 def look(host: Host) -> dict:
     programs = {'client': 'cv', 'gateway': 'cv-gateway', **{service: f'cv-{service}' for service in SERVICES}}
     clusters = {service: host.cluster_of(service) for service in SERVICES}
+    installed = [service for service in SERVICES if host.installed(f'cv-{service}')]
+    pids = [host.unit(service)[0] for service in installed]
     return {
         'packages': [name for name, program in programs.items() if host.installed(program)],
         'clusters': {service: cluster for service, cluster in clusters.items() if cluster},
+        'has_old_packages': any(host.is_too_old(f'cv-{service}') for service in installed),
+        'runs_old_daemons': any(host.is_too_old(f'/proc/{pid}/exe') for pid in pids if pid),
         'intent': host.intent(),
         'has_cluster_key': os.path.exists(CLUSTER_KEY),
     }

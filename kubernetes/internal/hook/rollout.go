@@ -77,7 +77,7 @@ func (r *Release) makeKey(ctx context.Context, dir string) error {
 }
 
 // BeforeRollout checks the configuration, sees to the key, and refuses to restart a master while another one is not well.
-// It also refuses values that would leave written data behind.
+// It also refuses daemons that are too old, and values that would leave written data behind.
 func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 	dir, err := r.configure(client)
 	if err != nil {
@@ -99,6 +99,11 @@ func (r *Release) BeforeRollout(ctx context.Context, client *api.Client) error {
 	}
 	if err != nil {
 		return err
+	}
+	if !recovers && (s != nil || r.Masters == 0) {
+		if err := checkVersions(ctx); err != nil {
+			return err
+		}
 	}
 	if err := r.checkWrittenData(ctx); err != nil {
 		return err

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The planner of mode fs from feature level 13 on. docs/internals/ledger.md explains it, and says where to find its rules, which comments here name: S4, K3, W5, G1.
+ * The planner of mode fs. docs/internals/ledger.md explains it, and says where to find its rules, which comments here name: S4, K3, W5, G1.
  *
  * These functions answer the messages of write-back for an attachment with a ledger. Inside: ledger_rows.h.
  */
@@ -8,8 +8,10 @@
 
 #include "meta/writeback/writeback_item.h"
 
-/* An attachment that was made below level 13 gets its ledger. */
+/* Give an empty ledger to an attachment that was made below feature level 13. */
 int ledger_begin_conversion(struct run *u, uint32_t attachment);
+/* Move a page of its old queue into the ledger. This sends no request, so write-back may be paused. */
+int ledger_continue_conversion(struct run *u, uint32_t attachment);
 
 int ledger_take(struct run *u);
 int ledger_report(struct run *u);

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Takes over the queue of an attachment that was made below level 13, in any state of a round. Each queued inode and each holder of a claim
- * enters the inbox, and ledger_item() takes over its keys. Then the rows of rounds go. All entries are open, and no request begins before
- * the end.
+ * Converts the queue of an attachment that was made below feature level 13, in any state that the old planner has left. Each queued inode
+ * and each holder of a claim enters the inbox, and ledger_item() takes over its keys. Then the old planner's rows are deleted. All entries
+ * are open, and no request begins before the end.
+ *
+ * The leader converts by itself (op/meta_op_level.c). Only the expansion of renamed directories waits for a worker's poll, because it
+ * may have to list the store.
  */
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
@@ -100,4 +103,17 @@ int ledger_convert(struct ledger *l)
     l->counters.convert_from = 0;
     l->counters.settled_ns = l->u->now_ns;
     return ledger_commit(l);
+}
+
+int ledger_continue_conversion(struct run *u, uint32_t attachment)
+{
+    struct ledger *l cleanup(ledger_free_p) = ledger_new(u, attachment);
+    if (!l || l->error)
+        return l ? l->error : -ENOMEM;
+    const int recorded = ledger_record(l);
+    ledger_begin(l);
+    const int converted = l->error ?: ledger_convert(l);
+    if (u->dry)
+        return ledger_dry_result(u);
+    return min(recorded, 0) ?: converted;
 }

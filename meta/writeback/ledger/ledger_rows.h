@@ -218,6 +218,12 @@ static inline bool ledger_ok(struct ledger *l, int r)
     return r >= 0;
 }
 
+/* The result of a dry run through many transactions. With half of the rows that a request may read, the first ones have theirs. */
+static inline int ledger_dry_result(const struct run *u)
+{
+    return writeback_has_open_needs(u) && (writeback_may_read_ahead(u) || u->q->prepares) ? -CV_NOT_PREPARED : 0;
+}
+
 /* --- ledger_rows.c --- */
 struct ledger *ledger_new(struct run *u, uint32_t attachment); /* with a first transaction. NULL: no memory */
 struct ledger *ledger_free(struct ledger *l);

@@ -177,11 +177,11 @@ int ledger_take(struct run *u)
     struct taking k = {l};
     if (!l || l->error)
         return l ? l->error : -ENOMEM;
+    if (l->counters.converting && notice_inheriting(u)) /* the conversion has to know which files are open */
+        return 0;
     l->offer = &offer;
     take_all(&k);
     writeback_offer_respond(&offer);
     u->q->response.writeback_take.time_ns = u->now_ns; /* it has moved on, and no ticket may be later */
-    if (u->dry) /* with half of the rows that a request may read, the first turns have theirs */
-        return writeback_has_open_needs(u) && (writeback_may_read_ahead(u) || u->q->prepares) ? -CV_NOT_PREPARED : 0;
-    return k.failure;
+    return u->dry ? ledger_dry_result(u) : k.failure;
 }

@@ -322,8 +322,7 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
     const struct meta_writeback_row *row = &t->row;
     const bool has_slot = writeback_offer_takes_early(o);
     const bool is_fenced = t->u->now_ns < row->late_until_ns;
-    const bool grows =
-        o->msg->early && writeback_is_early(row) && !row->running && !row->error && !writeback_early_is_wasted(t);
+    const bool grows = writeback_is_early(row) && !row->running && !row->error && !writeback_early_is_wasted(t);
     *ret = (struct rw_plan){0};
     int r = !row->step            ? plan_next(t, false, ret)
             : grows && !is_fenced ? plan_further_parts(t, has_slot, ret)

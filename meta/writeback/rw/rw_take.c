@@ -48,8 +48,8 @@ static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool l
 static bool is_carried(const struct writeback_item *t)
 {
     return t->inode.writeback_flags & MARK_CARRIED && !t->row.intent && !S_ISDIR(t->inode.mode) &&
-           t->row.step != WRITEBACK_DELETE && writeback_judges(t->u, t->inode.attachment) &&
-           text_equal(t->row.key, t->path) && !writeback_item_object_at(t, t->row.key).key.n;
+           t->row.step != WRITEBACK_DELETE && text_equal(t->row.key, t->path) &&
+           !writeback_item_object_at(t, t->row.key).key.n;
 }
 
 static enum key_condition step_condition(const struct writeback_item *t)
@@ -67,7 +67,7 @@ static bool may_move(const struct writeback_item *t)
     const bool new_content = t->row.step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
     const bool replaced = !writeback_has_name(&t->inode) && t->inode.writeback_flags & MARK_IN_THE_WAY;
     return t->row.step != WRITEBACK_DELETE && !new_content && !replaced && t->row.intent != INTENT_YIELD &&
-           !t->row.publishes && t->u->m->level >= META_LEVEL_MARKS;
+           !t->row.publishes;
 }
 
 static int step_describe(struct visit *k, bool again)

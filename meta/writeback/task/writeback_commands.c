@@ -45,8 +45,8 @@ static bool take_over(struct writeback_item *t)
 {
     const struct run *u = t->u;
     if (writeback_silence_ns(t) < DEAD_NS || u->q->as_of_ns < u->m->replays.since_ns + DEAD_NS ||
-        u->m->level < META_LEVEL_OLD_KEYS || !is_cached(u, t->inode.attachment) || t->row.step != WRITEBACK_UPLOAD ||
-        t->row.intent || !writeback_upload_is_current(t))
+        !is_cached(u, t->inode.attachment) || t->row.step != WRITEBACK_UPLOAD || t->row.intent ||
+        !writeback_upload_is_current(t))
         return false;
     t->row.late_until_ns = t->inode.writeback_due_ns + writeback_fence_ns(t);
     t->row.running = false;
@@ -208,7 +208,7 @@ static int save_open(struct run *u, const struct msg_writeback_control *msg)
 /* G3 of docs/internals/ledger.md. */
 static void begin_flush(const struct run *u, bool whole, struct meta_writeback_counters *counters)
 {
-    if (!counters->generation)
+    if (!counters->generation) /* --rw */
         return;
     counters->flush_ns = u->now_ns;
     counters->whole_ns = whole ? u->now_ns : counters->whole_ns;

@@ -168,8 +168,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     task->mtime_ns = (uint64_t)i->mtime_ns;
     task->data = i->target;
     task->size = task->flags & WRITEBACK_CHECK && S_ISREG(i->mode) ? max(i->size, t->at.size) : 0;
-    if (task->step == WRITEBACK_UPLOAD && i->writeback_flags & MARK_SPILLS && writeback_is_staging_key(task->key) &&
-        t->u->m->level >= META_LEVEL_PUBLISH)
+    if (task->step == WRITEBACK_UPLOAD && i->writeback_flags & MARK_SPILLS && writeback_is_staging_key(task->key))
         task->flags |= WRITEBACK_SEGMENTS;
     if (task->step != WRITEBACK_DELETE)
         read_previous(t, task);
@@ -236,7 +235,7 @@ static int add_saved(const struct writeback_item *t, uint32_t block, const struc
     const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};
     const struct meta_request *q = t->u->q;
     bool in_sync = q->type == MSG_writeback_take && extent_held_by(e, q->message.writeback_take.worker);
-    bool settled = e->replica_count == 1 || (replicas_are_tracked(t->u->m) && !extent_is_unsettled(t->u->m, e));
+    bool settled = e->replica_count == 1 || !extent_is_unsettled(t->u->m, e);
     bool same = settled && !e->stale_count && e->valid_length == base_length_of(&clean, block);
     uint8_t holders[8 * META_REPLICAS_MAX];
     const struct rec_saved_block b = {

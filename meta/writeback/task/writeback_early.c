@@ -28,7 +28,7 @@
 #include "base/bound.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define DISTURBED (MARK_FULL | MARK_SPILLS | MARK_FAILED | MARK_INTENT | MARK_IN_THE_WAY | MARK_CLASHES)
+#define DISTURBED (MARK_FULL | MARK_SPILLS | MARK_FAILED | MARK_INTENT | MARK_IN_THE_WAY | MARK_CONFLICT_REPORTED)
 #define HOLES_MAX (1u << 20) /* a writer may skip a header, and fill it in last */
 
 /* Parts belong to their key, so a rename wastes them. */
@@ -60,7 +60,7 @@ void writeback_committed(struct run *u, struct meta_inode *i, bool preallocated)
     if (preallocated)
         handle_for_each (h, &u->m->sessions, i->id)
             h->preallocated |= handle_writes(h);
-    if (!writeback_is_member(i) && writeback_early_is_suited(u, i))
+    if (writeback_early_is_suited(u, i))
         writeback_bring_forward(u, i, u->now_ns + WRITEBACK_EARLY_NS / 2);
 }
 

@@ -349,7 +349,7 @@ int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_conditi
     if (!writeback_has_place(u, i))
         return 0;
     struct change c = {.u = u, .attachment = i->attachment, .wish = i->id, .leaving = c.items};
-    c.condition = writeback_judges(u, i->attachment) ? condition : KEY_AS_KNOWN;
+    c.condition = writeback_goes_first(u, i->attachment) ? condition : KEY_AS_KNOWN;
     int r = read_item(&c, i->id, c.leaving);
     return r < 0 ? r : change_names(&c, NULL, i);
 }
@@ -375,7 +375,8 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
     struct change c = {.u = u, .attachment = i->attachment, .coming = c.items};
     uint64_t heading;
     c.leaving = replaced && writeback_has_place(u, replaced) ? &c.items[1] : NULL;
-    c.condition = exclusive && !S_ISLNK(i->mode) && writeback_judges(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
+    c.condition =
+        exclusive && !S_ISLNK(i->mode) && writeback_goes_first(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
     c.fails_here = exclusive && replaced;
     int r = read_new_key(&c, dir, name, i->id, &heading);
     if (r == 0)
@@ -431,7 +432,7 @@ int writeback_first_publish(struct run *u, const struct writeback_draft *d)
 
 int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, struct text name)
 {
-    if (!writeback_judges(u, dir->attachment) || dir->flags & INODE_STAGED ||
+    if (!writeback_goes_first(u, dir->attachment) || dir->flags & INODE_STAGED ||
         !writeback_counters(u, dir->attachment).queued)
         return 0;
     struct change c = {.u = u, .attachment = dir->attachment};

@@ -17,7 +17,7 @@ bool writeback_offer_is_full(const struct writeback_offer *o)
 /* Early uploads leave a slot to the files that are closed. */
 bool writeback_offer_takes_early(const struct writeback_offer *o)
 {
-    return o->msg->early && o->large + o->kept_large + 1 < o->msg->slots_large;
+    return o->large + o->kept_large + 1 < o->msg->slots_large;
 }
 
 /* A large file belongs to the worker that has its first block. */
@@ -73,7 +73,7 @@ int writeback_offer_append(const struct writeback_offer *o, struct writeback_ite
     if (left_out > 0 && o->put)
         log_warn(0,
                  "write back inode %llu: the store does not get %d of the changes of extended attributes: "
-                 "they are too large, or a master or worker of 0.3 has handled a removal",
+                 "they are too large, or a master of 0.3 has queued a removal",
                  (unsigned long long)task->inode, left_out);
     return min(left_out, 0);
 }

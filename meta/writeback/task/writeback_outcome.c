@@ -21,7 +21,7 @@ void writeback_obsolete_gone(struct writeback_item *t)
 {
     writeback_unclaim(t->u, &t->inode, t->row.obsolete_key);
     writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
-    t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CLASHES);
+    t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CONFLICT_REPORTED);
 }
 
 /*
@@ -110,8 +110,7 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
  * step stays in the row, and is repeated after the fence. */
 static bool counts_as_done(const struct writeback_item *t, const struct msg_writeback_report *msg)
 {
-    return msg->outcome == WRITEBACK_DONE &&
-           (!msg->in_doubt || (t->row.step == WRITEBACK_UPLOAD && t->u->m->level >= META_LEVEL_OLD_KEYS));
+    return msg->outcome == WRITEBACK_DONE && (!msg->in_doubt || t->row.step == WRITEBACK_UPLOAD);
 }
 
 static void record_in_doubt(struct writeback_item *t, const struct msg_writeback_report *msg,

@@ -124,9 +124,7 @@ static int visit_all(struct writeback_pass *p, const struct writeback_window *w,
     p->offer.put = put;
     p->offer.tasks = p->offer.large = 0;
     u->q->data.n = 0;
-    int missing = p->begin ? p->begin(p, w) : 0;
-    if (missing)
-        return missing;
+    int missing = 0;
     for (int n = 0; n < w->count && w->due[n].a <= u->now_ns; n++) {
         texts_release(u, 0);
         int r = writeback_offer_is_full(&p->offer) ? VISIT_FULL : p->visit(p, w->due[n].b);
@@ -165,6 +163,13 @@ int writeback_pass_run(struct writeback_pass *p)
 
 /* --- until a restored cluster resumes --- */
 
+/* Would the ledger find that the store has all that the file's entries ask for? */
+static bool entries_are_met(const struct writeback_item *t)
+{
+    return !t->row.first_entry || (!t->row.second_entry && text_equal(t->row.known_key, t->at.key) &&
+                                   !(t->inode.ledger_flags & LEDGER_UNFINALIZED));
+}
+
 /* It stays in the queue for its planner. A planner may rely on the written blocks of a file that it still has work for. */
 static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
 {
@@ -173,8 +178,8 @@ static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
     const struct meta_inode *i = &t.inode;
     texts_release(u, 0);
     int r = writeback_item_read(&t, u, inode) ?: writeback_has_obsolete_blocks(u, i);
-    if (r <= 0 || t.row.step || t.row.intent || t.row.first_entry || t.row.obsolete_key.n || i->unrecorded_ns ||
-        writeback_is_member(i) || !text_equal(t.at.key, t.path) || writeback_is_incomplete(u, i))
+    if (r <= 0 || t.row.step || t.row.intent || !entries_are_met(&t) || t.row.obsolete_key.n || i->unrecorded_ns ||
+        !text_equal(t.at.key, t.path) || writeback_is_incomplete(u, i))
         return r;
     return writeback_may_be_written(&t) ?: writeback_pass_finish(p, &t, false);
 }

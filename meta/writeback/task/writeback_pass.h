@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For the planners that have no ledger, and go through the queue of inodes: rw/ and rounds/.
+ * For the planner of --rw, which has no ledger and goes through the queue of inodes.
  *
  * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
  * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
@@ -21,7 +21,6 @@ struct writeback_pass {
     struct writeback_offer offer;
     uint64_t left_ns; /* no inode that stays in the queue is due before this */
     bool is_sweep;    /* all workers share its cursor, so it leaves no file to another one */
-    int (*begin)(struct writeback_pass *, const struct writeback_window *); /* may be NULL */
     int (*visit)(struct writeback_pass *, uint64_t inode);
 };
 /* Give a turn to each inode that is due, and answer the worker. */

@@ -52,17 +52,16 @@ static bool may_spill(const struct run *u, const struct meta_inode *i)
 {
     bool alone = write_handle(u, u->q->message.writeback_room.handle, i->id) &&
                  !handle_shared(&u->m->sessions, i->id, u->q->caller.session);
-    const bool is_draft = u->m->level >= META_LEVEL_PUBLISH && writeback_is_draft(u, i) &&
-                          (!i->ufs_at.n || writeback_is_staging_key(writeback_object_of(i).key));
-    return u->m->level >= META_LEVEL_MARKS && alone &&
-           (is_draft || (writeback_has_name(i) && i->nlink && i->writeback_due_ns)) &&
+    const bool is_draft =
+        writeback_is_draft(u, i) && (!i->ufs_at.n || writeback_is_staging_key(writeback_object_of(i).key));
+    return alone && (is_draft || (writeback_has_name(i) && i->nlink && i->writeback_due_ns)) &&
            writeback_is_on(u, i->attachment) && !writeback_is_paused(u, i->attachment) &&
            i->size >= WRITEBACK_LARGE_BYTES && (i->flags & (INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == INODE_HAS_EXTENTS;
 }
 
 bool writeback_is_stranded(const struct run *u, const struct meta_inode *i)
 {
-    return u->m->level >= META_LEVEL_LEDGER && writeback_has_name(i) && i->nlink && i->size >= WRITEBACK_LARGE_BYTES &&
+    return writeback_has_name(i) && i->nlink && i->size >= WRITEBACK_LARGE_BYTES &&
            (i->flags & (INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == INODE_HAS_EXTENTS && !writeback_has_writers(u, i) &&
            writeback_is_incomplete(u, i);
 }

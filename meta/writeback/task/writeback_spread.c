@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its whole old key,
- * claims it and is queued. The claims are not complete meanwhile. So with rounds no step begins, and with --rw none of a
- * renamed inode. In a ledger, only keys below the old prefix wait.
+ * claims it and is queued. The claims are not complete meanwhile. So with --rw, no step of a
+ * renamed inode begins. In a ledger, only keys below the old prefix wait.
  */
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"

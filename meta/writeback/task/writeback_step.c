@@ -19,7 +19,7 @@ void writeback_step_begin(struct writeback_item *t, enum writeback_step step, st
     t->row.key = key;
     t->row.begun_ns = t->u->now_ns;
     writeback_record_step_begin(t, writeback_step_lasts(t));
-    if (!(i->writeback_flags & MARK_ATTRIBUTES) && t->u->m->level >= META_LEVEL_MARKS)
+    if (!(i->writeback_flags & MARK_ATTRIBUTES))
         i->writeback_flags |= MARK_CHANGES;
     if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
         i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */

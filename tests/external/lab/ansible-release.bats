@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Ansible upgrades a cluster of the last release, while a job rotates checkpoints. The tests build on each other.
+# Ansible upgrades a cluster of 0.5, while a job rotates checkpoints. The tests build on each other.
 
 bats_require_minimum_version 1.5.0
 load lab
@@ -17,7 +17,7 @@ teardown() { lab_end_test; }
 # Today's packages with the programs of the release, under a lower version.
 pack_release() {
     local bin package program version
-    bin=$("$LAB_SOURCE/tests/compat/build-release" 3>&-)
+    bin=$("$LAB_SOURCE/tests/compat/build-release" 1fe29778 3>&-)
     mkdir "$OLD"
     for package in "$PACKAGES"/curvine-{common,journal,master,worker,gateway,client}_*.deb; do
         version=$(dpkg-deb --field "$package" Version)
@@ -49,7 +49,7 @@ play_watched() { # as play
     lab_run client systemctl is-active job
 }
 
-@test "a job writes checkpoints to a cluster of the last release" {
+@test "a job writes checkpoints to a cluster of 0.5" {
     pack_release
     inventory masters=a workers=a,client clients=client
     lab_in "$LAB_SOURCE/tests/s3/s3-client" bucket run

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A cluster of the packages of 89304fb, which knows no keys, is upgraded under load, then closed and encrypted. The load sees no error.
+# A cluster of the packages of 89304fb, which knows no keys, is upgraded at once under load, then closed and encrypted. The load sees no error.
 # LAB_RELEASE: bookworm (default), trixie. The tests build on each other.
 
 bats_require_minimum_version 1.5.0
@@ -80,15 +80,15 @@ stop_load() { # MOUNT
     start_load old
 }
 
-@test "they are upgraded one after the other, and stay open" {
+@test "they are upgraded together, and stay open" {
     local host
     for host in a b c; do
         lab_packages $host
         install $host
-        lab_run $host systemctl restart cv-journal cv-master cv-worker
-        lab_until 90 lab_run $host cv cluster status
-        goes_on old
     done
+    for host in a b c; do lab_run $host systemctl restart --no-block cv-journal cv-master cv-worker; done
+    lab_until 90 lab_run a cv cluster status
+    goes_on old
     lab_packages client
     install client
     lab_until 60 lab_run a cv upgrade finish

@@ -60,15 +60,3 @@ owner_is() { # :/PATH UID:GID
     cvc auth add a --map-groups 0:100:10 --json | jq -e '.map_users == "0:100:10"'
     cvc auth list --json | jq -e 'length == 1'
 }
-
-@test "a map waits for its feature level" {
-    make_nodes 1
-    cvc auth init
-    format_single 1
-    start_journal_of 1
-    start m1 cv-master -c n1/node.yaml -s master.feature_level_max=8
-    until_ok 20 cvc auth list
-    run -1 cvc auth add mapped --map-users 0:100:10
-    has CV_LEVEL_TOO_LOW
-    cvc auth add plain
-}

@@ -113,7 +113,7 @@ level() {
 }
 
 hold_back() {
-    echo "  feature_level_max: 1" >>"$1/curvine.yaml" # its last section is the master's
+    echo "  feature_level_max: 13" >>"$1/curvine.yaml" # its last section is the master's
 }
 
 let_go_of() {
@@ -142,7 +142,7 @@ refused() {
     run_masters 1 2 3
     until_ok 30 leading
     make_names a 40
-    level 1
+    level 13
     cv backup "$PWD/bk1"
     for n in 1 2 3; do
         stop m$n
@@ -188,7 +188,7 @@ refused() {
     restored_as "$PWD/bk1" r1
     hold_back r1
     start mr1 cv-master
-    until_ok 20 level 1
+    until_ok 20 level 13
     until_ok 20 cv fs stat :/a/d000039
 }
 

@@ -16,24 +16,6 @@ load ../../compat/cluster
     [ "$(cat bucket/file bucket/new | xargs)" = "content new" ]
 }
 
-@test "below level 13 a drill leaves no record, and an attachment stays read-only" {
-    config
-    sed -i 's/^master:$/&\n  feature_level_max: 12/' curvine.yaml
-    mkdir worker bucket saved
-    cv-journal format --config curvine.yaml --cluster $CLUSTER --single --self 127.0.0.1:8996
-    cv-master --config curvine.yaml format --cluster $CLUSTER
-    cv-worker --config curvine.yaml format --cluster $CLUSTER
-    up
-    c mount "file://$PWD/bucket" :/b
-    run -1 c mount update --rw :/b
-    has CV_LEVEL_TOO_LOW
-    c backup --every 1h "$PWD/saved"
-    c restore --drill
-    run -0 c health
-    lacks drill
-    [ "$(c backup --status --json | jq .last_drill)" = null ]
-}
-
 @test "the check of a drill accepts the rows of every stored cluster" {
     config
     checked=0

@@ -69,7 +69,7 @@ rows_same() {
     rows_same master/rows 50
 }
 
-@test "a worker keeps block store format 1 until the upgrade is finished" {
+@test "a migrated cluster of the first release has bundles, locks and jobs without cv upgrade finish" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     open_stored 0.1-stopped
     [ "$(id -u)" = 0 ] || own_root "unix:$PWD/run/master.sock"
@@ -78,11 +78,14 @@ rows_same() {
     until_ok 20 grep -q ': ready$' a.log
     cp worker/identity .
     seq 3000 >small
-    for name in 1 2 3; do cp small "a/$name"; done
-    cmp identity worker/identity
-    c upgrade finish
     until_ok 20 eval 'cp small "a/$EPOCHREALTIME" && ! cmp identity worker/identity'
+    start holder flock --no-fork a/lock sh -c 'echo holds; exec sleep 600'
+    until_ok 20 eval 'c fs locks :/lock | grep holds'
+    stop holder
     stop a
+    run -0 c load -r :/bucket
+    has "load: 4 files"
+    [ "$(c jobs list -o json | jq length)" = 1 ]
 }
 
 @test "a block store of format 2 opens with its bundled files" {
@@ -91,39 +94,6 @@ rows_same() {
     for n in {1,2}{2,4}000; do c fs cat ":/$n" | cmp - <(seq "$n" | head -c "$n"); done
     c fs cat :/23000 | cmp - <(seq 23000 | head -c 23000; echo more)
     [ "$(id -u)" != 0 ] || c fsck
-}
-
-@test "locks count on one mount until the upgrade is finished, and then on all" {
-    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    open_stored 0.1-stopped
-    [ "$(id -u)" = 0 ] || own_root "unix:$PWD/run/master.sock"
-    local name
-    for name in a b; do
-        mkdir $name
-        start $name cv-fuse -c curvine.yaml :/ "$PWD/$name"
-        until_ok 20 grep -q ': ready$' $name.log
-    done
-    "$CV_ROOT/tests/system/posix/run" a locks. ^sqlite
-    grep -q "file locks count on this host only" a.log
-    start holder flock --no-fork a/lock sh -c 'echo holds; exec sleep 600'
-    until_ok 20 grep -q holds holder.log
-    flock -n b/lock true
-    stop b
-    c upgrade finish
-    until_ok 20 eval 'c fs locks :/lock | grep holds'
-    stop holder
-    stop a
-}
-
-@test "below feature level 4 load and free work without a job" {
-    open_stored 0.1-stopped
-    run -0 c load -r :/bucket
-    has "load: 4 files"
-    c free -r :/bucket
-    [ "$(c load --check :/bucket -o json | jq '.[0].cached')" = 0 ]
-    [ "$(c jobs list -o json | jq length)" = 0 ]
-    run -1 c load -r --detach :/bucket
-    has "upgrade finish"
 }
 
 @test "a cluster of feature level 4 opens with its holes, ACLs, settings, jobs, trash and unsaved files" {

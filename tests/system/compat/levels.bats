@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What a mount uses at each feature level. tests/compat/make-level8-provisional made the stored cluster.
+# Stored clusters with one format each. The scripts make-* in tests/compat made them.
 # run-bats: 8 s, once
 load ../lib
 load ../mock
@@ -47,34 +47,4 @@ load ../../compat/cluster
     [ "$(c fs cat :/data/both)" = both ]
     c mount update :/data --param endpoint="$s3_endpoint"
     [ "$(c fs cat :/data/both/below)" = both/below ]
-}
-
-@test "at level 6 every change waits for the journal, and cv why promises no passthrough" {
-    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    config
-    sed -i 's/^master:$/&\n  feature_level_max: 6/' curvine.yaml
-    mkdir worker mnt bucket
-    cv-journal format --config curvine.yaml --cluster $CLUSTER --single --self 127.0.0.1:8996
-    cv-master --config curvine.yaml format --cluster $CLUSTER
-    cv-worker --config curvine.yaml format --cluster $CLUSTER
-    up
-    own_root "unix:$PWD/run/master.sock"
-    seq 300000 >bucket/file
-    c mount "file://$PWD/bucket" :/b
-    run -1 c mount update :/b --param aliases=none
-    has CV_LEVEL_TOO_LOW
-    run -1 c freeze :/b
-    has CV_LEVEL_TOO_LOW
-    c load :/b/file
-    run c why :/b/file
-    has "needs feature level 7"
-    start fuse cv-fuse -c curvine.yaml -s fuse.http_port=0 :/ "$PWD/mnt"
-    until_ok 20 mountpoint mnt
-    c fs put bucket/file :/put
-    cp bucket/file mnt/copied
-    c fs cat :/put :/copied | cmp - <(cat bucket/file bucket/file)
-    kill -STOP "${started[journal]}"
-    run -124 timeout 0.5 rm mnt/copied
-    kill -CONT "${started[journal]}"
-    stop fuse
 }

@@ -1,6 +1,5 @@
 #!/usr/bin/env bats
-# The programs of 0.3 to 0.5 work beside today's: their clients at today's feature level, and their daemons during an
-# upgrade.
+# The clients of 0.3 to 0.6 work with today's daemons. So do the daemons of 0.5 and 0.6, during an upgrade.
 # run-bats: 140 s, long, once, disk
 load ../lib
 load ../replicas
@@ -18,7 +17,6 @@ attach_and_mount() {
     old c mount --rw "file://$PWD/through" :/through
     old c fs mkdir :/plain
     old c mount :/ old
-    c mount :/ new
 }
 
 # Each mount writes, and the other one reads too. Then the stores must have the same files.
@@ -32,24 +30,41 @@ both_write() { # NAME
     for place in {behind,through}/"$1"-{old,new}; do diff -r "$place" "new/$place"; done
 }
 
-upgrade() { # DAEMON
-    local pid
-    pid=$(c local status --json | jq --arg name "cv-$1" '.[] | select(.daemon == $name).pid')
-    kill "$pid"
-    tail --pid="$pid" -s 0.02 -f /dev/null
+upgrade() { # DAEMON...
+    local name pid
+    for name; do
+        pid=$(old c local status --json | jq --arg name "cv-$name" '.[] | select(.daemon == $name).pid')
+        kill "$pid"
+        tail --pid="$pid" -s 0.02 -f /dev/null
+    done
     c local up
+}
+
+upgrade_at_once() {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    old cluster 2
+    attach_and_mount
+    upgrade worker worker-2 master journal
+    c mount :/ new
+    both_write migrated
+    finish_upgrade
 }
 
 upgrade_daemon_by_daemon() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     old cluster 2
     attach_and_mount
+    c mount :/ new
     upgrade worker-2
     both_write worker
     upgrade journal
     upgrade master
     both_write master
     upgrade worker
+    finish_upgrade
+}
+
+finish_upgrade() {
     until_ok 20 c upgrade finish
     c upgrade status --json | jq -ne "input.feature_level == $TOP_LEVEL"
     both_write finished
@@ -59,12 +74,17 @@ upgrade_daemon_by_daemon() {
     c fsck
 }
 
-@test "a cluster of 0.3 is upgraded daemon by daemon, and its old mount and cv work at each step" {
-    upgrade_daemon_by_daemon
+@test "a cluster of 0.3 is upgraded at once, and its old mount and cv work afterwards" {
+    upgrade_at_once
 }
 
 @test "so is a cluster of 0.4" {
     OLD=$("$CV_ROOT/tests/compat/build-release" 44b6f37a 3>&-)
+    upgrade_at_once
+}
+
+@test "a cluster of 0.5 is upgraded daemon by daemon, and its old mount and cv work at each step" {
+    OLD=$("$CV_ROOT/tests/compat/build-release" 1fe29778 3>&-)
     upgrade_daemon_by_daemon
 }
 
@@ -73,40 +93,21 @@ upgrade_daemon_by_daemon() {
     upgrade_daemon_by_daemon
 }
 
-check_xattrs() { # DAEMON that is upgraded first, the other one, the value of user.shared in between
+@test "extended attributes that a master of 0.3 has queued leave those of other programs alone" {
     stored() { c sync flush --timeout 60s >&2 && getfattr -d behind/d | sed -n 's/^user\.//p' | xargs; }
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     old cluster 1
     attach_and_mount
     mkdir old/behind/d
-    for name in a b shared; do setfattr -n user.$name -v 1 old/behind/d; done
-    [ "$(stored)" = "a=1 b=1 shared=1" ]
-    for name in shared theirs; do setfattr -n user.$name -v 2 behind/d; done
-    upgrade "$1"
-    setfattr -x user.a old/behind/d
+    for name in a b; do setfattr -n user.$name -v 1 old/behind/d; done
+    [ "$(old stored)" = "a=1 b=1" ]
+    setfattr -n user.theirs -v 2 behind/d
+    old c sync pause :/behind
     setfattr -n user.c -v 1 old/behind/d
-    [ "$(stored)" = "a=1 b=1 c=1 shared=$3 theirs=2" ]
-    upgrade "$2"
+    upgrade worker master journal
     setfattr -x user.b old/behind/d
-    [ "$(stored)" = "a=1 c=1 shared=$3 theirs=2" ]
-
-    # The way back and forth, with changes that wait.
-    c sync pause :/behind
-    setfattr -n user.d -v 1 old/behind/d
-    old upgrade master
-    setfattr -n user.e -v 1 old/behind/d
-    run -0 getfattr -m - old/behind/d
-    lacks curvine
-    old c fsck
-    upgrade master
     c sync resume :/behind
-    [ "$(stored)" = "a=1 c=1 d=1 e=1 shared=1 theirs=2" ]
-}
-
-@test "a new master keeps an old worker from the extended attributes of other programs" {
-    check_xattrs master worker 2
-}
-
-@test "a new worker removes no extended attribute that an old master does not name" {
-    check_xattrs worker master 1
+    [[ $(stored) == "a=1 "*"c=1 theirs=2" ]]
+    setfattr -x user.a old/behind/d
+    [[ $(stored) != *a=1* ]]
 }

@@ -24,7 +24,6 @@ opens_whole() {
         [ ! -e "mirrored/unsaved-$name" ]
     done
     [ "$(id -u)" = 0 ] || return 0
-    c upgrade finish
     c sync resume :/back
     c sync flush
     for name in "${@:2}"; do
@@ -91,8 +90,18 @@ has_rotated() {
     has_rotated
 }
 
+@test "so does a stopped one of 0.6" {
+    opens_whole 0.6-stopped stopped
+    has_rotated
+}
+
+@test "so does a killed one of 0.6" {
+    opens_whole 0.6-killed stopped killed
+    has_rotated
+}
+
 @test "a configuration that sets every option is accepted" {
-    for release in "$COMPAT"/{0.2,0.3,0.4,0.5}; do
+    for release in "$COMPAT"/{0.2,0.3,0.4,0.5,0.6}; do
         [ "$(grep -c '^  ' "$release.yaml")" = "$(grep -c '^option ' "$release-interface.txt")" ]
         cv config check "$release.yaml"
         for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$release.yaml" --check-config; done
@@ -102,6 +111,8 @@ has_rotated() {
 @test "options and their defaults, commands, flags, metrics and their operations are all there" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     FUSE_PORT=$(free_port) "$COMPAT/interface" "$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)/c" >today.txt 3>&-
+    run -0 env LC_ALL=C comm -23 "$COMPAT/0.6-interface.txt" today.txt
+    [ -z "$output" ]
     run -0 env LC_ALL=C comm -23 "$COMPAT/0.5-interface.txt" today.txt
     [ -z "$output" ]
     run -0 env LC_ALL=C comm -23 "$COMPAT/0.4-interface.txt" today.txt

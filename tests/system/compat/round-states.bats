@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# Clusters that 0.4 left in each state of a round drain, with rounds and with a ledger. tests/compat/make-round-states made them.
-# run-bats: 120 s, long, once, disk
+# Clusters that 0.4 left in each state of a round are migrated, and drain. tests/compat/make-round-states made them.
+# run-bats: 80 s, long, once, disk
 load ../lib
 load ../s3
 load ../../compat/cluster
@@ -11,9 +11,8 @@ setup_file() {
 
 files() { (cd "$s3_data/data" && find . -name .sgwtmp -prune -o -type f -printf '%P\n' | sort | xargs); }
 files_are() { [ "$(files)" = "$1" ]; }
-health_names_the_risk() { [[ $(c health --json) == *"without a checkpoint"*"upgrade finish"* ]]; }
 
-drains() { # STATE NUMBER [finish]
+drains() { # STATE NUMBER
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/round-$1.tar.xz"
     "$CV_TOOLS/cv-rows" master/rows $CLUSTER | grep " round_state $2 "
@@ -27,8 +26,6 @@ drains() { # STATE NUMBER [finish]
     c mount update :/data "${s3_params[@]}"
     start worker cv-worker --config curvine.yaml
     until_ok 30 has_worker
-    until_ok 60 health_names_the_risk
-    [ $# = 2 ] || until_ok 30 c upgrade finish
     c sync resume :/data
     c sync flush --timeout 120s
 
@@ -49,7 +46,3 @@ drains() { # STATE NUMBER [finish]
 @test "during the cut" { drains cutting 1; }
 @test "while it sends" { drains sending 2; }
 @test "while it ends" { drains ending 3; }
-@test "a ledger takes over before the cut" { drains idle 0 finish; }
-@test "a ledger takes over during the cut" { drains cutting 1 finish; }
-@test "a ledger takes over while it sends" { drains sending 2 finish; }
-@test "a ledger takes over while it ends" { drains ending 3 finish; }

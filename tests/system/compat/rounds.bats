@@ -1,10 +1,10 @@
 #!/usr/bin/env bats
-# A stored cluster of feature level 10 to 12 opens, and its round of write-back goes on: tests/compat/make-round made it.
+# Stored clusters open, and their queues of write-back drain. tests/compat/make-round made those of levels 10 to 12.
 # run-bats: 50 s, once, disk
 load ../lib
 load ../../compat/cluster
 
-round_ends() { # LEVEL [COMMAND, before the round goes on]
+round_ends() { # LEVEL
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/level$1.tar.xz"
     mkdir bucket
@@ -13,40 +13,26 @@ round_ends() { # LEVEL [COMMAND, before the round goes on]
     sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the uploader is gone
     up
     c fs cat :/moved | cmp - <(seq 30000)
-    [ $# = 1 ] || "${@:2}"
     c config set worker.upload_rate=0
     c sync flush --timeout 60s
     [ "$(cat mirrored/latest)" = step2 ]
     head -c 20M <(yes shard2) | cmp - mirrored/step2
     [ "$(cat mirrored/step1)" = shard1 ] # an unpacked file counts as written by another program, so its removal spares it
+    c fsck
 }
 
 # bats test_tags=long
-@test "level 10: a round with a held upload ends, and a drained file is whole" {
+@test "level 10: the ledger takes over a round with a held upload, and a drained file is whole" {
     round_ends 10
 }
 
 # bats test_tags=long
-@test "level 11: a round with a held upload ends, and a drained file is whole" {
+@test "level 11: the ledger takes over a round with a held upload, and a drained file is whole" {
     round_ends 11
 }
 
-@test "level 12: a round with a held upload ends, and a drained file is whole" {
+@test "level 12: the ledger takes over a round with a held upload, and a drained file is whole" {
     round_ends 12
-}
-
-finish_upgrade() {
-    until_ok 20 health_asks_for_it
-    until_ok 20 c upgrade finish
-}
-
-health_asks_for_it() {
-    [[ $(c health) == *"without a checkpoint"* ]]
-}
-
-@test "level 12: a ledger takes that round over" {
-    round_ends 12 finish_upgrade
-    c fsck
 }
 
 @test "level 13: a ledger with a closed generation drains" { # tests/compat/make-ledger

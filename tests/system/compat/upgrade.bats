@@ -21,11 +21,12 @@ upgrade_shows() {
     start_journal_of 1
     until_ok 20 upgrade_shows '.status == "OK: nothing to finish" and any(.processes[]; .role == "worker")'
     until_ok 20 grep -q 'registered with' worker.log
-    run -1 cvc config set log.level=debug
-    has "needs a newer feature level"
+    upgrade_shows '.feature_level == 13 and .newest == 13'
+    grep 'warn.*master.feature_level_max is 3 and counts as 13' m1.log
+    grep 'warn.*worker.feature_level_max is 3 and counts as 13' worker.log
     stop m1
     start m1 cv-master -c n1/node.yaml -s master.worker_down_ms=2s
-    until_ok 20 upgrade_shows ".status == \"under way\" and .hosts_left == [\"$HOSTNAME\"] and any(.processes[]; .knows == 3)"
+    until_ok 20 upgrade_shows ".status == \"under way\" and .hosts_left == [\"$HOSTNAME\"] and any(.processes[]; .knows == 13)"
     run -1 cvc upgrade finish
     has "the worker on $HOSTNAME has an older version"
 

@@ -97,7 +97,7 @@ master_with() {
 
 @test "one master: an upgrade, a bucket, its disk, its database and its journal" {
     found_one
-    master_with master.feature_level_max=2
+    master_with master.feature_level_max=13
     own
     mkdir src
     cvc mount "file://$PWD/src" :/s
@@ -105,8 +105,6 @@ master_with() {
     master_with master.feature_level_max=0
     raised UPGRADE_UNFINISHED "an upgrade is not finished" "upgrade finish"
     until_ok 20 cvc health # a notice
-    run -1 cvc health mute BUCKET_SILENT
-    has "upgrade finish"
     mend UPGRADE_UNFINISHED
     healthy
     rmdir src

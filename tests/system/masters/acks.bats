@@ -223,13 +223,10 @@ levels() {
 }
 
 @test "a feature level is raised when all members know it, for good" {
-    found "master.feature_level_max 1"
-    [ "$(levels)" = "1 1" ]
+    found "master.feature_level_max 13"
+    [ "$(levels)" = "13 13" ]
     run -0 cvc cluster status -o json
-    [ "$(jq .feature_level <<<"$output")" = 1 ]
-    run -1 cvc mount --mode scratch --ack-mode local :/s
-    has CV_LEVEL_TOO_LOW
-    has "upgrade status"
+    [ "$(jq .feature_level <<<"$output")" = 13 ]
     for n in 1 2; do
         stop "m$n"
         sed -i /feature_level_max/d "n$n/node.yaml"
@@ -237,9 +234,9 @@ levels() {
     done
     until_ok 20 knows 2
     run -0 cvc upgrade status
-    has "127.0.0.1:${mport[3]} knows up to level 1"
+    has "127.0.0.1:${mport[3]} knows up to level 13"
     run -1 cvc upgrade finish
-    has "127.0.0.1:${mport[3]} knows up to level 1"
+    has "127.0.0.1:${mport[3]} knows up to level 13"
     stop m3
     until_ok 20 leads
     run -1 cvc upgrade finish
@@ -248,17 +245,17 @@ levels() {
     start_master_of 3
     until_ok 20 knows 3
     run -0 cvc upgrade finish --dry-run
-    has "would raise the feature level from 1 to $TOP_LEVEL"
-    [ "$(levels)" = "1 $TOP_LEVEL" ]
+    has "would raise the feature level from 13 to $TOP_LEVEL"
+    [ "$(levels)" = "13 $TOP_LEVEL" ]
     run -0 cvc upgrade finish
-    has "raised the feature level from 1 to $TOP_LEVEL"
+    has "raised the feature level from 13 to $TOP_LEVEL"
     until_ok 5 is_at "$TOP_LEVEL $TOP_LEVEL"
     run -0 cvc upgrade finish
     has "feature level $TOP_LEVEL already"
     run -0 cvc mount --mode scratch --ack-mode local :/s
     until_ok 10 warm_enough
     stop m3
-    set_option 3 "master.feature_level_max 1"
+    set_option 3 "master.feature_level_max 13"
     run -1 timeout $((20 * ${CV_PATIENCE:-1})) cv-master --config n3/node.yaml
     has "is of feature level $TOP_LEVEL, this program"
     sed -i /feature_level_max/d n3/node.yaml

@@ -89,17 +89,3 @@ load ../tiers
     for name in before meanwhile; do c fs cat :/$name | cmp - bucket/a; done
     c fsck
 }
-
-@test "below feature level 7 parameters, and stored jobs with --tier, are refused" {
-    cd "$CLUSTER"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level6.tar.xz"
-    # shellcheck source=/dev/null
-    . <(grep -v ^CLUSTER= "$CV_ROOT/tests/compat/cluster.bash")
-    config
-    up
-    run -1 c mount --mode scratch --ttl 1d :/s
-    has CV_LEVEL_TOO_LOW
-    run -1 c load --detach --tier SSD -r :/back
-    has CV_LEVEL_TOO_LOW
-    down
-}

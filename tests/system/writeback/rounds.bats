@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Mode fs: a job that rotates its checkpoints faster than they upload. tests/unit/meta/test_writeback_rounds.c has each rule.
+# Mode fs: a job that rotates its checkpoints faster than they upload. tests/unit/meta/test_writeback_schedules.c has more schedules.
 # run-bats: 30 s
 load ../lib
 load ../s3

@@ -66,14 +66,6 @@ for n in range(40):
     check_directory --rw --param attributes=none
 }
 
-# bats test_tags=long
-@test "also before cv upgrade finish" {
-    sed 's/^master:$/&\n  feature_level_max: 9/' "$CV_TEST_DEFAULTS" >defaults.yaml
-    CV_TEST_DEFAULTS=$PWD/defaults.yaml up
-    c upgrade status --json | jq -ne 'input.feature_level == 9'
-    check_directory --mode fs
-}
-
 @test "a file with many attributes gets them all, and a removal takes only one" {
     mkdir store
     touch store/f

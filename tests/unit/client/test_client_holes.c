@@ -58,7 +58,7 @@ TEST(allocating_for_want_of_room_changes_nothing)
     ck_assert_int_eq(curvine_pread(f, &c, 1, 5000), 1);
     ck_assert_int_eq(c, 'x');
     worker->full_from = 0;
-    worker->error[SPACE] = -CV_UNKNOWN_MESSAGE; /* a worker of the first release */
+    worker->error[SPACE] = -EOPNOTSUPP;
     worker->trouble[SPACE] = 1;
     ck_assert_int_eq(curvine_allocate(f, CURVINE_ALLOCATE_ROOM, 0, 1 << 20), -EOPNOTSUPP);
     end_file(cv, f);

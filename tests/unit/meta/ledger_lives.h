@@ -22,7 +22,6 @@ static inline void saves_sparse(struct world *w, const char *key)
 
 static const char *live(void (*job)(struct world *), uint64_t seed)
 {
-    world_level = world_level ?: META_FEATURE_LEVEL;
     world_dirty_age = "10h";
     world_uri = hash_u64(seed) % 5 < 2 ? "file:///b" : "s3://b";
     bounds_lower(seed % 4 == 3 ? "writeback_page=2" : "writeback_page=128");

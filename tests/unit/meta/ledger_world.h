@@ -206,8 +206,7 @@ static uint32_t store_objects(struct world *w, const struct task *t)
     each_of (o, w->bucket) {
         if (deletes && w->renames && S_ISDIR(t->object.mode) && begins(o->key, key) && strcmp(o->key, key) != 0)
             return ENOTEMPTY;
-        EXPECT(w, deletes || !keys_clash(key, o->key) || !tally(w).generation, "'%.96s' clashes with '%.96s'", key,
-               o->key);
+        EXPECT(w, deletes || !keys_clash(key, o->key), "'%.96s' clashes with '%.96s'", key, o->key);
     }
     string(parent, (struct text){key, (uint32_t)(last_name(key).p - key)});
     EXPECT(w, deletes || !w->renames || !*parent || find(w->bucket, parent), "'%.96s' comes before its directory", key);
@@ -545,7 +544,7 @@ static inline void spills(struct world *w, const char *key)
 
 static void flushes(struct world *w)
 {
-    if (promised.flush_ns || !tally(w).generation)
+    if (promised.flush_ns)
         return;
     TRACE("flush");
     promised.flush_ns = w->rig.m->time_ns;

@@ -21,9 +21,9 @@ static uint32_t place(void *arg, uint64_t inode, uint32_t block, uint64_t near, 
     return n;
 }
 
-static void start_at(uint32_t level)
+static void start(void)
 {
-    const struct meta_options o = {.block_shift = 12, .replicas = 2, .level_max = level};
+    const struct meta_options o = {.block_shift = 12, .replicas = 2};
     rig_init(&g, &o);
     meta_on_place(g.m, place, NULL);
     places = 3;
@@ -34,11 +34,6 @@ static void start_at(uint32_t level)
     other.sequence = 1;
     g.head = first;
     g.sequence = sequence;
-}
-
-static void start(void)
-{
-    start_at(0);
 }
 
 /* Be the other session until called again. */
@@ -181,22 +176,20 @@ static uint64_t overwrites_after_grant(struct file f, uint32_t block, uint8_t fl
     return layout(f.inode, 0, 0)->overwrites;
 }
 
-TEST(meta_content_counts_overwrites_and_cuts_from_their_level_on)
+TEST(meta_content_counts_overwrites_and_truncations)
 {
-    for (uint64_t counts = 0; counts < 2; counts++) {
-        start_at(counts ? 0 : META_LEVEL_OVERWRITES - 1);
-        const struct file f = create("f");
-        const struct rec_extent e = granted(f, 0);
-        ck_ok(commit(f, &e, 100, 100));
-        ck_ok(truncate_to(f, 200));
-        ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES), counts);
-        ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES | GRANT_IN_PLACE), 2 * counts);
-        ck_assert_uint_eq(overwrites_after_grant(f, 1, 0), 2 * counts); /* a client of 0.3 */
-        ck_assert_uint_eq(overwrites_after_grant(f, 0, 0), 3 * counts);
-        ck_ok(truncate_to(f, 199));
-        ck_assert_uint_eq(layout(f.inode, 0, 0)->overwrites, 4 * counts);
-        rig_fini(&g);
-    }
+    start();
+    const struct file f = create("f");
+    const struct rec_extent e = granted(f, 0);
+    ck_ok(commit(f, &e, 100, 100));
+    ck_ok(truncate_to(f, 200));
+    ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES), 1);
+    ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES | GRANT_IN_PLACE), 2);
+    ck_assert_uint_eq(overwrites_after_grant(f, 1, 0), 2); /* a client of 0.3 */
+    ck_assert_uint_eq(overwrites_after_grant(f, 0, 0), 3);
+    ck_ok(truncate_to(f, 199));
+    ck_assert_uint_eq(layout(f.inode, 0, 0)->overwrites, 4);
+    rig_fini(&g);
 }
 
 static struct rec_extent granted_avoiding(struct file f, uint32_t block, uint64_t worker)
@@ -711,64 +704,5 @@ TEST(meta_content_what_is_allocated_behind_the_end_takes_space)
     ck_assert_uint_eq(g.q.response.getattr.attr.size, 100);
     ck_assert_int_eq(truncate_to(f, 512), 0); /* as on a local file system, it goes with the next new size */
     ck_assert_uint_eq(bytes_of(f.inode), 512);
-    rig_fini(&g);
-}
-
-/* Is the row one that the first release reads? It knew flags up to 255, parts up to 512, and one version of each row. */
-static bool is_of_level_2(const struct cell *c)
-{
-    struct meta_inode i;
-    const struct text value = key_of(c->key + 1 + c->key_n, c->value_n);
-    if (c->key[0] == META_FAMILY_dentry)
-        return true;
-    if (c->key[0] != META_FAMILY_inode)
-        return value.p[0] == 1;
-    ck_assert_int_eq(meta_inode_decode(7, value, &i), 0);
-    return value.p[0] == 1 && i.flags < 256 && ((uint8_t)value.p[3] < 0x80 || (uint8_t)value.p[4] < 0x08);
-}
-
-static bool all_of_level_2(void)
-{
-    settle();
-    for (size_t i = 0; i < g.store.count; i++)
-        if (!is_of_level_2(&g.store.cells[i]))
-            return false;
-    return true;
-}
-
-TEST(meta_content_holes_are_counted_when_the_cluster_was_upgraded)
-{
-    start_at(2);
-    struct file old = create("old"), empty = create("empty");
-    ck_assert_int_eq(truncate_to(old, 1ull << 30), 0);
-    ck_assert_int_eq(truncate_to(empty, 1ull << 30), 0);
-    ck_assert_uint_eq(bytes_of(old.inode), 0); /* without blocks it can be told */
-    struct rec_extent e = granted(old, 3);
-    ck_assert_int_eq(commit_holes(old, &e, BLOCK, 0, 1 + 1024), 0);
-    ck_assert_uint_eq(bytes_of(old.inode), 1ull << 30);
-    ck_assert_uint_eq(layout(old.inode, 0, 0)->flags & LAYOUT_COUNTED, 0);
-    ck_assert(all_of_level_2());
-
-    g.options.level_max = 0; /* another program on the same state */
-    rig_crash(&g, g.log_count);
-    meta_on_place(g.m, place, NULL);
-    ck_assert_int_eq(meta_reassert(g.m, g.head.session, old.inode, old.handle, O_RDWR), 0);
-    ck_assert_int_eq(meta_reassert(g.m, g.head.session, empty.inode, empty.handle, O_RDWR), 0);
-    e = granted(old, 3);
-    ck_assert_int_eq(commit_holes(old, &e, BLOCK, 0, 1 + 1024), 0);
-    ck_assert(all_of_level_2());
-
-    ck_assert_int_eq(SEND(&g, upgrade, .level = META_LEVEL_HOLES), 0);
-    ck_assert_int_eq(commit_holes(old, &e, BLOCK, 0, 1 + 1024), 0);
-    ck_assert_uint_eq(bytes_of(old.inode), 1ull << 30); /* what it has elsewhere nobody counted */
-    e = granted(empty, 3);
-    ck_assert_int_eq(commit_holes(empty, &e, BLOCK, 0, 1 + 1024), 0);
-    ck_assert_uint_eq(bytes_of(empty.inode), BLOCK - 1024);
-    ck_assert(!all_of_level_2());
-    ck_assert_int_eq(truncate_to(old, 0), 0);
-    ck_assert_int_eq(truncate_to(old, 1ull << 30), 0);
-    e = granted(old, 3);
-    ck_assert_int_eq(commit(old, &e, BLOCK, 0), 0);
-    ck_assert_uint_eq(bytes_of(old.inode), BLOCK);
     rig_fini(&g);
 }

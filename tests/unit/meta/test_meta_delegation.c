@@ -345,11 +345,3 @@ TEST(a_full_disk_takes_what_was_answered_and_no_claim)
     ck_ok(look(g, own, "x"));
     rig_fini(g);
 }
-
-TEST(nothing_is_written_below_the_feature_level)
-{
-    rig_init(g, &(struct meta_options){.level_max = META_LEVEL_DELEGATION - 1});
-    ck_error(tell_as(USER, g->head.session, (struct msg_changes){.claim = users_dir("d")}), -CV_LEVEL_TOO_LOW);
-    ck_assert(!g->q.changed);
-    rig_fini(g);
-}

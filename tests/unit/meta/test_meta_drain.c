@@ -43,9 +43,9 @@ static void write_and_close(void)
 }
 
 /* One file with one block on OLD. */
-static void start(uint32_t level)
+static void start(void)
 {
-    rig_init(&g, &(struct meta_options){.level_max = level});
+    rig_init(&g, NULL);
     meta_on_place(g.m, place, NULL);
     put_worker(OLD, 1);
     put_worker(NEW, 1);
@@ -73,7 +73,7 @@ static uint32_t blocks_of(uint64_t worker)
 
 TEST(whatever_may_have_changed_the_block_makes_the_copy_void)
 {
-    start(0);
+    start();
     struct rec_block copy = begin();
     write_and_close();
     ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
@@ -100,7 +100,7 @@ TEST(whatever_may_have_changed_the_block_makes_the_copy_void)
 
 TEST(no_block_moves_to_a_worker_that_began_to_drain_meanwhile)
 {
-    start(0);
+    start();
     struct rec_block copy = begin();
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = NEW, .duty = WORKER_DRAINING), 0);
     put_worker(NEW, 2); /* it registers again, and still drains */
@@ -109,16 +109,13 @@ TEST(no_block_moves_to_a_worker_that_began_to_drain_meanwhile)
     rig_fini(&g);
 }
 
-TEST(a_removal_needs_a_drain_an_administrator_and_the_feature_level)
+TEST(a_removal_needs_a_drain_and_an_administrator)
 {
-    start(0);
+    start();
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_REMOVED), -EINVAL);
     g.head.uid = 1000;
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -EPERM);
     ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), -EPERM);
-    rig_fini(&g);
-    start(META_LEVEL_DRAIN - 1);
-    ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -CV_LEVEL_TOO_LOW);
     rig_fini(&g);
 }
 
@@ -142,7 +139,7 @@ static bool offer(uint64_t version, uint32_t length, struct rec_lineage lineage)
 TEST(a_restored_row_takes_only_a_replica_with_its_content)
 {
     struct buf lengths cleanup(buf_fini) = {0};
-    start(0);
+    start();
     const uint64_t handle = open_to_write();
     ck_ok(SEND(&g, write_grant, .inode = inode, .handle = handle, .count = 1));
     const uint64_t v = first_extent().version;
@@ -171,7 +168,7 @@ static uint64_t purged_next(void)
 
 TEST(a_silent_session_keeps_only_files_that_are_older_than_the_leader)
 {
-    start(0);
+    start();
     rig_commit(&g);
     rig_crash(&g, g.log_count);
     ck_ok(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f")));
@@ -187,7 +184,7 @@ TEST(a_silent_session_keeps_only_files_that_are_older_than_the_leader)
 
 TEST(a_silent_session_keeps_no_removed_file_when_the_cache_is_short)
 {
-    start(0);
+    start();
     rig_commit(&g);
     rig_crash(&g, g.log_count);
     ck_ok(SEND(&g, unlink, .parent = META_ROOT, .name = TEXT("f")));

@@ -32,13 +32,9 @@ static int make(uint64_t dir, const char *name)
     return SEND(&g, mknod, .parent = dir, .name = text_of(name), .mode = S_IFREG | 0644);
 }
 
-TEST(eviction_and_the_hub_need_their_level_and_only_new_scratch_space_evicts)
+TEST(only_new_scratch_space_evicts)
 {
     struct buf params cleanup(buf_fini) = {0};
-    rig_init(&g, &(struct meta_options){.level_max = META_LEVEL_ENGINES - 1});
-    ck_assert_int_eq(attach("a", "", "1MiB"), -CV_LEVEL_TOO_LOW);
-    ck_assert_int_eq(attach("a", "hf://", NULL), -CV_LEVEL_TOO_LOW);
-    rig_fini(&g);
     const uint64_t top = begin();
     ck_assert_int_eq(SEND(&g, quota_set, .inode = top, .flags = QUOTA_REMOVE), -EBUSY);
     ck_assert_int_eq(attach("a", "hf://", "1MiB"), -EINVAL);

@@ -202,8 +202,4 @@ TEST(meta_locks_are_bounded_and_checked)
     expect(C, TRY, LOCK_END, SHARED, LOCK_DONE);
     expect(C, TRY, LOCK_END + 1, SHARED, -EINVAL);
     rig_fini(&g);
-
-    rig_init(&g, &(struct meta_options){.level_max = META_LEVEL_POSIX - 1});
-    ck_error(SEND(&g, locks_tell, .round = 1), -CV_LEVEL_TOO_LOW);
-    rig_fini(&g);
 }

@@ -234,56 +234,41 @@ TEST(meta_orphan_handles_are_taken_from_who_may_have_had_them)
     rig_fini(&g);
 }
 
-static int attachment_with(const char *param)
-{
-    struct buf list cleanup(buf_fini) = {0};
-    ck_assert_int_eq(rec_attachment_param_append(&list, &(struct rec_attachment_param){text_of(param), TEXT("0")}), 0);
-    return SEND(&g, attachment_add, .parent = META_ROOT, .name = text_of(param), .path = TEXT("/p"),
-                .uri = TEXT("s3://bucket"), .mode = ATTACHMENT_CACHE, .params = wire_list_of(&list, 1));
-}
-
 /* Raised once, by a batch that is of the new level itself; and what is not committed can be taken back. */
 TEST(meta_orphan_the_feature_level_is_raised_by_a_committed_batch)
 {
-    const struct meta_options o = {.level_max = 1};
+    const struct meta_options o = {.level_max = 13};
     rig_init(&g, &o);
-    ck_assert_uint_eq(meta_level(g.m), 1);
-    ck_assert_int_eq(SEND(&g, upgrade, .level = 2), -CV_FORMAT_TOO_NEW); /* not this program */
-    ck_assert_int_eq(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
-                          .mode = ATTACHMENT_SCRATCH, .ack_mode = ATTACHMENT_ACK_LOCAL),
-                     -CV_LEVEL_TOO_LOW);
-    /* Programs of the first release refuse an attachment whose parameters they do not know. */
-    ck_assert_int_eq(attachment_with("credentials"), -CV_LEVEL_TOO_LOW);
-    ck_assert_int_eq(attachment_with("max_staleness"), -CV_LEVEL_TOO_LOW);
-    ck_assert_int_eq(attachment_with("region"), 0);
+    ck_assert_uint_eq(meta_level(g.m), 13);
+    ck_assert_int_eq(SEND(&g, upgrade, .level = 14), -CV_FORMAT_TOO_NEW); /* not this program */
     rig_commit(&g);
     rig_flush(&g);
     g.options.level_max = 0;
     rig_crash(&g, g.log_count);
-    ck_assert_uint_eq(meta_level(g.m), 1);
+    ck_assert_uint_eq(meta_level(g.m), 13);
     g.head.uid = 1000;
-    ck_assert_int_eq(SEND(&g, upgrade, .level = 2), -EPERM);
+    ck_assert_int_eq(SEND(&g, upgrade, .level = 14), -EPERM);
     g.head.uid = 0;
     ck_assert_int_eq(SEND(&g, upgrade, .level = META_FEATURE_LEVEL + 1), -CV_FORMAT_TOO_NEW);
-    ck_assert_int_eq(SEND(&g, upgrade, .level = 1), 0);
-    ck_assert_uint_eq(g.q.response.upgrade.level, 1);
-    ck_assert_int_eq(SEND(&g, upgrade, .level = 2), 0);
-    ck_assert_uint_eq(meta_level(g.m), 2);
+    ck_assert_int_eq(SEND(&g, upgrade, .level = 13), 0);
+    ck_assert_uint_eq(g.q.response.upgrade.level, 13);
+    ck_assert_int_eq(SEND(&g, upgrade, .level = 14), 0);
+    ck_assert_uint_eq(meta_level(g.m), 14);
     meta_batch_undo(g.m, meta_batch_now(g.m).number);
-    ck_assert_uint_eq(meta_level(g.m), 1);
-    ck_assert_int_eq(SEND(&g, upgrade, .level = 2), 0);
-    ck_assert_uint_eq(g.q.response.upgrade.level, 2);
-    ck_assert_int_eq(SEND(&g, upgrade, .level = 2), 0);
+    ck_assert_uint_eq(meta_level(g.m), 13);
+    ck_assert_int_eq(SEND(&g, upgrade, .level = 14), 0);
+    ck_assert_uint_eq(g.q.response.upgrade.level, 14);
+    ck_assert_int_eq(SEND(&g, upgrade, .level = 14), 0);
     ck_assert(!g.q.changed);
     struct meta_stats stats;
     meta_stats(g.m, &stats);
-    ck_assert_uint_eq(stats.level, 1);
+    ck_assert_uint_eq(stats.level, 13);
     rig_commit(&g);
     meta_stats(g.m, &stats);
-    ck_assert_uint_eq(stats.level, 2);
+    ck_assert_uint_eq(stats.level, 14);
     rig_flush(&g);
     rig_crash(&g, g.log_count);
-    ck_assert_uint_eq(meta_level(g.m), 2);
+    ck_assert_uint_eq(meta_level(g.m), 14);
     rig_fini(&g);
 }
 

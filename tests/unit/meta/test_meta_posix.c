@@ -92,11 +92,9 @@ TEST(meta_posix_cut_and_disordered_acls_are_refused)
     rig_fini(&g);
 }
 
-TEST(meta_posix_acls_and_flags_need_their_level_and_flags_need_root)
+TEST(meta_posix_flags_need_root)
 {
-    rig_init(&g, &(struct meta_options){.level_max = META_LEVEL_POSIX - 1});
-    ck_error(SEND(&g, setxattr, .inode = META_ROOT, .name = ACCESS, .value = acl_of(1)), -CV_LEVEL_TOO_LOW);
-    ck_error(SEND(&g, setattr, .inode = META_ROOT, .valid = SETATTR_FLAGS, .flags = INODE_APPEND), -CV_LEVEL_TOO_LOW);
+    rig_init(&g, NULL);
     ck_error(SEND(&g, setattr, .inode = META_ROOT, .valid = SETATTR_FLAGS, .flags = INODE_ORPHAN), -EOPNOTSUPP);
     ck_ok(SEND(&g, setattr, .inode = META_ROOT, .valid = SETATTR_UID, .uid = ADA));
     g.head.uid = ADA;

@@ -355,11 +355,6 @@ TEST(rights_sizes_directories_and_lower_levels_wait)
     make_dir(g, META_ROOT, "d");
     ck_assert(!keep());
     end();
-    begin(&(struct meta_options){.level_max = META_LEVEL_PROVISIONAL - 1});
-    ck_ok(create(META_ROOT, "f"));
-    ck_assert(!keep());
-    ck_assert_ptr_null(session_slot_peek(session_find(&g->m->sessions, g->head.session), 65));
-    end();
 }
 
 TEST(a_replay_stays_within_its_ids_its_user_and_its_subtree)

@@ -208,12 +208,9 @@ TEST(names_of_a_writable_store_count_and_are_never_refused_and_those_of_a_read_o
     rig_fini(&g);
 }
 
-TEST(quotas_wait_for_their_feature_level_and_for_root_and_leave_no_trace_elsewhere)
+TEST(quotas_need_root_and_leave_no_trace_elsewhere)
 {
     struct meta_inode i;
-    rig_init(&g, &(struct meta_options){.level_max = META_LEVEL_QUOTAS - 1});
-    ck_assert_int_eq(SEND(&g, quota_set, .inode = META_ROOT), -CV_LEVEL_TOO_LOW);
-    rig_fini(&g);
     begin();
     uint64_t dir = limited(META_ROOT, "d", 100, 0), f = make_file(&g, META_ROOT, "f");
     ck_ok(meta_inode_decode(f, node_row(tree_node(&g.m->tree, f)), &i));

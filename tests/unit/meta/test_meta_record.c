@@ -120,7 +120,4 @@ TEST(meta_record_refuses_bad_requests_other_users_and_an_old_level)
     ck_error(SEND(&g, record_get, .kind = RECORD_MUTE, .key = TEXT("k")), -EPERM);
     ck_error(SEND(&g, record_list, .kind = RECORD_MUTE), -EPERM);
     rig_fini(&g);
-    rig_init(&g, &(struct meta_options){.level_max = META_LEVEL_RECORDS - 1});
-    ck_error(put("k", "v", RECORD_ANY), -CV_LEVEL_TOO_LOW);
-    rig_fini(&g);
 }

@@ -264,9 +264,6 @@ TEST(meta_session_a_silent_client_gets_no_lease_that_the_next_leader_would_miss)
 {
     const uint64_t mount = g.head.session = mount_begins();
     ck_ok(SEND(&g, locks_tell, .round = 1));
-    g.m->level = META_LEVEL_SILENCE - 1;
-    ck_assert(!records_at(3500));
-    g.m->level = META_LEVEL_SILENCE;
     ck_assert(records_at(3500) && meta_session_is_silent(g.m, mount));
     renews_at(3600, mount);
     ck_assert(!records_at(3600));

@@ -22,9 +22,9 @@ static void attach(const char *name)
     top = g.q.response.attachment_add.attr.inode;
 }
 
-static void begin(uint32_t level)
+static void begin(void)
 {
-    rig_init(&g, &(struct meta_options){.trash_ms = KEEP_MS, .level_max = level});
+    rig_init(&g, &(struct meta_options){.trash_ms = KEEP_MS});
     g.evict_chance = 3;
     attach("m");
 }
@@ -79,7 +79,7 @@ static void nothing_is_left(uint64_t inodes)
 
 TEST(meta_trash_entries_of_all_attachments_expire_by_age_under_a_new_leader)
 {
-    begin(0);
+    begin();
     discard(5000);
     attach("n");
     for (uint32_t i = 0; i < MANY; i++)
@@ -101,7 +101,7 @@ TEST(meta_trash_entries_of_all_attachments_expire_by_age_under_a_new_leader)
 
 TEST(meta_trash_a_full_cache_takes_the_oldest_with_blocks_and_no_more)
 {
-    begin(0);
+    begin();
     uint64_t small = discard(0);
     for (int i = 1; i <= 3; i++)
         discard(i * 10000u);
@@ -122,7 +122,7 @@ TEST(meta_trash_a_full_cache_takes_the_oldest_with_blocks_and_no_more)
 TEST(meta_trash_is_emptied_by_turning_it_off_by_detaching_and_by_a_full_disk)
 {
     for (int how = 0; how < 3; how++) {
-        begin(0);
+        begin();
         discard(5000);
         pass(0, 0);
         if (how == 0)
@@ -139,7 +139,7 @@ TEST(meta_trash_is_emptied_by_turning_it_off_by_detaching_and_by_a_full_disk)
 TEST(meta_trash_is_closed_to_strangers_and_restores_once)
 {
     uint8_t packed[8];
-    begin(0);
+    begin();
     uint64_t f = discard(5000);
     listed();
     put_le64(packed, oldest.removed_ns);
@@ -164,7 +164,7 @@ TEST(meta_trash_is_closed_to_strangers_and_restores_once)
 
 TEST(meta_trash_an_open_file_outlives_it_and_an_old_level_has_none)
 {
-    begin(0);
+    begin();
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("f"), .flags = O_RDWR));
     const struct msg_create_response f = g.q.response.create;
     ck_ok(SEND(&g, unlink, .parent = top, .name = TEXT("f")));
@@ -173,19 +173,13 @@ TEST(meta_trash_an_open_file_outlives_it_and_an_old_level_has_none)
     ck_ok(SEND(&g, close, .inode = f.attr.inode, .handle = f.handle));
     pass(0, 0);
     nothing_is_left(2);
-
-    begin(META_LEVEL_POSIX - 1);
-    ck_error(SEND(&g, trash_keep, .attachment = attachment, .keep_ms = 1), -CV_LEVEL_TOO_LOW);
-    discard(5000);
-    pass(0, 0);
-    nothing_is_left(2);
 }
 
 TEST(meta_trash_an_entry_without_its_inode_stops_nothing)
 {
     uint8_t key[TRASH_KEY_BYTES], value[META_TRASH_MAX];
     const struct meta_trash_row row = {.inode = 999, .name = TEXT("x")};
-    begin(0);
+    begin();
     store_put(&g.store, META_TABLE_trash, trash_key(attachment, 1, key), key_of(value, meta_trash_encode(&row, value)));
     discard(0);
     ck_assert_uint_eq(listed(), 1);
@@ -195,7 +189,7 @@ TEST(meta_trash_an_entry_without_its_inode_stops_nothing)
 
 TEST(meta_trash_waits_again_for_time_that_is_in_doubt)
 {
-    begin(0);
+    begin();
     discard(0);
     meta_set_clock(g.m, (struct meta_clock){.doubt_ns = 99 * KEEP_NS, .before_ns = meta_time_ns(g.m) + 10 * KEEP_NS});
     pass(10 * KEEP_NS, 0);
@@ -208,7 +202,7 @@ TEST(meta_trash_waits_again_for_time_that_is_in_doubt)
 
 TEST(meta_trash_keeps_its_time_after_a_clock_was_ahead)
 {
-    begin(0);
+    begin();
     discard(0);
     const uint64_t date_ns = meta_time_ns(g.m);
     meta_set_clock(g.m, (struct meta_clock){.ahead_ns = 10 * KEEP_NS});

@@ -95,23 +95,6 @@ static void drain(struct world *w)
     check_no_rows(w);
 }
 
-/* Leaders of version 0.3 neither add nor remove rows of the index. */
-static void lose_index(struct world *w)
-{
-    struct store *s = &w->rig.store;
-    size_t kept = 0;
-    rig_flush(&w->rig);
-    for (size_t n = 0; n < s->count; n++) {
-        const uint8_t *key = s->cells[n].key;
-        if (key[0] == META_FAMILY_queue && key[1] == 'm' && key[1 + WRITEBACK_ATTACHMENT_PREFIX] == KEYSPACE_INDEX)
-            free(s->cells[n].key);
-        else
-            s->cells[kept++] = s->cells[n];
-    }
-    s->count = kept;
-    fail_over(w);
-}
-
 CLASH(a_long_queue_of_directories_hides_no_key)
 {
     preload_many(w, "a/", MANY, "/");
@@ -130,7 +113,7 @@ CLASH(a_long_queue_of_directories_hides_no_key)
     user_save(w, "x", 2);
     work_except(w, "slow", &slow);
     EXPECT(w, find(w->bucket, "x") && !refusals, "the file has not arrived at once");
-    EXPECT(w, tally(w).deleted == 3, "other keys have not waited for the round");
+    EXPECT(w, tally(w).deleted == 3, "other keys have not waited for the upload");
     end_slowly(w, &slow);
 }
 
@@ -151,49 +134,11 @@ CLASH(many_removed_files_that_are_open_hide_no_key)
     work_for(w, 10000);
     user_save(w, "x", 1);
     await_key(w, "x");
-    EXPECT(w, tally(w).generation ? !refusals : refusals == 1 && tally(w).copied == 2, "%u refusals", refusals);
-    drain(w);
-}
-
-CLASH(the_keys_of_an_older_leader_are_found)
-{
-    preload_many(w, "x/y/", MANY, "/");
-    preload(w, "x/");
-    remove_tree(w, "x/y/");
-    work_for(w, 100);
-    remove_tree(w, "x/");
-    lose_index(w);
-    user_save(w, "x", 1);
-    await_key(w, "x");
     EXPECT(w, !refusals, "%u refusals", refusals);
     drain(w);
 }
 
-CLASH(so_are_those_of_its_open_files)
-{
-    remove_open_files(w);
-    lose_index(w);
-    user_save(w, "x", 1);
-    await_key(w, "x");
-    EXPECT(w, !refusals, "%u refusals", refusals);
-    drain(w);
-}
-
-CLASH(the_keys_that_it_has_deleted_are_in_nobodys_way)
-{
-    preload_many(w, "x/", MANY, "");
-    each_of (t, w->names)
-        if (S_ISREG(t->mode))
-            user_remove(w, t);
-    w->rig.m->level = META_LEVEL_INTENTS - 1; /* which leaves the index alone */
-    work_for(w, 5000);
-    w->rig.m->level = META_FEATURE_LEVEL;
-    remove_tree(w, "x/");
-    user_save(w, "x", 1);
-    drain(w);
-}
-
-CLASH(deep_keys_go_and_their_neighbours_wait_for_the_round)
+CLASH(deep_keys_go_and_their_neighbours_wait_for_the_upload)
 {
     char deep[KEY] = "", x[KEY];
     struct task slow = {0};
@@ -212,7 +157,7 @@ CLASH(deep_keys_go_and_their_neighbours_wait_for_the_round)
 
 TEST_TIMEOUT(a_key_is_found_below_a_name_of_any_length, 120)
 {
-    for (int length = 237; length <= 242; length++) { /* around the end of a row of the index */
+    for (int length = 237; length <= 242; length++) {
         char name[KEY] = "";
         struct world *volatile w = world_new(1, ATTACHMENT_FS, ATTACHMENT_WRITEBACK);
         memset(name, 'x', (size_t)length);
@@ -247,8 +192,8 @@ CLASH(a_directory_outlasts_a_delete_below_it_that_fails_for_long)
     drain(w);
 }
 
-/* The round waits for the file, the file for x/, that for x/d/, and that for the end of the round. */
-CLASH(a_directory_that_is_stuck_in_a_round_gives_up_its_old_key)
+/* The file waits for x/, and x/ for x/d/, whose rename waits for a deletion that fails. */
+CLASH(a_directory_that_is_stuck_gives_up_its_old_key)
 {
     preload_many(w, "x/", 0, "");
     preload(w, "x/d/");
@@ -325,9 +270,8 @@ static void replace_tree(struct world *w)
 
 TEST_TIMEOUT(four_times_the_keys_cost_at_most_five_times_as_much, 120)
 {
-    for (int n = 0; n < 4; n++) {
-        const bool deep = n % 2;
-        world_level = n < 2 ? WITH_ROUNDS : META_LEVEL_LEDGER;
+    for (int n = 0; n < 2; n++) {
+        const bool deep = n;
         job_is_deep = deep;
         job_keys = deep ? 70 : 150;
         ck_assert_str_eq(play(replace_tree, 1, ATTACHMENT_FS), "");
@@ -456,7 +400,7 @@ static void random_life(struct world *w)
         else if (what < 99)
             pass_time(w, roll(w, 900));
         else
-            lose_index(w);
+            fail_over(w);
         if (t->inode && (t->key[0] || t->handle))
             check_readable(w, t);
         w->refuses = step % 200 < 199 && step > 200 ? refuses_some : NULL;
@@ -500,12 +444,6 @@ static const char *live_with_overwrites(uint64_t seed)
 TEST_TIMEOUT(overwrites_keep_the_lineage, 600)
 {
     play_overwrites(live_with_overwrites, 6);
-}
-
-TEST_TIMEOUT(a_marker_whose_step_has_failed_is_not_stuck_in_all_later_rounds, 120)
-{
-    live(44);
-    live(100);
 }
 
 TEST_TIMEOUT(a_directory_that_makes_way_in_vain_is_deleted_all_the_same, 120)

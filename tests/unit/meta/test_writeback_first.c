@@ -244,8 +244,8 @@ STORY(what_an_overlay_would_miss_in_the_bucket_is_refused)
 {
     preload_all(w);
     const int r = ASK(w, setxattr, .inode = inode_at(w, TEXT("a")), .name = TEXT("trusted.overlay.metacopy"));
-    EXPECT(w, r == (w->rig.m->level < META_LEVEL_LEDGER ? 0 : -EOPNOTSUPP), "it gives %d", r);
-    EXPECT(w, !r || ASK(w, mknod, .parent = w->root, .name = TEXT("hidden"), .mode = S_IFCHR) == r, "a whiteout stays");
+    EXPECT(w, r == -EOPNOTSUPP, "it gives %d", r);
+    EXPECT(w, ASK(w, mknod, .parent = w->root, .name = TEXT("hidden"), .mode = S_IFCHR) == r, "a whiteout stays");
     DO(w, setxattr, .inode = inode_at(w, TEXT("a")), .name = TEXT("trusted.overlay.protattr"));
 }
 

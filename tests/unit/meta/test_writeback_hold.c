@@ -16,8 +16,7 @@ static enum mutant {
     any_close_saves,
     truncation_overtakes,
 } mutant;
-#define HOLD_MUTANT(name)    (mutant == (name))
-#define WRITEBACK_ANY_MUTANT (mutant != NONE)
+#define HOLD_MUTANT(name) (mutant == (name))
 #include "mutated/meta/writeback/writeback_hold.c" // NOLINT(bugprone-suspicious-include)
 
 #include "meta/table/meta_leases.h"
@@ -401,22 +400,6 @@ RULE(a_hold_outlives_the_leader, ATTACHMENT_FS, never_holds, LOST)
     arrives(w);
 }
 
-static void hold_of_one_leader(struct world *w)
-{
-    UNTIL(w, uploading(w));
-    writes_all(w, one);
-    EXPECT(w, reports(w) && !scene.spoiled && !row_of(w, scene.inode).hold_epoch, "no hold, or a row that is too new");
-    fail_over(w);
-    is_given_up(w);
-}
-
-TEST(below_its_feature_level_a_hold_ends_with_the_leader)
-{
-    world_level = META_LEVEL_HOLDS - 1;
-    ck_assert_str_eq(run(hold_of_one_leader, ATTACHMENT_FS, NONE, 1), "");
-    world_level = 0;
-}
-
 RULE(a_client_that_keeps_its_grants_gets_the_turn_after_all_is_copied, ATTACHMENT_FS, change_does_not_wait, MIXES)
 {
     one->old = true;
@@ -540,8 +523,7 @@ static void one_slot(struct world *w)
 
 TEST(a_busy_file_keeps_its_slot_while_its_writer_yields)
 {
-    world_level = WITH_ROUNDS;
-    ck_assert_str_eq(run(one_slot, ATTACHMENT_FS, NONE, 1), "");
+    ck_assert_str_eq(run(one_slot, ATTACHMENT_CACHE, NONE, 1), "");
 }
 
 static void emptier_rests(struct world *w)

@@ -203,12 +203,12 @@ TEST_TIMEOUT(the_same_in_a_store_that_renames, 120)
     world_uri = "s3://b";
 }
 
-TEST_TIMEOUT(random_lives_catch_a_key_taken_while_in_use_and_data_dropped_too_soon, 120)
+TEST_TIMEOUT(random_lives_catch_data_that_is_dropped_too_soon_and_requests_that_land_late, 120)
 {
-    const typeof(mutant) all[] = {key_in_use, clean_too_soon, no_staging};
+    const typeof(mutant) all[] = {clean_too_soon, no_staging, no_fence};
     each_of (m, all) {
         uint64_t seed = 1;
-        for (mutant = *m; !*play(random_life, seed, mutant == no_staging ? ATTACHMENT_CACHE : ATTACHMENT_FS); seed++)
+        for (mutant = *m; !*play(random_life, seed, ATTACHMENT_CACHE); seed++)
             ck_assert_msg(seed < 200, "mutant %d lives", mutant);
     }
 }
@@ -278,14 +278,6 @@ TEST_TIMEOUT(files_from_the_trash_have_all_their_bytes_and_the_bucket_keeps_none
     play_seeds(life_with_trash, ATTACHMENT_FS);
 }
 
-TEST_TIMEOUT(a_rename_without_an_answer_is_found_although_the_next_attempt_would_copy, 120)
-{
-    world_uri = "file:///b";
-    ck_assert_str_eq(play(life_with_renames, 96, ATTACHMENT_FS), "");
-    mutant = move_forgotten;
-    ck_assert_str_ne(play(life_with_renames, 96, ATTACHMENT_FS), "");
-}
-
 static void (*overwritten_life)(struct world *) = random_life;
 static uint8_t overwritten_mode = ATTACHMENT_FS;
 
@@ -322,19 +314,6 @@ TEST_TIMEOUT(overwrites_keep_the_lineage_of_a_gateway, 600)
     play_overwrites(live_with_overwrites, 5);
 }
 
-TEST_TIMEOUT(a_removal_while_a_round_ends_asks_for_the_next, 120)
-{
-    overwrites = true;
-    ck_assert_str_eq(live_with_overwrites(492), "");
-}
-
-TEST_TIMEOUT(an_overwritten_member_that_leaves_the_trash_does_not_take_the_key_along, 120)
-{
-    overwrites = true;
-    overwritten_life = life_with_trash;
-    ck_assert_str_eq(live_with_overwrites(752), "");
-}
-
 TEST_TIMEOUT(overwrites_keep_the_lineage_if_the_store_goes_first, 600)
 {
     overwritten_mode = ATTACHMENT_CACHE;
@@ -360,8 +339,9 @@ static void replayed_report(struct world *w)
 TEST(a_replayed_step_counts_for_nothing)
 {
     ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_FS), "");
+    ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_CACHE), "");
     mutant = old_step;
-    ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_FS), "'a' differs");
+    ck_assert_str_eq(play(replayed_report, 1, ATTACHMENT_CACHE), "'a' differs");
 }
 
 /* Blocks begin on worker 901, and the repair gives worker 1, which uploads, a second replica. */
@@ -463,13 +443,28 @@ static void late_delete(struct world *w)
     check_equal(w);
 }
 
+static void step_across_failover(struct world *w)
+{
+    user_save(w, "a", 1);
+    pass_time(w, 1500);
+    worker_take(w, 1);
+    EXPECT(w, w->tasks->phase == GIVEN, "no upload");
+    user_save(w, "later", 1);
+    fail_over(w);
+    worker_take(w, TASKS);
+    EXPECT(w, row_of(w, w->tasks->report.inode).task_id == w->tasks->report.task_id, "the step runs twice");
+}
+
+TEST(a_new_leader_leaves_a_step_to_the_worker_that_has_received_it)
+{
+    ck_assert_str_eq(play(step_across_failover, 1, ATTACHMENT_FS), "");
+    mutant = taken_for_lost;
+    ck_assert_str_eq(play(step_across_failover, 1, ATTACHMENT_FS), "the step runs twice");
+}
+
 TEST(a_late_delete_of_an_old_leader_destroys_nothing)
 {
     ck_assert_str_eq(play(late_delete, 1, ATTACHMENT_FS), "");
-    mutant = taken_for_lost;
-    ck_assert_str_eq(play(late_delete, 1, ATTACHMENT_FS), "the bucket lacks 'a'");
-    mutant = no_fence;
-    ck_assert_str_eq(play(late_delete, 1, ATTACHMENT_FS), "the bucket lacks 'a'");
 }
 
 static void replacement(struct world *w)
@@ -696,32 +691,6 @@ TEST(a_spilled_file_whose_write_failed_keeps_its_old_object_when_it_is_renamed)
     ck_assert_str_eq(play(failed_after_spill, 1, ATTACHMENT_CACHE), "");
 }
 
-static void upload_over_open_file(struct world *w)
-{
-    struct task slow = {0};
-    preload(w, "x/");
-    preload(w, "x/f");
-    struct thing *f = user_open(w, "x/f");
-    user_remove(w, f);
-    work_a_while(w);
-    user_remove(w, find(w->names, "x/"));
-    work_a_while(w);
-    user_save(w, "x", 2);
-    work_except(w, "x", &slow);
-    EXPECT(w, slow.phase && find(w->bucket, "x/f"), "the upload does not meet the old key");
-    user_close(w, f);
-    work_except(w, "x", &slow);
-    EXPECT(w, find(w->bucket, "x/f"), "the delete does not wait for the upload");
-    task_answered(&slow, WRITEBACK_FAILED, EEXIST);
-    end_slowly(w, &slow);
-}
-
-TEST(a_failed_upload_and_the_removed_file_below_its_key_do_not_wait_for_each_other)
-{
-    world_level = WITH_ROUNDS;
-    ck_assert_str_eq(play(upload_over_open_file, 1, ATTACHMENT_FS), "");
-}
-
 static struct thing failed_tmpfile(struct world *w)
 {
     DO(w, create, .parent = w->root, .mode = 0644, .flags = O_RDWR | OPEN_UNNAMED);
@@ -756,67 +725,4 @@ static void failed_before_link(struct world *w)
 TEST(a_write_that_failed_before_the_file_had_a_name_keeps_it_out_of_the_bucket)
 {
     ck_assert_str_eq(play(failed_before_link, 1, ATTACHMENT_FS), "");
-}
-
-static void marks_by_level(struct world *w)
-{
-    const bool on = world_level >= META_LEVEL_MARKS;
-    const char *const params[] = {"markers", "encryption", "encryption_key", "storage_class",
-                                  "acl",     "tags",       "requester_pays", "attributes"};
-    each_of (name, params) {
-        struct buf list cleanup(buf_fini) = {0};
-        rec_attachment_param_append(&list, &(struct rec_attachment_param){text_of(*name), TEXT("none")});
-        int r = ASK(w, attachment_add, .parent = META_ROOT, .name = text_of(*name), .path = TEXT("/p"),
-                    .uri = TEXT("s3://c"), .mode = ATTACHMENT_CACHE, .params = wire_list_of(&list, 1));
-        EXPECT(w, (r != -CV_LEVEL_TOO_LOW) == on, "%s: %s", *name, cv_error_name(r));
-    }
-    preload(w, "a");
-    preload(w, "x/f");
-    user_remove(w, find(w->names, "x/f"));
-    EXPECT(w, tally(w).queued == 1u + on, "the emptied directory");
-    settle(w);
-
-    DO(w, setattr, .inode = inode_at(w, TEXT("a")), .valid = SETATTR_MODE, .mode = 0600);
-    pass_time(w, 2000);
-    worker_take(w, TASKS);
-    EXPECT(w, ANSWER(w, writeback_take).tasks.count == 1, "no step");
-    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks) {
-        EXPECT(w, !!(t.flags & WRITEBACK_MAY_MOVE) == on, "WRITEBACK_MAY_MOVE");
-        EXPECT(w, t.changed == (on ? WRITEBACK_SET_MODE : WRITEBACK_SET_ALL), "changed is %d", t.changed);
-    }
-    settle(w);
-
-    struct thing *t = user_open(w, "large");
-    user_write(w, t, 0);
-    user_write(w, t, 1);
-    EXPECT(w, spills(w, t) == on, "the spill");
-    write_fails(w, t);
-    user_close(w, t);
-    work_a_while(w);
-    EXPECT(w, !find(w->bucket, "large") == on, "the failed write");
-}
-
-static void changed_across_upgrade(struct world *w)
-{
-    preload(w, "a");
-    uint64_t inode = inode_at(w, TEXT("a"));
-    DO(w, setattr, .inode = inode, .valid = SETATTR_MODE, .mode = 0600);
-    w->rig.m->options.level_max = META_LEVEL_MARKS;
-    DO(w, upgrade, .level = META_LEVEL_MARKS);
-    DO(w, setattr, .inode = inode, .valid = SETATTR_MTIME, .mtime_ns = 1);
-    pass_time(w, 2000);
-    worker_take(w, TASKS);
-    EXPECT(w, ANSWER(w, writeback_take).tasks.count == 1, "no step");
-    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
-        EXPECT(w, t.changed & WRITEBACK_SET_MODE, "the mode is forgotten");
-}
-
-TEST(what_older_daemons_would_misread_waits_for_its_feature_level)
-{
-    world_level = META_LEVEL_MARKS;
-    ck_assert_str_eq(play(marks_by_level, 1, ATTACHMENT_FS), "");
-    world_level = META_LEVEL_MARKS - 1;
-    ck_assert_str_eq(play(marks_by_level, 1, ATTACHMENT_FS), "");
-    ck_assert_str_eq(play(changed_across_upgrade, 1, ATTACHMENT_FS), "");
-    world_level = 0;
 }

@@ -207,18 +207,6 @@ STORY(a_change_by_an_older_master_is_noticed)
     expect_task(w, "+a-b+c");
 }
 
-STORY(an_older_worker_gets_only_what_was_set)
-{
-    begin(w);
-    unset(w, "user.a");
-    set(w, "user.c");
-    pass_time(w, 5000);
-    DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = 1, .slots_large = 1);
-    expect_effect(w, "+c");
-    rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
-        ck_assert_uint_eq(t.xattrs.count, 1);
-}
-
 /* Until a worker has the task for the new content. */
 static void overwrite(struct world *w, const char *name)
 {

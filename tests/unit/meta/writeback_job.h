@@ -146,7 +146,7 @@ static inline void drain(struct world *w)
 {
     slow = NULL;
     w->refuses = NULL;
-    for (int n = 0; tally(w).queued || is_pending(w) || tally(w).round_state; n++) {
+    for (int n = 0; tally(w).queued || is_pending(w); n++) {
         EXPECT(w, n < 2000, "the queue does not drain");
         tick(w, 1);
     }

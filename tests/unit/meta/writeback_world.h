@@ -18,9 +18,6 @@
 #define INLINED  (1u << 31) /* in a first block: the file has only these four bytes, in the master */
 #define TASKS    32
 #define FENCE_NS (2000 * WRITEBACK_MS)
-#ifndef WRITEBACK_ANY_MUTANT
-#define WRITEBACK_ANY_MUTANT false
-#endif
 #ifndef THINGS
 #define THINGS 256
 #define KEY    96
@@ -66,14 +63,13 @@ struct world {
     uint32_t attachment, next_block, next_lineage;
     uint64_t root, responded_ns;
     struct thing bucket[THINGS], names[THINGS];
-    struct thing removed[1024]; /* the latest first: a round may still upload them */
+    struct thing removed[1024]; /* the latest first: a closed generation may still upload them */
     struct task tasks[TASKS], old_reports[TASKS];
     struct call calls[3];
     bool renames;                                             /* the store does, like a directory */
     bool (*refuses)(struct world *w, const struct task *t);   /* the bucket; NULL: it takes everything */
     uint32_t (*clash)(struct world *w, const struct task *t); /* its error; NULL: it can have "x" and "x/" */
     const char *unlistable;                                   /* a prefix */
-    uint32_t upgrades_in; /* so many requests for work come before the upgrade to a ledger; 0: there is none */
     jmp_buf broken;
     char why[256];
 };
@@ -180,7 +176,8 @@ static int ask(struct world *w, uint16_t type, void *message)
     g->as_of_ns = g->wall_ns;
     int r = rig_send(g, type, message);
     while (r == -CV_NOT_LISTED) {
-        list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
+        if (!g->q.unlisted.undated.n) /* this bucket has no times */
+            list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
         meta_unlisted_requested(&g->q);
         r = rig_run(g, &g->q);
     }
@@ -220,8 +217,6 @@ static bool is_again(int r)
 
 static const char *world_uri = "s3://b";
 static uint32_t world_directory_mode = 0755;
-#define WITH_ROUNDS (META_LEVEL_LEDGER - 1)
-static uint32_t world_level;      /* the feature level that a world begins with; 0: the highest */
 static void (*world_reset)(void); /* of a test's own state, before each play */
 static const char *world_dirty_age = "8s";
 
@@ -230,7 +225,7 @@ static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
     struct world *w = calloc(1, sizeof(*w));
     struct buf params cleanup(buf_fini) = {0};
     w->prng = (struct prng){hash_u64(seed)};
-    rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256, .level_max = world_level});
+    rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256});
     w->rig.head.flags = OP_PATIENT;
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("fence"), TEXT("2s")});
     rec_attachment_param_append(&params,
@@ -457,13 +452,6 @@ static int user_calls(struct world *w, const struct call *c)
 
 /* --- workers -------------------------------------------------------------------------------------------------------- */
 
-static void upgrade(struct world *w)
-{
-    TRACE("upgrade");
-    w->rig.options.level_max = w->rig.m->options.level_max = META_LEVEL_LEDGER;
-    DO(w, upgrade, .level = META_LEVEL_LEDGER);
-}
-
 /* The answer to the worker stays as it is. */
 static void list_renamed(struct world *w)
 {
@@ -484,8 +472,6 @@ static void list_renamed(struct world *w)
 static void worker_take(struct world *w, uint32_t slots)
 {
     uint32_t unused = 0;
-    if (w->upgrades_in && !--w->upgrades_in)
-        upgrade(w);
     each_of (t, w->tasks)
         unused += t->phase == FREE;
     DO(w, writeback_take, .worker = 1, .attachment = w->attachment, .slots = min(slots, unused), .slots_large = 2,
@@ -607,8 +593,7 @@ static void task_send(struct world *w, struct task *t)
         task_answered(t, WRITEBACK_DONE, 0);
     } else if (w->refuses && w->refuses(w, t)) {
         task_answered(t, WRITEBACK_FAILED, EACCES);
-    } else if (t->flags & WRITEBACK_OVERWRITE ||
-               (!there && (goes_first(w) || w->renames || tally(w).generation) && t->report.step != WRITEBACK_DELETE)) {
+    } else if (t->flags & WRITEBACK_OVERWRITE || (!there && t->report.step != WRITEBACK_DELETE)) {
         etag_of(there, t->expect);
     }
 }
@@ -814,8 +799,7 @@ static void show(struct world *w)
 {
     static struct writeback_item t;
     struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
-    fprintf(stderr, "%s; round in state %d, at inode %" PRIu64 "\n", w->why, tally(w).round_state,
-            tally(w).round_first);
+    fprintf(stderr, "%s\n", w->why);
     for (uint64_t from = 1; tally(w).generation && from; from = ANSWER(w, writeback_list).next) {
         ASK(w, writeback_list, .attachment = w->attachment, .from = from, .reasons = true);
         rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
@@ -834,11 +818,9 @@ static void show(struct world *w)
             ck_ok(meta_fetch(&w->rig.base, u.q, false));
         char keys[4][KEY];
         fprintf(stderr,
-                "%" PRIu64
-                " path '%s' wanted '%s' at '%s' spare '%s' marks %x stage %d step %d error %u awaits %" PRIu64 "\n",
+                "%" PRIu64 " path '%s' wanted '%s' at '%s' spare '%s' marks %x step %d error %u awaits %" PRIu64 "\n",
                 first.inode, string(keys[0], t.path), string(keys[1], t.wanted), string(keys[2], t.at.key),
-                string(keys[3], t.row.obsolete_key), t.inode.writeback_flags, t.row.round_stage, t.row.step,
-                t.row.error, first.awaited);
+                string(keys[3], t.row.obsolete_key), t.inode.writeback_flags, t.row.step, t.row.error, first.awaited);
         from = first.inode + 1;
     }
     each_of (o, w->bucket)
@@ -847,12 +829,12 @@ static void show(struct world *w)
     fputc('\n', stderr);
 }
 
-static const char *play_once(void (*story)(struct world *), uint64_t seed, uint8_t mode, uint32_t upgrades_in)
+/* Returns what went wrong, or "". */
+static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mode)
 {
     static char why[256];
     struct world *volatile w =
         world_new(seed, mode, ATTACHMENT_WRITEBACK | (mode == ATTACHMENT_CACHE ? ATTACHMENT_WRITABLE : 0));
-    w->upgrades_in = upgrades_in;
     if (world_reset)
         world_reset();
     if (setjmp(w->broken) == 0)
@@ -861,22 +843,6 @@ static const char *play_once(void (*story)(struct world *), uint64_t seed, uint8
     if (*why && getenv("WRITEBACK_SHOW"))
         show(w);
     world_free(w);
-    return why;
-}
-
-/* Returns what went wrong, or "". Without a level, a story in mode fs is played with rounds, and then with a ledger. For seeds
- * that three divides, the ledger takes over from rounds at some time. */
-static const char *play(void (*story)(struct world *), uint64_t seed, uint8_t mode)
-{
-    if (world_level || mode != ATTACHMENT_FS)
-        return play_once(story, seed, mode, 0);
-    world_level = WITH_ROUNDS;
-    const char *why = getenv("WRITEBACK_LEDGER") && !WRITEBACK_ANY_MUTANT ? "" : play_once(story, seed, mode, 0);
-    world_level = seed % 3 ? META_LEVEL_LEDGER : WITH_ROUNDS;
-    if (!*why && !WRITEBACK_ANY_MUTANT &&
-        *(why = play_once(story, seed, mode, seed % 3 ? 0 : 1 + hash_u64(seed) % 200)))
-        fprintf(stderr, "seed %" PRIu64 " fails with a ledger, which WRITEBACK_LEDGER=1 plays alone\n", seed);
-    world_level = 0;
     return why;
 }
 

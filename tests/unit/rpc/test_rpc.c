@@ -590,6 +590,36 @@ TEST_TIMEOUT(data_goes_out_of_files_and_memory, 60)
     }
 }
 
+TEST(both_ends_refuse_a_daemon_before_0_5_and_no_client)
+{
+    static const struct {
+        enum rpc_role role;
+        const char *program;
+        int result;
+    } peers[] = {
+        {RPC_CLIENT, "cv 0.1.0", 0},
+        {RPC_WORKER, "cv-worker 0.5.0", 0},
+        {RPC_MASTER, "cv-master 0.10.0", 0},
+        {RPC_MASTER, "cv-master 1.0.0", 0},
+        {RPC_MASTER, "cv-master", 0},
+        {RPC_WORKER, "cv-worker 0.1.0", -CV_DAEMON_TOO_OLD},
+        {RPC_MASTER, "cv-master 0.4.0", -CV_DAEMON_TOO_OLD},
+    };
+    const struct rpc_self self = {.role = RPC_MASTER, .program = "cv-master " CV_VERSION};
+    for (size_t n = 0; n < array_size(peers); n++) {
+        const struct rpc_self peer = {.role = peers[n].role, .program = peers[n].program};
+        struct msg_hello hello;
+        struct msg_hello_response response;
+        rpc_hello_fill(&peer, &hello);
+        ck_assert_int_eq(rpc_hello_check(&self, &hello, &response), peers[n].result);
+        ck_assert(!peers[n].result || memmem(response.reason.p, response.reason.n, "upgrade them all", 16));
+        rpc_hello_fill(&self, &hello);
+        ck_ok(rpc_hello_check(&peer, &hello, &response));
+        ck_assert_int_eq(rpc_hello_accept(&self, &response), peers[n].result);
+        ck_assert(!rpc_hello_old_daemon_ns() == !peers[n].result);
+    }
+}
+
 TEST_TIMEOUT(another_cluster_is_refused, 60)
 {
     EACH_BACKEND(b)

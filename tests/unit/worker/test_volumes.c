@@ -167,21 +167,6 @@ TEST(writers_fill_every_disk_before_they_get_no_space_and_readers_go_on)
     close_volumes();
 }
 
-TEST(written_data_stays_in_the_first_volume_until_the_cluster_allows_more)
-{
-    struct rec_block b = written_block(1, SCRATCH);
-    int r;
-    format_first("[HDD:16MiB]h");
-    ck_ok(try_open("[MEM:64MiB]m [SSD:64MiB]s [HDD:16MiB]h"));
-    while ((r = append(&b, MIB, NULL)) == 0)
-        ck_assert_str_eq(where(1), "h");
-    ck_error(r, -CV_NO_SPACE);
-    ck_error(move_to(&b, "h", "s"), -CV_LEVEL_TOO_LOW);
-    worker_volumes_allow_all(t.v);
-    ck_ok(append(&b, MIB, NULL));
-    close_volumes();
-}
-
 TEST(a_block_that_is_cached_in_memory_is_overwritten_on_a_disk)
 {
     struct rec_block b = clean_block(1, MIB);

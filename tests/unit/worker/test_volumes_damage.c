@@ -77,7 +77,6 @@ static void reopen(void)
 {
     close_volumes();
     ck_ok(try_open(TWO));
-    worker_volumes_allow_all(t.v);
 }
 
 static void store_everything(void)

@@ -86,7 +86,6 @@ TEST(a_sync_that_fails_is_not_confirmed_by_the_other_volumes_and_the_last_volume
     struct block_store_status status;
     format_first(TWO);
     ck_ok(try_open(TWO));
-    worker_volumes_allow_all(t.v);
     ck_ok(append(&b, MIB, NULL));
     block_io_hook = fail_syncs;
     ck_error(worker_volumes_write_sync(t.v, 1), -CV_WRITES_LOST);
@@ -285,11 +284,10 @@ static void *retire(void *vol)
 }
 
 /* No thread of the volumes runs. Returns the first one, empty and held; another thread waits for its users, to erase it. */
-static struct volume *hold_while_it_leaves(bool all_allowed, pthread_t *ret)
+static struct volume *hold_while_it_leaves(pthread_t *ret)
 {
     format_first(TWO);
     ck_ok(try_open(TWO));
-    t.v->all_allowed = all_allowed;
     struct volume *s = volume_named("s");
     volume_set_state(s, VOLUME_LEAVING, NULL);
     ck_assert(volume_hold(s));
@@ -305,7 +303,7 @@ TEST(a_late_write_keeps_a_leaving_volume_and_the_next_piece_and_the_fsync_find_i
     struct block_grant g = grant_of(1, 0, b.version, b.epoch, 0);
     char piece[4096];
     pthread_t thread;
-    struct volume *s = hold_while_it_leaves(true, &thread);
+    struct volume *s = hold_while_it_leaves(&thread);
     g.place.block_bytes = b.block_bytes;
     pattern(&g.key, 0, piece, sizeof(piece));
     ck_ok(block_write_begin(s->store, &g));
@@ -322,12 +320,11 @@ TEST(a_late_write_keeps_a_leaving_volume_and_the_next_piece_and_the_fsync_find_i
     close_volumes();
 }
 
-/* Below feature level 7 the first volume takes all written data, also while it leaves. */
 TEST(no_write_chooses_a_volume_that_is_about_to_be_erased)
 {
     struct rec_block b = written_block(1, BUCKET);
     pthread_t thread;
-    struct volume *s = hold_while_it_leaves(false, &thread);
+    struct volume *s = hold_while_it_leaves(&thread);
     ck_ok(append(&b, 5000, NULL));
     const bool in_time = s->closing; /* the thread waits only for a second */
     volume_unhold(s);
@@ -451,7 +448,6 @@ static bool kill_move(const struct rec_block *b, int call)
     pid_t child = unit_fork();
     if (child == 0) {
         ck_ok(try_open(TWO));
-        worker_volumes_allow_all(t.v); /* the roster may not have said so yet */
         calls_left = call;
         block_io_hook = die_at_call;
         _exit(move_to(b, "s", "h") == 0 ? 0 : 2);
@@ -476,7 +472,6 @@ static void kill_moves_and_lose(const char *away)
         killed = kill_move(&b, call);
         move_dir(away, "unplugged");
         ck_ok(try_open(TWO));
-        worker_volumes_allow_all(t.v);
         pattern(&key, 0, first, sizeof(first));
         int r = write_at(&b, 0, first, sizeof(first), NULL);
         ck_assert_msg(r == 0 || r == -CV_DATA_DAMAGED, "call %d: %s", call, cv_error_name(r));
@@ -563,7 +558,6 @@ TEST(a_block_that_moves_does_not_escape_a_change_of_its_inode)
     const char *dirs = "[HDD:64MiB]h [SSD:64MiB]s";
     format_first(dirs);
     ck_ok(try_open(dirs));
-    worker_volumes_allow_all(t.v);
     fetch(1, MIB);
     block_io_hook = count_looks;
     ck_ok(block_store_remove(volume_named("h")->store, 1, BLOCK_REMOVE_CLEAN));

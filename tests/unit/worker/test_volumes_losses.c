@@ -15,7 +15,6 @@ static void reopen(const char *dirs)
 {
     close_volumes();
     ck_ok(try_open(dirs));
-    worker_volumes_allow_all(t.v);
     volume_members_tune(t.v);
 }
 

@@ -37,7 +37,7 @@ static struct volume *begin(void)
     char *real cleanup(freep) = realpath(path_of("s"), NULL);
     snprintf(troubled_dir, sizeof(troubled_dir), "%s/", real);
     t.v->probe_ms = 10;
-    UNTIL(t.v->saved_allowed && volume_named("s")->probe_steps > 2 && volume_named("h")->probe_steps > 2);
+    UNTIL(volume_named("s")->probe_steps > 2 && volume_named("h")->probe_steps > 2);
     return volume_named("s");
 }
 

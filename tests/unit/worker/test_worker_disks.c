@@ -68,7 +68,6 @@ static void begin(uint32_t disks)
         snprintf(dirs[i], sizeof(dirs[i]), "[SSD:128MiB]%s%.*u", g.dir, i > 0, i);
     ck_ok(worker_volumes_set_dirs(volumes, &(struct option_list){(char *[]){dirs[0], dirs[1], dirs[2], dirs[3]}, disks},
                                   NULL));
-    worker_volumes_allow_all(volumes);
     for (uint32_t i = 0; i < disks; i++)
         until(volumes->volumes[i].state == VOLUME_SERVING);
 }

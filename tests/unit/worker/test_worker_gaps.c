@@ -48,7 +48,6 @@ static void begin(void)
     snprintf(dirs[0], sizeof(dirs[0]), "[SSD:64MiB]%s", g.dir);
     snprintf(dirs[1], sizeof(dirs[1]), "[HDD:64MiB]%s/second", unit_tempdir());
     ck_ok(worker_volumes_set_dirs(volumes, &(struct option_list){(char *[]){dirs[0], dirs[1]}, 2}, NULL));
-    worker_volumes_allow_all(volumes);
     until(volumes->tiers == TIER_SET_DISKS && worker_core_of(g.worker)->registered);
     stop_threads_of_volumes();
     peer_begin(&p, g.socket, SESSION);

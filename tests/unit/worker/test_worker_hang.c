@@ -29,7 +29,6 @@ static void begin_with(unsigned slots, const char *disk_timeout)
     snprintf(dirs[0], sizeof(dirs[0]), "[SSD:64MiB]%s", g.dir);
     snprintf(dirs[1], sizeof(dirs[1]), "[HDD:64MiB]%s/second", unit_tempdir());
     ck_ok(worker_volumes_set_dirs(core->volumes, &(struct option_list){(char *[]){dirs[0], dirs[1]}, 2}, NULL));
-    worker_volumes_allow_all(core->volumes);
     until(core->volumes->tiers == TIER_SET_DISKS && core->registered);
     hang_settle(core->volumes);
     ck_ok(block_store_file_id(first->store, &(uint64_t){0})); /* the first one may write the mark of the index */
@@ -755,8 +754,6 @@ TEST(small_files_pass_a_batch_that_is_stuck)
     static struct pending writes[500];
     uint32_t count = 0;
     begin_with(1, "2s");
-    g.master.bundles = true;
-    until(core->bundles);
     hang_at(BLOCK_IO_WRITE, 0);
     write_small(&writes[count++], 1);
     until(hang.has);

@@ -13,7 +13,6 @@ static struct peer p;
 static void begin(void)
 {
     rig_begin(&g, "256MiB", "");
-    g.master.bundles = true;
     const uint32_t beats = g.master.beats;
     until(g.master.beats >= beats + 3);
     peer_begin(&p, g.socket, 0);

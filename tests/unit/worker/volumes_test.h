@@ -81,7 +81,6 @@ static inline void restart(const char *words)
 {
     close_volumes();
     ck_ok(try_open(words));
-    worker_volumes_allow_all(t.v);
     ck_ok(worker_volumes_start(t.v));
 }
 

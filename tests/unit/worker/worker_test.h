@@ -44,7 +44,7 @@ struct fake_master {
     _Atomic uint64_t dropped, attachments_version;
     _Atomic int refuse;             /* everything is answered with this error */
     _Atomic uint64_t session_ended; /* of sessions_check */
-    _Atomic bool register_again, bundles;
+    _Atomic bool register_again;
     _Atomic bool steps_down;     /* during the next origin */
     struct rec_worker_drop drop; /* told while drop.sequence > dropped */
     _Atomic bool has_drop;
@@ -90,7 +90,7 @@ static inline void master_beat(struct fake_master *m, struct rpc_request *q)
     struct msg_worker_heartbeat h;
     struct msg_worker_heartbeat_response a = {.attachments_version = m->attachments_version,
                                               .register_again = atomic_exchange(&m->register_again, false),
-                                              .bundles = m->bundles};
+                                              .bundles = true};
     struct buf drops = {0};
     ck_ok(msg_worker_heartbeat_decode(q->body, q->header.body_len, &h));
     a.paces_sweeps = m->paces_sweeps;
@@ -151,7 +151,7 @@ static inline void master_request(struct rpc_request *q, void *user)
         struct msg_worker_register_response a = {.heartbeat_ms = 20,
                                                  .attachments_version = m->attachments_version,
                                                  .incarnation = m->incarnation,
-                                                 .bundles = m->bundles};
+                                                 .bundles = true};
         m->registered++;
         rpc_respond(q, 0, 0, msg_worker_register_response_desc(), &a);
         break;

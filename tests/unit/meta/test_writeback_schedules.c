@@ -1,28 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A schedule for each rule of the rounds (meta/writeback/rounds/rounds_round.h). */
+/* Jobs that rotate checkpoints in mode fs, each with one fixed schedule. */
 #include "tests/unit/meta/writeback_mutants.h"
 
-#include "base/bound.h"
 #include "tests/unit/meta/writeback_job.h"
 #include "tests/unit/meta/writeback_overwrites.h"
 
-/* The story passes, and fails with each of the mutants. */
-#define SCHEDULE(name, ...)         SCHEDULE_IN("s3://b", name, __VA_ARGS__)
-#define SCHEDULE_IN(uri, name, ...) SCHEDULE_AT(0, uri, name, __VA_ARGS__)
-/* It looks into a round, or needs an order that a ledger does not promise. */
-#define ROUND_SCHEDULE(name, ...) SCHEDULE_AT(WITH_ROUNDS, "s3://b", name, __VA_ARGS__)
-#define SCHEDULE_AT(level, uri, name, ...)                                                                             \
+/* The story passes, and fails with the mutant. */
+#define SCHEDULE(name) SCHEDULE_IN("s3://b", name, NONE)
+#define SCHEDULE_IN(uri, name, bug)                                                                                    \
     static void name##_story(struct world *w);                                                                         \
     TEST(name)                                                                                                         \
     {                                                                                                                  \
-        world_level = level;                                                                                           \
         world_uri = uri;                                                                                               \
-        const typeof(mutant) mutants[] = {__VA_ARGS__};                                                                \
         ck_assert_str_eq(play_anew(name##_story, 1), "");                                                              \
-        each_of (m, mutants) {                                                                                         \
-            mutant = *m;                                                                                               \
-            ck_assert_msg(*play_anew(name##_story, 1), "mutant %d of " #__VA_ARGS__ " lives", (int)(m - mutants));     \
-        }                                                                                                              \
+        mutant = bug;                                                                                                  \
+        ck_assert_msg(mutant == NONE || *play_anew(name##_story, 1), "the mutant lives");                              \
     }                                                                                                                  \
     static void name##_story(struct world *w)
 
@@ -50,8 +42,7 @@ static void rotate(struct world *w, uint32_t step)
         drain(w);
 }
 
-ROUND_SCHEDULE(a_checkpoint_that_is_removed_after_the_cut_arrives_with_its_marker, removed_left_out, newest_marker,
-               removal_first, kept_not_counted, blocks_kept)
+SCHEDULE_IN("s3://b", a_checkpoint_that_is_removed_after_the_cut_arrives_with_its_marker, kept_not_counted)
 {
     rotate(w, 1);
     slow = "?/b";
@@ -68,13 +59,12 @@ ROUND_SCHEDULE(a_checkpoint_that_is_removed_after_the_cut_arrives_with_its_marke
     run_for(w, 10);
     EXPECT(w, resumable == 2 && !has(w, "1/a"), "the bucket has not advanced");
     rig_crash(&w->rig, w->rig.committed); /* a new leader shows removed files */
-    DO(w, layout, .inode = shard);
-    EXPECT(w, !ANSWER(w, layout).layout.extents.count, "the uploaded shard keeps its room");
+    EXPECT(w, ASK(w, layout, .inode = shard) == -ESTALE, "the uploaded shard keeps its room");
     meta_allow_purge(w->rig.m);
     drain(w);
 }
 
-SCHEDULE(a_removal_follows_a_younger_marker, removal_first)
+SCHEDULE(a_removal_follows_a_younger_marker)
 {
     rotate(w, 1);
     rotate(w, 2);
@@ -84,7 +74,7 @@ SCHEDULE(a_removal_follows_a_younger_marker, removal_first)
     drain(w);
 }
 
-SCHEDULE(a_removed_marker_goes_before_its_data, marker_removed_last)
+SCHEDULE(a_removed_marker_goes_before_its_data)
 {
     preload(w, "part");
     preload(w, "_SUCCESS");
@@ -96,7 +86,7 @@ SCHEDULE(a_removed_marker_goes_before_its_data, marker_removed_last)
     drain(w);
 }
 
-SCHEDULE(a_cut_inside_the_rewrite_of_a_marker_allows_no_removal, open_marker_left_out)
+SCHEDULE(a_cut_inside_the_rewrite_of_a_marker_allows_no_removal)
 {
     rotate(w, 1);
     rotate(w, 2);
@@ -107,7 +97,7 @@ SCHEDULE(a_cut_inside_the_rewrite_of_a_marker_allows_no_removal, open_marker_lef
     drain(w);
 }
 
-SCHEDULE(a_marker_that_was_missing_at_the_cut_and_is_back_allows_no_removal, return_ignored)
+SCHEDULE(a_marker_that_was_missing_at_the_cut_and_is_back_allows_no_removal)
 {
     user_mkdir(w, "x/");
     user_save(w, "x/old", 1);
@@ -128,7 +118,7 @@ SCHEDULE(a_marker_that_was_missing_at_the_cut_and_is_back_allows_no_removal, ret
     drain(w);
 }
 
-SCHEDULE(an_open_log_holds_nobody_back_and_a_reopened_file_joins, open_awaited, reopened_left_out)
+SCHEDULE(an_open_log_holds_nobody_back_and_a_reopened_file_joins)
 {
     rotate(w, 1);
     struct thing *log = user_open(w, "log");
@@ -136,13 +126,13 @@ SCHEDULE(an_open_log_holds_nobody_back_and_a_reopened_file_joins, open_awaited, 
     rotate(w, 2);
     struct thing *shard = user_open(w, "2/b");
     run_for(w, 6);
-    EXPECT(w, resumable == 2 && !has(w, "1/a") && !has(w, "log"), "the round waits for a close");
+    EXPECT(w, resumable == 2 && !has(w, "1/a") && !has(w, "log"), "the marker waits for a close");
     user_close(w, log);
     user_close(w, shard);
     drain(w);
 }
 
-SCHEDULE(a_cut_waits_for_a_close_that_is_on_its_way, close_not_awaited)
+SCHEDULE(a_cut_waits_for_a_close_that_is_on_its_way)
 {
     preload(w, "old");
     rm(w, "old");
@@ -169,7 +159,7 @@ static int send_log(struct world *w, struct msg_changes m)
     return r;
 }
 
-SCHEDULE(a_cut_waits_until_own_directories_are_given_back, log_not_awaited)
+SCHEDULE(a_cut_waits_until_own_directories_are_given_back)
 {
     uint8_t body_bytes[256], log_bytes[512];
     struct buf body = {body_bytes, 0, sizeof(body_bytes)}, log = {log_bytes, 0, sizeof(log_bytes)};
@@ -188,7 +178,7 @@ SCHEDULE(a_cut_waits_until_own_directories_are_given_back, log_not_awaited)
     drain(w);
 }
 
-SCHEDULE(later_files_pass_a_slow_round_but_follow_it_on_their_key, key_not_reserved)
+SCHEDULE(later_files_pass_a_slow_generation_but_follow_it_on_their_key)
 {
     user_mkdir(w, "x/");
     user_save(w, "x/huge", 2);
@@ -205,7 +195,7 @@ SCHEDULE(later_files_pass_a_slow_round_but_follow_it_on_their_key, key_not_reser
     user_mkdir(w, "x/");
     echo(w, "x/_SUCCESS", 2);
     run_for(w, 4);
-    EXPECT(w, has(w, "y/_SUCCESS"), "another directory waits for the round");
+    EXPECT(w, has(w, "y/_SUCCESS"), "another directory waits for the slow upload");
     EXPECT(w, !has(w, "x/_SUCCESS"), "a later file took the key of a member");
     drain(w);
 }
@@ -215,7 +205,7 @@ static bool refuses_shard(struct world *w, const struct task *t)
     return strcmp(t->object.key, "2/b") == 0;
 }
 
-SCHEDULE(a_refused_shard_holds_back_its_marker_and_all_removals_until_the_job_removes_it, stuck_has_arrived)
+SCHEDULE(a_refused_shard_holds_back_its_marker_and_all_removals_until_the_job_removes_it)
 {
     rotate(w, 1);
     w->refuses = refuses_shard;
@@ -231,7 +221,7 @@ SCHEDULE(a_refused_shard_holds_back_its_marker_and_all_removals_until_the_job_re
     drain(w);
 }
 
-SCHEDULE(a_removed_file_gives_up_its_unsaved_blocks_while_its_key_waits, waste_kept)
+SCHEDULE(a_removed_file_gives_up_its_unsaved_blocks_while_its_key_waits)
 {
     preload(w, "a");
     user_save(w, "huge", 2);
@@ -246,12 +236,12 @@ SCHEDULE(a_removed_file_gives_up_its_unsaved_blocks_while_its_key_waits, waste_k
     run_for(w, 3);
     rig_crash(&w->rig, w->rig.committed); /* a new leader shows removed files */
     EXPECT(w, ASK(w, layout, .inode = inode) < 0, "it keeps its room");
-    EXPECT(w, has(w, "a"), "its key has not waited for the round");
+    EXPECT(w, has(w, "a"), "its key has not waited for the slow upload");
     meta_allow_purge(w->rig.m);
     drain(w);
 }
 
-SCHEDULE(a_directory_makes_way_for_a_file_without_a_round, clash_waits)
+SCHEDULE(a_directory_makes_way_for_a_file_at_once)
 {
     preload(w, "x/");
     preload(w, "x/f");
@@ -261,80 +251,11 @@ SCHEDULE(a_directory_makes_way_for_a_file_without_a_round, clash_waits)
     rm(w, "x/");
     user_save(w, "x", 2);
     run_for(w, 6);
-    EXPECT(w, has(w, "x") && !has(w, "x/f"), "the file waits for the round");
+    EXPECT(w, has(w, "x") && !has(w, "x/f"), "the file waits for the slow upload");
     drain(w);
 }
 
-ROUND_SCHEDULE(the_marker_of_a_half_removed_checkpoint_is_never_the_newest, never_doubtful)
-{
-    for (uint32_t step = 1; step <= 2; step++) {
-        shards(w, step);
-        echo(w, AT(step, "/.metadata"), step);
-    }
-    rm(w, "1/a");
-    slow = "2/b";
-    run_for(w, 5);
-    drain(w);
-}
-
-ROUND_SCHEDULE(what_is_removed_or_renamed_while_the_queue_is_searched_still_joins, past_forgotten)
-{
-    bounds_lower("writeback_page=2");
-    rotate(w, 1);
-    rotate(w, 2);
-    pass_time(w, 1500);
-    worker_take(w, TASKS);
-    EXPECT(w, tally(w).round_state == ROUND_CUTOFF, "the search has ended");
-    rm(w, "2/a");
-    mv(w, "2/", "old/");
-    change_leader(w);
-    while (tally(w).round_state == ROUND_CUTOFF)
-        worker_take(w, TASKS);
-    shards(w, 3);
-    echo(w, "latest", 3);
-    slow = "3/b";
-    run_for(w, 20);
-    EXPECT(w, resumable == 2, "the bucket has not advanced");
-    drain(w);
-}
-
-ROUND_SCHEDULE(a_spilled_draft_that_gets_a_name_after_the_cut_is_no_member, draft_joins)
-{
-    bounds_lower("writeback_page=2");
-    rotate(w, 1);
-    rotate(w, 2);
-    struct thing *draft = draft_with(w, LARGE);
-    DO(w, writeback_room, .inode = draft->inode, .handle = draft->handle, .requester = REQUESTER_IDLE);
-    pass_time(w, 1500);
-    worker_take(w, TASKS);
-    EXPECT(w, tally(w).round_state == ROUND_CUTOFF, "the search has ended");
-    user_close(w, user_publishes(w, draft, "2/b", false));
-    while (tally(w).round_state == ROUND_CUTOFF)
-        worker_take(w, 0);
-    EXPECT(w, !writeback_is_member(&item_at(w, "2/b")->inode), "two members have one key");
-    drain(w);
-}
-
-ROUND_SCHEDULE(a_staged_file_that_spills_is_no_member, staged_joins)
-{
-    rotate(w, 1);
-    DO(w, mkdir, .parent = w->root, .name = TEXT(STAGING_NAME), .mode = 0700);
-    const uint64_t dir = ANSWER(w, mkdir).attr.inode;
-    DO(w, create, .parent = dir, .name = TEXT("part"), .mode = 0600, .flags = O_RDWR);
-    struct thing part = {.mode = S_IFREG, .inode = ANSWER(w, create).attr.inode, .handle = ANSWER(w, create).handle};
-    user_write(w, &part, 0);
-    user_write(w, &part, 1);
-    DO(w, writeback_room, .inode = part.inode, .handle = part.handle, .requester = REQUESTER_IDLE);
-    user_close(w, &part);
-    rotate(w, 2);
-    pass_time(w, 1500);
-    for (int n = 0; n < 20 && tally(w).round_state != ROUND_SENDING; n++)
-        worker_take(w, 0);
-    EXPECT(w, tally(w).round_state == ROUND_SENDING, "no round has begun");
-    EXPECT(w, !writeback_is_member(&item_at(w, STAGING_NAME "/part")->inode), "it is to be stored under a path");
-}
-
-SCHEDULE(the_key_of_a_replaced_file_with_a_reader_is_never_missing, heir_not_awaited)
+SCHEDULE(the_key_of_a_replaced_file_with_a_reader_is_never_missing)
 {
     preload(w, "f");
     label_objects(w);
@@ -346,7 +267,7 @@ SCHEDULE(the_key_of_a_replaced_file_with_a_reader_is_never_missing, heir_not_awa
     run_for(w, 20);
 }
 
-SCHEDULE_IN("file:///b", a_marker_that_leaves_the_trash_under_another_name_does_not_stop_the_round, restored_awaited)
+SCHEDULE_IN("file:///b", a_marker_that_leaves_the_trash_under_another_name_does_not_stop_the_others, NONE)
 {
     uint64_t removed_ns = 0;
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 100000);
@@ -368,7 +289,7 @@ SCHEDULE_IN("file:///b", a_marker_that_leaves_the_trash_under_another_name_does_
     add(w->names, &marker);
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 0);
     user_save(w, "d/unsaved", 1);
-    rm(w, "d/unsaved"); /* the marker is doubtful now, and waits for the next round */
+    rm(w, "d/unsaved"); /* the marker is doubtful now, and waits for the next generation */
     drain(w);
 }
 
@@ -382,7 +303,7 @@ static void large_marker_is_renamed(struct world *w)
     user_close(w, marker);
     rm(w, "old");
     pass_time(w, 1500);
-    for (int n = 0; n < 20 && tally(w).round_state != ROUND_SENDING; n++)
+    for (int n = 0; n < 20; n++)
         worker_take(w, 0);
     mv(w, "_SUCCESS", "other");
     drain(w);
@@ -391,36 +312,6 @@ static void large_marker_is_renamed(struct world *w)
 TEST(a_large_marker_that_is_renamed_after_the_cut_holds_no_small_file_back)
 {
     ck_assert_str_eq(play_anew(large_marker_is_renamed, 1), "");
-}
-
-SCHEDULE_AT(WITH_ROUNDS, "file:///b", a_marker_that_waits_for_a_rename_goes_before_a_doubtful_one,
-            doubtful_with_renames)
-{
-    user_save(w, "state", 1);
-    drain(w);
-    shards(w, 1);
-    echo(w, "1/.metadata", 1);
-    shards(w, 2);
-    mv(w, "state", "2/state");
-    echo(w, "2/.metadata", 2);
-    rm(w, "1/a");
-    slow = "2/state";
-    run_for(w, 8);
-    drain(w);
-}
-
-SCHEDULE(a_removal_under_a_new_leader_casts_no_doubt_on_other_directories, above_not_fetched)
-{
-    user_mkdir(w, "x/");
-    user_mkdir(w, "x/y/");
-    drain(w);
-    user_save(w, "x/y/a", 1);
-    const uint64_t parent = parent_of(w, "x/y/a");
-    rig_commit(&w->rig);
-    rig_flush(&w->rig);
-    rig_crash(&w->rig, w->rig.committed);
-    DO(w, unlink, .parent = parent, .name = TEXT("a"));
-    EXPECT(w, !w->rig.m->writeback_removed_anywhere_ns, "all markers are doubtful");
 }
 
 static void moved_aside(struct world *w)
@@ -441,11 +332,9 @@ TEST(in_a_file_system_an_old_checkpoint_is_renamed_after_the_new_one_has_its_mar
 {
     world_uri = "file:///b";
     ck_assert_str_eq(play_anew(moved_aside, 1), "");
-    mutant = move_at_once;
-    ck_assert_str_eq(play_anew(moved_aside, 1), "the checkpoint is not whole");
 }
 
-SCHEDULE_IN("file:///b", a_file_system_keeps_the_old_checkpoint_if_the_new_marker_waits_for_its_rename, named_moves)
+SCHEDULE_IN("file:///b", a_file_system_keeps_the_old_checkpoint_if_the_new_marker_waits_for_its_rename, NONE)
 {
     w->renames = true;
     rotate(w, 1);
@@ -457,27 +346,7 @@ SCHEDULE_IN("file:///b", a_file_system_keeps_the_old_checkpoint_if_the_new_marke
     drain(w);
 }
 
-SCHEDULE_AT(WITH_ROUNDS, "file:///b", a_file_system_renames_the_new_checkpoint_and_keeps_the_old_one_until_then,
-            named_moves)
-{
-    w->renames = true;
-    shards(w, 1);
-    echo(w, "1/.metadata", 1);
-    user_mkdir(w, "tmp/");
-    user_save(w, "tmp/a", 2);
-    user_save(w, "tmp/b", 2);
-    echo(w, "tmp/.metadata", 2);
-    drain(w);
-    const uint32_t file = find(w->bucket, "tmp/a")->file;
-    mv(w, "tmp/", "2/");
-    mv(w, "1/", "old/");
-    slow = "2/b";
-    run_for(w, 4);
-    drain(w);
-    EXPECT(w, find(w->bucket, "2/a")->file == file, "the new shard was copied");
-}
-
-SCHEDULE(the_first_key_outlasts_a_second_rename, one_spare)
+SCHEDULE(the_first_key_outlasts_a_second_rename)
 {
     rotate(w, 1);
     w->refuses = refuses_shard;
@@ -492,7 +361,7 @@ SCHEDULE(the_first_key_outlasts_a_second_rename, one_spare)
     drain(w);
 }
 
-SCHEDULE(a_file_that_takes_the_place_of_a_directory_keeps_its_old_key, one_spare)
+SCHEDULE(a_file_that_takes_the_place_of_a_directory_keeps_its_old_key)
 {
     preload(w, "x/");
     preload(w, "x/f");
@@ -525,63 +394,30 @@ static void keeps_a_backup_of_its_marker(struct world *w)
     drain(w);
 }
 
-SCHEDULE(a_renamed_marker_stays_until_the_next_one_overwrites_it, renamed_never_back)
+SCHEDULE(a_renamed_marker_stays_until_the_next_one_overwrites_it)
 {
     keeps_a_backup_of_its_marker(w);
 }
 
-SCHEDULE_IN("file:///b", a_file_system_copies_a_renamed_marker, marker_moves)
+SCHEDULE_IN("file:///b", a_file_system_copies_a_renamed_marker, NONE)
 {
     w->renames = true;
     keeps_a_backup_of_its_marker(w);
 }
 
-ROUND_SCHEDULE(a_new_leader_knows_which_checkpoint_is_half_removed, doubts_all)
-{
-    for (uint32_t step = 1; step <= 2; step++) {
-        shards(w, step);
-        echo(w, AT(step, "/.metadata"), step);
-    }
-    rm(w, "1/a");
-    change_leader(w);
-    slow = "2/.metadata";
-    run_for(w, 5);
-    drain(w);
-}
-
-SCHEDULE(a_new_leader_knows_that_an_open_shard_was_closed_before, reopening_forgotten)
+SCHEDULE(a_new_leader_knows_that_an_open_shard_was_closed_before)
 {
     rotate(w, 1);
     rotate(w, 2);
     struct thing *shard = user_open(w, "2/b");
     change_leader(w);
     run_for(w, 6);
-    EXPECT(w, resumable == 2, "the round waits for a close");
+    EXPECT(w, resumable == 2, "the marker waits for a close");
     user_close(w, shard);
     drain(w);
 }
 
-/* Each checkpoint takes longer to upload than the job takes for the next. */
-ROUND_SCHEDULE(a_large_marker_that_is_always_overwritten_arrives_and_lets_removals_pass, large_marker_lost)
-{
-    for (uint32_t step = 1; step <= 5; step++) {
-        char pattern[KEY];
-        shards(w, step);
-        const uint32_t next_block = w->next_block;
-        w->next_block = step - 1;
-        user_save(w, "latest", 1);
-        w->next_block = next_block;
-        if (step > 1)
-            rm_shards(w, step - 1);
-        slow = step > 1 ? key_in(pattern, step, "/b") : NULL;
-        run_for(w, 6);
-        slow = NULL;
-    }
-    EXPECT(w, resumable >= 3 && !has(w, "1/a"), "the bucket does not advance");
-    drain(w);
-}
-
-SCHEDULE(a_silent_session_keeps_no_blocks_that_another_has_written, silent_holds_all)
+SCHEDULE_IN("s3://b", a_silent_session_keeps_no_blocks_that_another_has_written, silent_holds_all)
 {
     DO(w, session_open, .host = TEXT("silent"), .program = TEXT("test"));
     user_save(w, "shard", 2);
@@ -590,31 +426,6 @@ SCHEDULE(a_silent_session_keeps_no_blocks_that_another_has_written, silent_holds
     run_for(w, 4);
     DO(w, layout, .inode = find(w->names, "shard")->inode);
     EXPECT(w, !ANSWER(w, layout).layout.extents.count, "the uploaded shard keeps its room");
-}
-
-static void long_cut(struct world *w)
-{
-    bounds_lower("writeback_page=8");
-    preload(w, "old");
-    for (uint32_t n = 0; n < 64; n++)
-        user_save(w, AT(100 + n, ".part"), 1);
-    pass_time(w, 1500);
-    worker_take(w, 1);
-    rm(w, "old");
-    pass_time(w, 1100);
-    for (int requests = 0; tally(w).round_state != ROUND_SENDING; requests++) {
-        worker_take(w, 0);
-        EXPECT(w, requests <= 64 / 8 + 2 && !w->rig.q.hold_ms, "the cut takes its time");
-        task_advance(w, &w->tasks[0]);
-    }
-    EXPECT(w, tally(w).uploaded == 1, "the cut has stopped an upload");
-    drain(w);
-}
-
-TEST(uploads_go_on_during_a_cut_which_takes_one_request_for_each_page)
-{
-    world_level = WITH_ROUNDS;
-    ck_assert_str_eq(play_anew(long_cut, 1), "");
 }
 
 /* As each program writes them: directories, one data file, and last the file that commits it. */
@@ -654,21 +465,4 @@ TEST(the_commit_file_of_each_known_program_waits_for_its_data)
         layout = *l;
         ck_assert_str_eq(play_anew(commits, 1), "");
     }
-}
-
-static void before_upgrade(struct world *w)
-{
-    rotate(w, 1);
-    shards(w, 2);
-    rm(w, "latest");
-    resumable = 0;
-    settle(w);
-    check_equal(w);
-    EXPECT(w, !tally(w).round_cutoff_ns && !tally(w).round_wanted_ns, "an older master cannot read the tally");
-}
-
-TEST(rounds_wait_for_their_feature_level)
-{
-    world_level = META_LEVEL_ROUNDS - 1;
-    ck_assert_str_eq(play_anew(before_upgrade, 1), "");
 }
