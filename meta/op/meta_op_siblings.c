@@ -27,6 +27,37 @@ static int add_file(struct run *u, struct text dentry)
     return r;
 }
 
+/* Scan the names of a directory that follow `after`. */
+static int scan_after(struct scan *s, struct run *u, uint64_t directory, struct text after, uint32_t names)
+{
+    uint8_t key[META_KEY_MAX];
+    uint32_t n = meta_key_dentry(directory, after, key);
+    if (after.n)
+        key[n++] = 0;
+    return scan_init(s, u, META_TABLE_dentry, key_of(key, n), 8, names, false);
+}
+
+/* Errors: -ENODATA the next name in the parent is no directory of the same attachment. */
+static int find_next_directory(struct run *u, const struct meta_inode *dir, uint64_t *ret)
+{
+    struct scan s;
+    struct text key, value;
+    struct meta_dentry d;
+    struct meta_inode next;
+    if (!dir->ufs_at.n || dir->ufs_at.n > META_NAME_MAX) /* an imported directory has its name there */
+        return -ENODATA;
+    int r = scan_after(&s, u, dir->parent, dir->ufs_at, 1) ?: scan_next(&s, &key, &value) ?: meta_dentry_decode(value, &d);
+    scan_fini(&s);
+    if (r == 0)
+        r = d.type == DT_DIR ? read_inode(u, d.child, &next) : -ENODATA;
+    if (r < 0)
+        return r;
+    if (next.attachment != dir->attachment)
+        return -ENODATA;
+    *ret = next.id;
+    return 0;
+}
+
 int op_siblings(struct run *u)
 {
     const struct msg_siblings *m = &u->q->message.siblings;
@@ -40,12 +71,10 @@ int op_siblings(struct run *u)
 
     struct scan s;
     struct text k, value;
-    uint8_t key[META_KEY_MAX];
-    uint32_t n = meta_key_dentry(dir.id, m->after, key), count = 0, last_n = 0;
-    if (m->after.n)
-        key[n++] = 0;
+    uint32_t count = 0, last_n = 0;
+    uint64_t next_directory = 0;
     data->n = 0;
-    r = scan_init(&s, u, META_TABLE_dentry, key_of(key, n), 8, PAGE_NAMES, false);
+    r = scan_after(&s, u, dir.id, m->after, PAGE_NAMES);
     for (uint32_t seen = 1; r == 0 && seen <= PAGE_NAMES && (r = scan_next(&s, &k, &value)) == 0; seen++) {
         r = add_file(u, value);
         count += r == 1;
@@ -57,6 +86,8 @@ int op_siblings(struct run *u)
         }
     }
     scan_fini(&s);
+    if (r == -ENODATA)
+        r = find_next_directory(u, &dir, &next_directory);
     if (r < 0 && r != -ENODATA)
         return r;
     const struct buf files = {data->p, data->n - last_n};
@@ -65,6 +96,7 @@ int op_siblings(struct run *u)
         .files = wire_list_of(&files, count),
         .last = last_n ? key_of(data->p + files.n, last_n) : TEXT(""),
         .entries = listed ? dir.entries : 0,
+        .next_directory = next_directory,
     };
     return missing;
 }

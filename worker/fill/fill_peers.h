@@ -43,7 +43,7 @@ void fill_peers_doubt_store(struct fill_peers *p, uint32_t attachment);
 /* Returns the worker at this place among those that are up; 0: there are no more. */
 uint64_t fill_peers_at(const struct fill_peers *p, unsigned place);
 unsigned fill_peers_count(const struct fill_peers *p); /* of the workers that are up, with this one */
-bool fill_peers_are_up(const struct fill_peers *p); /* whether all workers that are `in` are up */
+bool fill_peers_are_up(const struct fill_peers *p);    /* whether all workers that are `in` are up */
 
 /* Returns the fraction of all blocks in whose order this worker is first. 0: none, or there is no map yet. */
 double fill_peers_own_fraction(const struct fill_peers *p);

@@ -65,6 +65,9 @@ struct directory {
     uint64_t minute;         /* in which its account has last counted it; 0: never */
     uint32_t misses;         /* since the last question */
     uint32_t wanted, unread; /* of the window: files to be guessed; guessed */
+    uint32_t unread_before;  /* guesses of the same window in the directories that the reader has yet to finish */
+    uint64_t next_directory; /* in its parent; 0: none, or not known yet */
+    bool is_walked;          /* a window has reached the end of the directory before it */
     bool large;              /* its large files are read, too */
     bool shuffled;           /* a reader has missed a file out of order */
     bool requesting, ended, wrapped;
@@ -248,6 +251,8 @@ static int take_files(struct directory *d, const struct rpc_frame *f)
         }
     }
     d->entries = a.entries;
+    d->next_directory = a.next_directory;
+    d->wrapped &= a.entries > 0;
     d->ended = !a.last.n || !a.files.count;
     snprintf(d->after, sizeof(d->after), TEXT_FMT, TEXT_ARG(a.last));
     return 0;
@@ -383,6 +388,31 @@ static uint64_t count_in_set(struct account *a, struct directory *d)
     return max(bytes, max(a->set_bytes[0], a->set_bytes[1]));
 }
 
+/* The window has reached the end of d. A program that reads one directory, such as a partition, gets no guess beyond it. */
+static void pass_window_on(struct directory *d)
+{
+    struct fill_prefetch *p = d->prefetch;
+    if (!d->next_directory || d->shuffled || place_of(p, d->next_directory) == place_of(p, d->inode))
+        return;
+    struct directory *next = directory_get(p, d->next_directory, d->attachment);
+    if (!next || next->reads)
+        return;
+    next->used_ns = d->used_ns;
+    next->is_walked = true;
+    if (!d->is_walked)
+        return;
+    next->wanted = min(next->wanted + d->wanted, WINDOW_FILES);
+    next->unread_before = d->unread_before + max(d->unread, 1u);
+    d->wanted = 0;
+    if (!next->entries && !next->requesting && !next->ended && may_request_siblings(p)) {
+        next->large = d->large;
+        next->wrapped = true; /* it begins with the first name */
+        request_siblings(next);
+    }
+    list_remove(&next->link);
+    list_push_back(&p->hungry, &next->link);
+}
+
 /* Returns whether the directory still wants more. */
 static bool feed_directory(struct directory *d, const struct block_store_status *cache, uint64_t space)
 {
@@ -395,7 +425,9 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
         const bool has_space = set_fits || has_empty_space(cache, p->flying_bytes + bytes),
                    all = has_space && is_dense(d);
         const bool fits = has_space || a->unread_bytes + bytes <= cache->capacity_bytes / UNREAD_PART;
-        if (!all && !(fits && d->wanted && d->unread < WINDOW_FILES && d->unread * bytes < WINDOW_BYTES))
+        const uint64_t unread = d->unread_before + d->unread;
+        const bool in_window = fits && d->wanted && unread < WINDOW_FILES && unread * bytes < WINDOW_BYTES;
+        if (!all && !in_window)
             return false;
         if (file &&
             (p->flying == FLYING_MAX || p->flying_bytes >= WINDOW_BYTES || !a->credit_files || a->credit_bytes < bytes))
@@ -403,17 +435,17 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
         if (file) {
             d->next++;
             guess(d, a, file);
-        } else if (!may_request_siblings(p)) {
-            return false; /* until the next read */
-        } else if (!d->ended) {
-            request_siblings(d);
-        } else if (all && !d->wrapped) {
+            continue;
+        }
+        if (d->ended && in_window)
+            pass_window_on(d);
+        if ((d->ended && (!all || d->wrapped)) || !may_request_siblings(p))
+            return false;
+        if (d->ended) {
             d->wrapped = true;
             d->after[0] = '\0';
-            request_siblings(d);
-        } else {
-            return false;
         }
+        request_siblings(d);
     }
     return false;
 }
@@ -440,6 +472,7 @@ static struct directory *note_read(struct fill_prefetch *p, struct account *a, u
     if (d) {
         d->used_ns = a->used_ns;
         d->reads++;
+        d->unread_before = 0;
     }
     return d;
 }

@@ -4,6 +4,7 @@
  * directory, and fetches those that it owns. So every kind of client gains, and the workers need not agree on anything.
  *
  *      in order    a reader misses one of the next files: a window opens, and grows with each guess that is read
+ *      a walk      two directories in a row were read in order: the window goes on into the next ones
  *      any order   a sixteenth of a directory was read: the rest follows, if it fits into the empty or cold space
  *
  * Guesses are paid with credit. A file that is read for the first time earns its bytes and its request, and a guess that is read

@@ -109,3 +109,19 @@ read_all() { # FILE OF KEYS
     [ "$pages" -ge 3 ]
     [ "$pages" -le $((3 * (SECONDS - began + 3))) ]
 }
+
+@test "a walk is prefetched into the next directories, but a single directory is not" {
+    far_start
+    objects one 2 100 >both
+    objects set 60 5 >keys
+    attach
+    c fs ls -R :/s >/dev/null
+    grep /d000/ both >first
+    read_all first
+    before=$(worker_count prefetch_used_bytes)
+    read_all keys
+    # Without that, the first file of each directory misses: at most 240 are prefetched.
+    [ $(($(worker_count prefetch_used_bytes) - before)) -ge $((270 * $(head -1 keys | wc -c))) ]
+    cv local down --dir c 3>&-
+    diff <(sort first keys) <(s3_fetched | sort)
+}
