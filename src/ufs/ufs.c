@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Begins the operations that read. */
+/* The entry points of the operations that read a store (ufs.h). */
 #include "ufs/ufs_http.h"
 #include "base/error.h"
 #include "ufs/ufs_impl.h"

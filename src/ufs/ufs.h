@@ -8,12 +8,12 @@
  *      ufs_get(u, &op, key, identity, offset, length, piece, done);
  *
  * A ufs belongs to one loop; everything runs on it and nothing blocks it. An operation is a struct ufs_op, embedded in
- * what it serves: started by a call below, ended by its done function, exactly once, later, on the loop. op->result is 0
- * or a negative code, and then op->message says in words what was asked of whom, what came back and what to do about it.
+ * the caller's state. A call below starts it, and its done function runs exactly once, later, on the loop. op->result is 0
+ * or a negative code, and then op->message describes the request, its response and the remedy.
  *
- * Keys are relative to the URI's prefix, without a leading '/', and are what the store calls the object. Names in the
- * namespace are ufs_escape.h's business. Failing requests are retried inside with backoff and jitter as far as that can
- * help (connections, 429, 5xx), until op->deadline_ns or while somebody waits (struct ufs_watch). Every request sent is counted by verb.
+ * Keys are relative to the URI's prefix, without a leading '/', and are what the store calls the object. ufs_escape.h
+ * maps them to names in the namespace. The ufs retries transient failures (connections, 429, 5xx) with backoff and
+ * jitter, until op->deadline_ns or while a caller waits (struct ufs_watch). It counts every request by verb.
  *
  * A request fails if the response exceeds one of these limits. But a link that is too long is ignored, and an error text is truncated.
  *
@@ -36,7 +36,7 @@
 
 struct ufs;
 
-/* What an object was when it was looked at: enough to notice that it is another one now. */
+/* The validators of an object. They show whether the object has changed or was replaced. */
 struct ufs_identity {
     char etag[72];     /* without quotes; "" when the store has none */
     uint64_t mtime_ns; /* since 1970 */
@@ -44,10 +44,10 @@ struct ufs_identity {
 };
 
 bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity *b);
-/* In a store that renames: is it the same file, even if somebody has written to it? */
+/* For a store that renames: returns whether both identities name the same file, even if its content has changed. */
 bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b);
 
-/* UFS_OTHER: a pipe, socket or device. Only listings have it, so that what is left out can be counted. */
+/* UFS_OTHER is a pipe, socket or device. Only listings return it, so that the caller can count the skipped entries. */
 enum ufs_type { UFS_FILE = 1, UFS_DIRECTORY = 2, UFS_SYMLINK = 3, UFS_OTHER = 4 };
 
 #define UFS_VERSION_SIZE 128
@@ -60,22 +60,22 @@ struct ufs_entry {
     uint32_t mode, uid, gid; /* permission bits and owners; mode 0: the store has none */
     struct text target;      /* of a symlink; "": it leads out of the store. Borrowed, as long as the callback runs */
     struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
-    char storage_class[24];  /* in a bucket, as its service calls it; "": it does not say */
-    char version[UFS_VERSION_SIZE]; /* in a listing with op->as_of_ns: the store's id of it; "": it has none */
-    bool undescribed;               /* op->heads_max has denied it its HEAD, so its metadata is unknown */
+    char storage_class[24];  /* in a bucket, as its service names it; "": not reported */
+    char version[UFS_VERSION_SIZE]; /* with op->as_of_ns: the store's version id; "": none */
+    bool undescribed;               /* op->heads_max has prevented its HEAD, so its metadata is unknown */
     /* Only from ufs_stat(). */
     struct text description; /* with op->describes: see ufs_write.h. Tags are only counted. Borrowed like target */
     bool has_acl;            /* with op->attributes, outside buckets: it has more rights than its mode shows */
-    bool has_xattrs;         /* in a bucket: op->attributes would bring some */
-    bool unfinished;         /* its write has yet to give it its ACL: see UFS_WRITE_FINISH */
+    bool has_xattrs;         /* in a bucket: op->attributes would return xattrs */
+    bool unfinished;         /* the write has not yet set the object's ACL: see UFS_WRITE_FINISH */
     uint64_t tag;            /* of the write that made it (ufs_write.h); 0: another program did */
     struct ufs_metadata {
         uint32_t mode, uid, gid; /* st_mode with its type; 0: none of the three */
         uint64_t mtime_ns;
-    } metadata; /* what we or other tools wrote into an object's metadata */
+    } metadata; /* as Curvine or other tools recorded it in the object */
 };
 
-/* Show what an object's metadata records as its time, mode and owners. */
+/* Sets the entry's time, mode and owners from the object's metadata. */
 void ufs_entry_restore(struct ufs_entry *e, const struct ufs_metadata *metadata);
 
 struct ufs_param {
@@ -85,22 +85,22 @@ struct ufs_param {
 /* In a bucket, a key may be an object and a directory. Each takes a request to find. */
 enum ufs_seek { UFS_SEEK_ANY, UFS_SEEK_OBJECT, UFS_SEEK_DIRECTORY };
 
-/* Who gets a connection first. */
+/* The order in which waiting requests get a connection. */
 enum ufs_priority { UFS_URGENT, UFS_AHEAD, UFS_BULK, UFS_PRIORITIES };
 
-/* Where a listing of several calls stands. All zero is its beginning. */
+/* The position of a listing that takes several calls. All zero is the beginning. */
 struct ufs_cursor {
-    struct buf last;    /* the greatest key of the pages that were given. It alone resumes a listing, too */
-    struct buf token;   /* the store's own, for its next page */
-    bool by_levels;     /* the bucket has an order of its own: each directory is read whole, and sorted in memory */
-    uint64_t level_max; /* the caller's: fail with -E2BIG rather than read more names for that; 0: no limit */
+    struct buf last;    /* the greatest key of the returned pages; enough to resume a listing */
+    struct buf token;   /* the store's continuation token */
+    bool by_levels;     /* the bucket lists unsorted, so each directory is read whole and sorted in memory */
+    uint64_t level_max; /* input: with by_levels, a larger directory fails with -E2BIG; 0: no limit */
 };
 void ufs_cursor_fini(struct ufs_cursor *c);
 
-/* Ties operations to whoever waits for them. */
+/* Links operations to the caller that waits for them. */
 struct ufs_watch {
     _Atomic uint64_t progress_ns; /* when the store last advanced one of them. A file thread may set it */
-    /* While it says yes, transient failures are retried beyond the deadline and the usual attempts. May be NULL. */
+    /* While this returns true, transient failures are retried beyond the deadline and the usual attempts. May be NULL. */
     bool (*is_awaited)(struct ufs_watch *w);
 };
 
@@ -108,109 +108,116 @@ struct ufs_op {
     struct ufs *ufs;
     void (*done)(struct ufs_op *op);
     uint64_t deadline_ns; /* by clock_ns(), set by the caller before starting; 0: none */
-    uint32_t response_ms; /* a request that was sent outlasts the deadline until it is silent for so long: for what is
-                           * kept for whoever asks next. 0: it ends with the deadline */
+    /* A request in flight outlasts the deadline until it has been silent for this long. That suits results that are
+     * cached for later callers. 0: the request ends at the deadline. */
+    uint32_t response_ms;
     bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
     bool describes;  /* a stat in a bucket also gives entry.description */
     bool one_page;   /* a listing of a bucket ends after the first response that has entries */
     bool plain;      /* a listing of a bucket sends no HEADs, whatever the parameter times says */
-    uint32_t heads_max, heads; /* not 0: it sends HEADs for metadata only until `heads` has grown to this */
+    uint32_t heads_max, heads; /* heads_max not 0: HEADs for metadata stop when `heads` reaches it */
     uint64_t
-        as_of_ns; /* not 0: a listing gives versions. If the bucket has a history, they are the newest before this time */
+        as_of_ns; /* If not 0, a listing returns versions. In a versioned bucket, they are the newest before this time. */
     const char *version; /* a get or stat in a bucket is for this version; NULL or "": the current one. Borrowed */
     struct ufs_cursor *cursor;  /* of a listing; may be NULL */
     enum ufs_seek seek;         /* stat in a bucket */
     enum ufs_priority priority; /* the caller may change it while the operation runs */
     struct ufs_watch *watch;    /* may be NULL */
     /* Results. */
-    bool transient; /* its failure may pass, but its time or its attempts were used up */
+    bool transient; /* the failure is transient, but the time or the attempts ran out */
     bool unordered; /* list: the keys may not be sorted, and other pages may have keys that belong between them */
     int result;
-    char message[400];      /* why, when result < 0; ufs_check: a remark for who attaches it, or "" */
+    char message[400];      /* the reason if result < 0; after ufs_check(): a remark for the user, or "" */
     struct ufs_entry entry; /* stat, get, put: of the object; key unset */
-    uint64_t bytes;         /* moved */
+    uint64_t bytes;         /* transferred */
     uint64_t newest_ns;     /* list with as_of_ns: grows to the time of the newest write or deletion that it has read */
     /* The caller's functions: ufs_list: one entry; ufs_get: one piece at a time, in order, from offset on. A negative
      * result ends the operation with that code. */
     int (*each)(struct ufs_op *op, const struct ufs_entry *entry);
     int (*piece)(struct ufs_op *op, const void *p, size_t n);
     bool more;                         /* list: the page ended before the listing did: call again with the cursor */
-    void *state;                       /* the implementation's, while it runs */
+    void *state;                       /* the driver's, while the operation runs */
     char *target;                      /* what entry.target borrows; freed when done has returned */
-    struct ufs_change *change;         /* what a write is to do; freed likewise */
+    struct ufs_change *change;         /* the parameters of a write; freed likewise */
     void (*cancel)(struct ufs_op *op); /* the store's, unless the operation has its own */
-    struct list link;                  /* all that run on a ufs */
+    struct list link;                  /* in ufs.running */
 };
 
-/* Parse and check without asking the store. message receives what is wrong, in words. params are copied.
+/* Parses and checks the URI and the parameters, without a request to the store. `message` receives the reason of a
+ * failure. The parameters are copied.
  * Errors: -EPROTONOSUPPORT unknown scheme; -EINVAL malformed URI, unknown, repeated, missing or bad parameter; -ENOMEM. */
 int ufs_open(struct loop *loop, const char *uri, const struct ufs_param *params, unsigned n, struct ufs **ret,
              char *message, size_t message_size);
 
-/* The parameter `api` of gs://, if only these two are given ("": not given). Each API has its own identities of objects. */
+/* Returns the parameter `api` of gs:// that these two parameters imply ("": not given). Each API identifies objects
+ * differently. */
 const char *ufs_google_api(const char *credentials, const char *credentials_json);
 
-/* Cancel what runs, wait for it, free, then call closed (if given) on the loop. */
+/* Cancels the running operations, waits for them and frees u. Then calls closed, if given, on the loop. */
 void ufs_close(struct ufs *u, void (*closed)(void *arg), void *arg);
 
-/* Its parameters have changed: next was opened for the same URI, on the same loop, with those there are now. What runs on u goes on,
- * and moves to next with the next request it sends; nothing new may begin on u. closed as for ufs_close(). */
+/* Replaces u after its parameters have changed. `next` was opened for the same URI, on the same loop, with the new
+ * parameters. Running operations continue, and each moves to `next` with its next request. No new operation may start
+ * on u. `closed` is as for ufs_close(). */
 void ufs_replace(struct ufs *u, struct ufs *next, void (*closed)(void *arg), void *arg);
 
-/* Whoever opened u may know of newer parameters: it is asked when the store refuses the given keys, and says later, not from inside the
- * call, ufs_replace() or ufs_no_news(). The requests wait for that. */
+/* The ufs calls `doubted` when the store refuses the given keys, because its owner may know newer parameters. The
+ * requests wait until the owner calls ufs_replace() or ufs_no_news(), which it must not do from inside `doubted`. */
 void ufs_set_doubted(struct ufs *u, void (*doubted)(void *arg), void *arg);
 void ufs_no_news(struct ufs *u);
 
-/* Is the store there, may we list and read? The first request of an attachment; errors name the failing call and the fix. */
+/* Checks that the store exists and allows listing and reading. This is the first request of an attachment, so errors
+ * name the failing call and the fix. */
 void ufs_check(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
 
-/* May the store keep the old versions of objects? A listing with as_of_ns then shows whether it does. op->entry.mtime_ns becomes the
- * store's time, in whole seconds; 0: it lists no history. Errors: -EOPNOTSUPP it keeps none. */
+/* Checks whether the store may keep old versions of objects. A listing with as_of_ns then shows whether it does.
+ * op->entry.mtime_ns becomes the store's time, in whole seconds, or 0 if the store lists no history.
+ * Errors: -EOPNOTSUPP the store keeps no versions. */
 void ufs_check_versions(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
 
-/* The variables of this process's environment that it uses in place of parameters, with commas between. */
+/* Returns the environment variables that the ufs uses in place of parameters, separated by commas. */
 const char *ufs_variables(const struct ufs *u);
-/* Has it answered as the gateway of another cluster? */
+/* Returns whether the store has responded as the gateway of another cluster. */
 bool ufs_is_cluster(const struct ufs *u);
 
-/* What a key stands for. A key that only is a prefix of others is a directory. Errors: -ENOENT.
- * With UFS_SEEK_DIRECTORY, a bucket's answer may have all entries of the directory. Then op->each gets them, if set.
+/* Looks up a key. A key that only is a prefix of others is a directory. Errors: -ENOENT.
+ * With UFS_SEEK_DIRECTORY, a bucket's response may have all entries of the directory. Then op->each gets them, if set.
  * With op->each, op->newest_ns also grows to the time of the newest object in the first page, which may be the marker. */
 void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(struct ufs_op *));
 
-/* Entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the order of
+/* Lists the entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the order of
  * keys, beginning after the key `after` (empty: from the start). max 0: to the end; otherwise about as many, then op->more.
  * An object that is named like the prefix itself ("a/") is listed when it has content; an empty one is only a marker.
  * Streamed page by page: memory does not grow with the listing. A recursive listing of a bucket without folders takes any prefix.
  *
  * A listing continues by repeating the call with the same op->cursor, also after an error. Only with UFS_LISTS_SORTED
  * is a key that was passed over known to be absent before the end, and only then does `after` lose no key.
- * Errors: -ERESTART, with a cursor: the store has another order. Forget what was given, and call again: the cursor is
+ * Errors: -ERESTART, with a cursor: the store has another order. Discard the entries received, and call again: the cursor is
  * at the beginning, and by_levels. */
 void ufs_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive,
               int (*each)(struct ufs_op *, const struct ufs_entry *), void (*done)(struct ufs_op *));
 
-/* Bytes of an object, only if it is still the one identified (NULL: whatever is there).
- * Errors: -ENOENT; -CV_STALE_IDENTITY it is another object by now; -CV_ARCHIVED; -CV_UFS_FAILED. */
+/* Reads a range of an object, if the object still has this identity (NULL: any object).
+ * Errors: -ENOENT; -CV_STALE_IDENTITY the object has changed; -CV_ARCHIVED; -CV_UFS_FAILED. */
 void ufs_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *identity, uint64_t offset,
              uint64_t length, int (*piece)(struct ufs_op *, const void *, size_t), void (*done)(struct ufs_op *));
 
-/* End an operation early: done runs with -ECANCELED unless it was faster. */
+/* Cancels an operation. done runs with -ECANCELED, unless the operation finishes first. */
 void ufs_cancel(struct ufs_op *op);
 
-/* Requests sent by verb since ufs_open (of the first, when it was replaced), and bytes of bodies received and sent. Read from the loop. */
+/* Counts the requests by verb and the bytes of their bodies. A ufs takes over the counts of the one that it replaces.
+ * Read the counters only on the loop. */
 struct ufs_counters {
     uint64_t requests[UFS_VERBS], retries, failures;
     uint64_t bytes_in, bytes_out;
 };
 const struct ufs_counters *ufs_counters(const struct ufs *u);
 const struct ufs_line *ufs_line_of(const struct ufs *u); /* ufs_line.h; NULL: the store is not reached by HTTP */
-bool ufs_may_prefetch(const struct ufs *u);              /* its parameter */
-uint64_t ufs_last_contact_ns(const struct ufs *u);       /* when the store last did what it was asked; 0: never */
+bool ufs_may_prefetch(const struct ufs *u);              /* the parameter `prefetch` */
+uint64_t ufs_last_contact_ns(const struct ufs *u);       /* of the store's last progress; 0: never */
 const char *ufs_verb_name(enum ufs_verb verb);
 
 /* From now on this process opens file:// stores only in these directories; with none, anywhere. Call it before the first ufs_open().
- * The list is borrowed for good. */
+ * The list is borrowed until the process ends. */
 void ufs_confine_files(char *const *directories, uint32_t count);
 bool ufs_files_are_confined(void);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Loads the window of a request's body from its source, and computes its checksums (ufs_body.h). */
 #include "ufs/ufs_body.h"
 
 #include <errno.h>
@@ -10,9 +11,9 @@
 #include "ufs/ufs_text.h"
 
 #define STREAM_BYTES     ((size_t)1 << 20)
-#define SUM_BYTES        ((size_t)64 << 10) /* the second sum finds them in the processor's cache */
+#define SUM_BYTES        ((size_t)64 << 10) /* so few bytes stay in the CPU cache for the second checksum */
 #define FREE_ON_LOOP_MAX (1u << 20)         /* the kernel takes the pages of a larger window back one by one */
-#define HASH_ON_LOOP_MAX (32u << 10)        /* cheaper than the way to a file thread and back */
+#define HASH_ON_LOOP_MAX (32u << 10)        /* cheaper than a round trip to a file thread */
 
 static bool streams(const struct ufs_body *b)
 {
@@ -38,7 +39,7 @@ static int add_to_md5(struct ufs_body *b)
 static int hash_window(void *arg)
 {
     struct ufs_body *b = arg;
-    for (size_t at = 0; at < b->read.n; at += SUM_BYTES) { /* the hash is the same, whether it streams or not */
+    for (size_t at = 0; at < b->read.n; at += SUM_BYTES) { /* fixed steps make the hash independent of streaming */
         const size_t n = min(b->read.n - at, SUM_BYTES);
         if (b->wants_crc)
             b->crc = crc32_gzip_refl(b->at + at ? b->crc : 0, b->window + at, n);
@@ -89,7 +90,7 @@ static void on_read(struct ufs_read *rd, int result)
     loop_post(b->loop, &b->job);
 }
 
-/* On a turn of its own: libcurl asks for a window inside a callback, where a source could not begin a request. */
+/* Runs as a separate job, because libcurl requests a window inside a callback, where a source cannot start a request. */
 static void read_source(struct loop_job *job)
 {
     struct ufs_body *b = container_of(job, struct ufs_body, job);
@@ -144,7 +145,7 @@ static int release_work(void *arg)
 static void released(struct io_op *io, int result)
 {
     struct release *r = container_of(io, struct release, io);
-    free(r->window); /* if the loop stops */
+    free(r->window); /* release_work() has not run if the loop stops */
     free(r);
 }
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates and copies a write, and passes it to the store's driver (ufs_change.h). */
 #include "ufs/ufs_change.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #include "ufs/ufs_content_type.h"
 #include "ufs/ufs_text.h"
 
-#define TEXTS 6 /* that a change keeps */
+#define TEXTS 6 /* that a change copies */
 
 static const struct {
     const char *name;
@@ -36,7 +37,7 @@ static const struct {
     [UFS_WRITE_LIST_UPLOADS] = {"list the uploads of"},
 };
 
-static struct text keep(char **at, struct text t, bool with_slash)
+static struct text copy_text(char **at, struct text t, bool with_slash)
 {
     char *p = *at;
     if (t.n)
@@ -59,12 +60,12 @@ static struct ufs_change *change_new(const struct ufs *u, const struct ufs_write
     struct ufs_attributes *a = &c->w.attributes;
     c->w = *w;
     c->name = kinds[w->kind].name;
-    c->w.key = keep(&at, w->key, w->kind == UFS_WRITE_MKDIR);
-    c->w.from.key = keep(&at, w->from.key, false);
-    c->w.previous = keep(&at, w->previous, w->kind == UFS_WRITE_MKDIR);
-    c->w.upload_id = keep(&at, w->upload_id, false);
-    c->from_root = keep(&at, root, false).p;
-    a->target = keep(&at, a->target, false);
+    c->w.key = copy_text(&at, w->key, w->kind == UFS_WRITE_MKDIR);
+    c->w.from.key = copy_text(&at, w->from.key, false);
+    c->w.previous = copy_text(&at, w->previous, w->kind == UFS_WRITE_MKDIR);
+    c->w.upload_id = copy_text(&at, w->upload_id, false);
+    c->from_root = copy_text(&at, root, false).p;
+    a->target = copy_text(&at, a->target, false);
     c->w.from.ufs = NULL;
     if (w->expect)
         c->w.expect = memcpy(&c->expect, w->expect, sizeof(c->expect));
@@ -93,7 +94,7 @@ static bool is_path(const char *key)
 }
 
 /* Without a key S3 would delete the bucket, and without an upload's id the object. */
-static int check(const struct ufs *u, const struct ufs_write *w)
+static int check_write(const struct ufs *u, const struct ufs_write *w)
 {
     bool has_from = w->kind == UFS_WRITE_COPY || w->kind == UFS_WRITE_PART_COPY || w->kind == UFS_WRITE_RENAME;
     if (!(u->abilities & UFS_CAN_WRITE))
@@ -113,7 +114,8 @@ static int check(const struct ufs *u, const struct ufs_write *w)
     return kinds[w->kind].of_upload && !w->upload_id.n ? -EINVAL : 0;
 }
 
-/* A file has it in its attributes or its name, or every object has it. */
+/* Returns whether dropping this line of a description loses nothing: a file's attributes or name hold the value, or
+ * every object has it. */
 static bool is_implied(const char *line, struct text key)
 {
     static const char *const starts[] = {"x-amz-meta-mtime:",
@@ -137,7 +139,7 @@ static bool is_implied(const char *line, struct text key)
     return ufs_begins(line, type);
 }
 
-/* A store of files holds no description. */
+/* A file system cannot hold a description, so the write reports the lost lines. */
 static void drop_description(struct ufs_change *c)
 {
     struct buf lines cleanup(buf_fini) = {0};
@@ -163,8 +165,8 @@ void ufs_change_start(struct ufs *u, struct ufs_op *op, const struct ufs_write *
     c->blind = blind;
     if (c->w.attributes.foreign && c->w.attributes.description.n && !(u->abilities & UFS_CAN_DESCRIBE))
         drop_description(c);
-    op->result = check(u, &c->w);
-    if (op->result == 0 && (w->key.n || w->kind != UFS_WRITE_MKDIR)) { /* the root is there */
+    op->result = check_write(u, &c->w);
+    if (op->result == 0 && (w->key.n || w->kind != UFS_WRITE_MKDIR)) { /* the root exists already */
         u->ops->write(u, op);
         return;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks and copies a write, and hands it to its store. Only for src/ufs. */
+/* Validates and copies a write, and passes it to the store's driver. Only for src/ufs. */
 #pragma once
 
 #include "ufs/ufs_impl.h"

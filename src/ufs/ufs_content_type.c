@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps the extensions of keys to media types, for the Content-Type of uploads. */
 #include "ufs/ufs_content_type.h"
 
 #include <string.h>

@@ -3,5 +3,5 @@
 
 #include "base/text.h"
 
-/* The media type that the ending of a key stands for; NULL: unknown. The table is the same on every host. */
+/* Returns the media type for the extension of a key, or NULL if it is unknown. The table is the same on every host. */
 const char *ufs_content_type(struct text key);

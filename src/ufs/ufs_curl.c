@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * libcurl says which sockets it wants watched (socket_function) and when it wants to be called again (timer_function). We tell it which
- * sockets are ready, and then collect the requests that have ended.
- */
+/* Drives libcurl from an event loop. libcurl names the sockets to watch (socket_function) and its next timeout
+ * (timer_function). We notify it of ready sockets, and then collect the requests that have ended. */
 #include "ufs/ufs_curl.h"
 
 #include <poll.h>
@@ -11,8 +9,8 @@
 #include "base/clock.h"
 #include "base/descriptors.h"
 
-#define BYTES_PER_ITERATION (1u << 20) /* of one socket, before the others have their turn */
-#define LOOKUPS_PER_S       32u        /* of one store on one loop */
+#define BYTES_PER_ITERATION (1u << 20) /* of one socket, before the loop serves the others */
+#define LOOKUPS_PER_S       32u        /* DNS lookups for one store on one loop */
 
 struct socket_watch {
     struct io_watch watch;
@@ -20,7 +18,7 @@ struct socket_watch {
 };
 
 /* When a request ends and libcurl has more than CURLMOPT_MAXCONNECTS connections, it closes the oldest idle one. */
-static void act(struct ufs_curl *c, curl_socket_t s, int what)
+static void run_socket_action(struct ufs_curl *c, curl_socket_t s, int what)
 {
     int count;
     curl_multi_setopt(c->multi, CURLMOPT_MAXCONNECTS,
@@ -31,7 +29,7 @@ static void act(struct ufs_curl *c, curl_socket_t s, int what)
             c->ended(m->easy_handle, m->data.result);
 }
 
-/* libcurl 7 reads one TLS record of 16 KiB in a call. A turn of the loop for each costs as much as the decryption. */
+/* libcurl 7 reads one TLS record of 16 KiB in a call. An iteration of the loop for each costs as much as the decryption. */
 static void on_ready(struct io_watch *watch, uint32_t events)
 {
     struct ufs_curl *c = container_of(watch, struct socket_watch, watch)->curl;
@@ -41,7 +39,7 @@ static void on_ready(struct io_watch *watch, uint32_t events)
     uint64_t before, until = c->moved_bytes + BYTES_PER_ITERATION;
     do {
         before = c->moved_bytes;
-        act(c, watch->fd, what);
+        run_socket_action(c, watch->fd, what);
     } while (c->moved_bytes > before && c->moved_bytes < until && !watch->stopping);
 }
 
@@ -80,7 +78,7 @@ static int socket_function(CURL *easy, curl_socket_t s, int what, void *user, vo
 
 static void on_timer(struct loop_timer *timer)
 {
-    act(container_of(timer, struct ufs_curl, timer), CURL_SOCKET_TIMEOUT, 0);
+    run_socket_action(container_of(timer, struct ufs_curl, timer), CURL_SOCKET_TIMEOUT, 0);
 }
 
 static int timer_function(CURLM *multi, long timeout_ms, void *user)
@@ -126,7 +124,7 @@ static void close_multi(struct ufs_curl *c)
 {
     assert(!c->requests);
     if (c->multi)
-        curl_multi_cleanup(c->multi); /* it stops the watches of idle connections */
+        curl_multi_cleanup(c->multi); /* this also stops the watches of idle connections */
     c->multi = NULL;
     c->sockets = 0;
     loop_timer_stop(c->loop, &c->timer);
@@ -134,7 +132,8 @@ static void close_multi(struct ufs_curl *c)
     count_idle(c);
 }
 
-/* libcurl looks for old and dead connections only when a request begins. Without one, only the end of the multi handle closes them. */
+/* libcurl checks for old and dead connections only when a request begins. Without requests, only closing the multi
+ * handle closes them. */
 static void close_if_idle(struct loop_timer *timer)
 {
     struct ufs_curl *c = container_of(timer, struct ufs_curl, idle_timer);
@@ -194,7 +193,7 @@ void ufs_curl_remove(struct ufs_curl *c, CURL *easy)
                          c->used_ns + descriptors_idle_ns(min(descriptors_left(DESCRIPTORS_STORE_IDLE), (int64_t)0)));
 }
 
-/* ---- life ---- */
+/* ---- creating and closing ---- */
 
 struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*ended)(CURL *easy, CURLcode code))
 {
@@ -207,7 +206,7 @@ struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*en
     return c;
 }
 
-static void close_here(struct loop_job *job)
+static void close_on_loop(struct loop_job *job)
 {
     struct ufs_curl *c = container_of(job, struct ufs_curl, close_job);
     close_multi(c);
@@ -218,6 +217,6 @@ static void close_here(struct loop_job *job)
 
 void ufs_curl_close(struct ufs_curl *c)
 {
-    c->close_job.run = close_here;
+    c->close_job.run = close_on_loop;
     loop_post(c->loop, &c->close_job);
 }

@@ -10,7 +10,7 @@
 
 #include "io/loop.h"
 
-#define UFS_CURL_DESCRIPTORS 2 /* that a multi handle opens for itself */
+#define UFS_CURL_DESCRIPTORS 2 /* that a multi handle opens internally */
 
 struct ufs_curl {
     struct loop *loop;
@@ -18,11 +18,11 @@ struct ufs_curl {
 
     /* Private. */
     void (*ended)(CURL *easy, CURLcode code);
-    CURLM *multi; /* NULL while it is not needed */
+    CURLM *multi; /* NULL while no connection is needed */
     struct loop_timer timer, idle_timer;
     uint64_t used_ns; /* when a request last ended */
     int requests, sockets, sockets_max;
-    int idle_count; /* what it has added to DESCRIPTORS_STORE_IDLE */
+    int idle_count; /* its contribution to DESCRIPTORS_STORE_IDLE */
     bool closed;
     uint32_t watches; /* of sockets, also those that are stopping */
     struct loop_job close_job;
@@ -32,8 +32,8 @@ struct ufs_curl {
 
 /* Any thread. NULL: no memory. */
 struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*ended)(CURL *easy, CURLcode code));
-/* False: no memory. Each call, also one that fails, is followed by ufs_curl_remove(). */
+/* Returns false without memory. ufs_curl_remove() must follow each call, even a failed one. */
 bool ufs_curl_add(struct ufs_curl *c, CURL *easy);
 void ufs_curl_remove(struct ufs_curl *c, CURL *easy);
-/* Any thread. It frees itself on its loop. The jobs that were posted before must leave it without requests. */
+/* Frees c later, on its loop. The jobs that were posted before must end all its requests. Any thread. */
 void ufs_curl_close(struct ufs_curl *c);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a store knows of its directories without a request. On the loop of the ufs. */
+/* Classifies a store's directories without a request. Call it on the loop of the ufs. */
 #pragma once
 
 #include "ufs/ufs.h"
@@ -7,8 +7,8 @@
 enum ufs_directory {
     UFS_CHANGING,
     UFS_FINAL, /* its entries never change. Its own entry has the ETag FINAL_ETAG (attachment/attachment_commit.h) */
-    UFS_UNLISTABLE, /* the store answers only for single names in it */
+    UFS_UNLISTABLE, /* the store can look up single names in it, but cannot list it */
 };
 
-/* What a directory would be that has this key. */
+/* Returns the class that a directory with this key would have. */
 enum ufs_directory ufs_directory_of(const struct ufs *u, struct text key);

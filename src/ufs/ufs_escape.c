@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps object keys to path names and back (ufs_escape.h). */
 #include "ufs/ufs_escape.h"
 
 #include <errno.h>
@@ -6,7 +7,7 @@
 #include "base/cleanup.h"
 
 #define NAME_MAX_BYTES 255
-#define PIECE_BYTES    240 /* of a component that is cut */
+#define PIECE_BYTES    240 /* of a component that is split */
 
 static const struct text mark = TEXT("%~");
 
@@ -27,7 +28,7 @@ static int append3(struct buf *b, struct text x, struct text y, struct text z)
     return r ? r : append(b, z);
 }
 
-/* One component, last: of the key. */
+/* Appends the escaped form of one component. Only the last component of a key can have `beside`. */
 static int escape_component(struct text c, bool beside, struct buf *path)
 {
     int r = 0;
@@ -37,7 +38,7 @@ static int escape_component(struct text c, bool beside, struct buf *path)
     }
     if (r < 0)
         return r;
-    if (beside) /* what follows "=" is a plain component again, which may need an escape of its own */
+    if (beside) /* the component after "=" may need a further escape */
         r = append(path, TEXT("%~="));
     if (r == 0 && (c.n == 0 || text_equal(c, TEXT(".")) || text_equal(c, TEXT(".."))))
         return append3(path, mark, c, TEXT(""));
@@ -62,32 +63,32 @@ int ufs_key_to_path(struct text key, bool beside, struct buf *path)
     }
 }
 
-static struct text behind(struct text t, uint32_t n)
+static struct text skip_bytes(struct text t, uint32_t n)
 {
     return (struct text){t.p + n, t.n - n};
 }
 
-/* Append what a name stands for; *joined: the next name continues the same component. */
+/* Appends the part of a key that a name encodes. *joined becomes true if the next name continues the same component. */
 static int unescape_name(struct text c, bool last, struct buf *key, bool *joined)
 {
     *joined = false;
     if (begins(c, TEXT("%~="))) {
         if (!last)
             return -EINVAL;
-        c = behind(c, 3);
+        c = skip_bytes(c, 3);
         if (c.n == 0)
             return -EINVAL;
     }
     if (!begins(c, mark))
         return c.n ? append(key, c) : -EINVAL;
-    struct text rest = behind(c, 2);
+    struct text rest = skip_bytes(c, 2);
     if (rest.n == 0 || text_equal(rest, TEXT(".")) || text_equal(rest, TEXT("..")))
         return append(key, rest);
-    if (rest.p[0] == '%' && begins(behind(rest, 1), mark))
-        return append(key, behind(rest, 1));
+    if (rest.p[0] == '%' && begins(skip_bytes(rest, 1), mark))
+        return append(key, skip_bytes(rest, 1));
     if (rest.p[0] == '>' && rest.n == 1 + PIECE_BYTES && !last) {
         *joined = true;
-        return append(key, behind(rest, 1));
+        return append(key, skip_bytes(rest, 1));
     }
     return -EINVAL;
 }
@@ -105,6 +106,6 @@ int ufs_path_to_key(struct text path, struct buf *key)
             return r;
         if (!joined && (r = append(key, TEXT("/"))) < 0)
             return r;
-        path = behind(path, c.n + 1);
+        path = skip_bytes(path, c.n + 1);
     }
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Object keys as path names and back. Most keys are path names: components separated by '/', and stay as they are. What
- * cannot be a name in a file system is escaped component by component, reversibly:
+ * Maps object keys to path names and back. Most keys are path names: components separated by '/', and stay as they are.
+ * A component that cannot be a name in a file system is escaped reversibly:
  *
  *      component of the key                     name in the namespace
  *      "" (in "a//b", "/a", a marker "a/")      %~

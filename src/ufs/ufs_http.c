@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests to one store: their queue, their budget, and second requests for late answers. All of that stays on one loop, however
- * many loops carry the transfers (ufs_transfer.h).
+ * The requests to one store: their queue, their limit, and second requests after late responses. All of that stays on
+ * one loop, however many loops carry the transfers (ufs_transfer.h).
  *
- * While the store fails every request, retries take turns, so their rate does not grow with the number of callers.
+ * While the store fails every request, retries are paced, so their rate does not grow with the number of callers.
  *
- * A middlebox may forget its connections without a word. So one request at a time that stays unanswered is sent again on a new
- * connection. If that one answers first, the pool is suspect: its older connections are not used again.
+ * A middlebox may forget its connections silently. So one stalled request at a time is sent again on a new
+ * connection. If that one responds first, the pool is suspect: its older connections are not used again.
  *
  * The rules for sharing connections and for repeating requests (see also ufs_line.h):
  *
@@ -41,25 +41,25 @@
 #define SLOW_SILENCE_S        300L
 #define NAME_PAUSE_MS         1000u
 #define TRUST_S               600L /* for so long the parsed certificates are reused */
-#define FAILURES_MAX          16u  /* in a row; then retries take turns */
+#define FAILURES_MAX          16u  /* in a row; then retries are paced */
 #define INTERVAL_NS           (200 * NS_PER_MS)
 #define ROUNDING_NS           (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
-#define DEAD_NS               (3 * NS_PER_S)  /* without a response, at least; then the connection may be dead */
-#define IDLE_S                118L            /* libcurl's own limit for reusing an idle connection */
-#define SAMPLE_NS             NS_PER_S        /* between looks at what a request has sent */
-#define LARGE_TRANSFERS       16u             /* of one loop; with more, small pieces save memory */
+#define DEAD_NS               (3 * NS_PER_S) /* after at least this long without a response, the connection may be dead */
+#define IDLE_S                118L           /* libcurl's own limit for reusing an idle connection */
+#define SAMPLE_NS             NS_PER_S       /* between samples of the bytes that a request has sent */
+#define LARGE_TRANSFERS       16u            /* of one loop; with more, small pieces save memory */
 
 struct ufs_http {
     struct loop *loop;
     struct ufs_connections connections;
-    struct list waiting; /* requests, for a connection */
-    struct list held;    /* retries, for their turn */
+    struct list waiting; /* requests that wait for a connection */
+    struct list held;    /* retries that wait for retry_timer */
     struct loop_timer retry_timer;
     unsigned failures; /* in a row */
     uint64_t tried_ns,
-        suspect_ns; /* when a new connection last tested the pool; connections from before this time may be dead */
+        suspect_ns; /* When a new connection last tested the pool. Connections from before suspect_ns may be dead. */
     struct ufs_line line;
-    unsigned transfers, urgent; /* under way; requests among them that were urgent */
+    unsigned transfers, urgent; /* transfers in flight; urgent requests among them */
     unsigned rotations;
     char *ca_file; /* NULL: the system's */
     bool insecure, is_cluster;
@@ -76,7 +76,7 @@ static struct ufs_transfer *send_request(struct ufs_http_request *q);
 
 /* ---- the end of a request ---- */
 
-static void drop(struct ufs_http *h, struct ufs_transfer *t)
+static void drop_transfer(struct ufs_http *h, struct ufs_transfer *t)
 {
     h->transfers -= t != NULL;
     ufs_transfer_drop(t);
@@ -88,7 +88,7 @@ static void finish_if_quiet(struct ufs_http_request *q)
         return;
     char *location = (char *)(uintptr_t)q->location;
     struct buf text = q->text;
-    q->done(q); /* it may free q, or start it again */
+    q->done(q); /* done may free q, or start it again */
     free(location);
     buf_fini(&text);
 }
@@ -98,7 +98,7 @@ static void finish_posted(struct loop_job *job)
     finish_if_quiet(container_of(job, struct ufs_http_request, job));
 }
 
-/* The first error counts. done runs later. */
+/* Only the first error counts. done runs later. */
 static void fail(struct ufs_http_request *q, int error)
 {
     if (q->ending)
@@ -106,7 +106,7 @@ static void fail(struct ufs_http_request *q, int error)
     q->ending = true;
     q->result = error;
     loop_timer_stop(q->http->loop, &q->timer);
-    drop(q->http, take(q->second));
+    drop_transfer(q->http, take(q->second));
     if (q->transfer)
         return ufs_transfer_cancel(q->transfer);
     list_remove(&q->link);
@@ -182,22 +182,22 @@ static void end_request(struct ufs_http_request *q)
         ufs_line_done(&h->line, t->began_ns, q->sent + q->received, !list_empty(&h->waiting), clock_ns());
     if (q->result == 0)
         ufs_line_received(&h->line, q->received, clock_ns() - t->responded_ns);
-    drop(h, t);
+    drop_transfer(h, t);
     h->urgent -= q->was_urgent;
     if (q->reading)
         ufs_body_cancel(q->body);
-    send_waiting(h); /* before done, which may begin another */
+    send_waiting(h); /* before done, which may start another request */
     finish_if_quiet(q);
 }
 
-/* ---- what it sends ---- */
+/* ---- sending ---- */
 
 static uint64_t body_end(const struct ufs_http_request *q)
 {
     return q->before.n + (q->body ? q->body->size : 0);
 }
 
-/* Empty if the byte at this position has to be loaded. */
+/* Returns the window that holds this position of the request's body, or an empty one if the byte must be loaded. */
 static struct transfer_window window_at(const struct ufs_http_request *q, uint64_t at)
 {
     if (at < q->before.n)
@@ -221,7 +221,7 @@ static void body_loaded(void *arg, int result)
     fail(q, result);
 }
 
-static void feed(struct ufs_http_request *q, uint64_t at)
+static void feed_transfer(struct ufs_http_request *q, uint64_t at)
 {
     const struct transfer_window w = window_at(q, at);
     if (w.n)
@@ -230,16 +230,16 @@ static void feed(struct ufs_http_request *q, uint64_t at)
     ufs_body_load(q->body, at - q->before.n, body_loaded, q);
 }
 
-/* ---- what it receives ---- */
+/* ---- receiving ---- */
 
-/* The first of two transfers has news. It wins unless it has failed. Returns whether it has won. */
+/* Decides between two transfers when t is the first with news. t wins unless it has failed. Returns whether t has won. */
 static bool decide_race(struct ufs_http_request *q, struct ufs_transfer *t, const struct transfer_news *news)
 {
     struct ufs_transfer *other = t == q->second ? q->transfer : q->second;
     const bool wins = !news->ended || t->code == CURLE_OK;
     q->transfer = wins ? t : other;
     q->second = NULL;
-    drop(q->http, wins ? other : t);
+    drop_transfer(q->http, wins ? other : t);
     send_waiting(q->http);
     return wins;
 }
@@ -255,7 +255,7 @@ static void take_head(struct ufs_http_request *q, const struct ufs_transfer *t)
     q->http->is_cluster |= q->of_gateway;
 }
 
-static void give_piece(struct ufs_http_request *q, struct ufs_piece *piece)
+static void deliver_piece(struct ufs_http_request *q, struct ufs_piece *piece)
 {
     q->received += piece->n;
     note_progress(q, q->received);
@@ -266,7 +266,8 @@ static void give_piece(struct ufs_http_request *q, struct ufs_piece *piece)
         fail(q, r);
 }
 
-/* Nothing was sent yet. The certificate may be in the system's directory, or new in the file. Returns whether it tries that. */
+/* Retries after a refused certificate, if nothing was sent yet. The certificate may be in the system's directory, or
+ * new in the file. Returns whether it retries. */
 static bool retry_with_all_certificates(struct ufs_http_request *q)
 {
     struct ufs_transfer *t = q->transfer;
@@ -277,7 +278,7 @@ static bool retry_with_all_certificates(struct ufs_http_request *q)
     q->transfer = send_request(q) ?: t;
     if (q->transfer == t)
         return false;
-    drop(q->http, t);
+    drop_transfer(q->http, t);
     return true;
 }
 
@@ -292,14 +293,14 @@ static void on_news(struct ufs_transfer *t, struct transfer_news *news)
     if (!q->connected && t->responded_ns && (news->ended || !list_empty(&news->pieces)))
         take_head(q, t);
     while (!q->ending && !list_empty(&news->pieces))
-        give_piece(q, list_entry(list_pop_front(&news->pieces), struct ufs_piece, link));
+        deliver_piece(q, list_entry(list_pop_front(&news->pieces), struct ufs_piece, link));
     if (news->ended)
         end_request(q);
     else if (news->wants && !q->ending)
-        feed(q, news->wants_at);
+        feed_transfer(q, news->wants_at);
 }
 
-/* ---- its transfer ---- */
+/* ---- setting up transfers ---- */
 
 static enum ufs_priority priority_of(const struct ufs_http_request *q)
 {
@@ -317,7 +318,7 @@ static bool add_header(struct ufs_transfer *t, const char *line)
     char empty[256];
     size_t n = strcspn(line, ":");
     if (strcmp(line + n, ": ") == 0 && snprintf(empty, sizeof(empty), "%.*s;", (int)n, line) < (int)sizeof(empty))
-        line = empty; /* as libcurl wants it */
+        line = empty; /* libcurl's syntax for an empty value */
     struct curl_slist *longer = curl_slist_append(t->headers, line);
     if (longer)
         t->headers = longer;
@@ -362,7 +363,7 @@ static void set_up_connection(CURL *e, const struct ufs_http *h)
     }
 }
 
-/* While it has a directory of certificates, as on Debian, libcurl parses their file again for each connection. */
+/* If libcurl has a directory of certificates, as on Debian, it parses the certificate file again for each connection. */
 static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 {
 #if CURL_AT_LEAST_VERSION(7, 87, 0)
@@ -396,7 +397,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     t->user = q;
     t->piece_bytes =
         h->transfers <= LARGE_TRANSFERS * h->connections.loop_count ? UFS_PIECE_BYTES : UFS_SMALL_PIECE_BYTES;
-    t->begins_small = priority_of(q) == UFS_URGENT; /* an open may wait for it */
+    t->begins_small = priority_of(q) == UFS_URGENT; /* an open() may wait for the first bytes */
     for (unsigned i = 0; i < q->header_count; i++)
         if (!add_header(t, q->headers[i]))
             return false;
@@ -406,7 +407,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     set_up_connection(e, h);
     reuse_certificates(t, h);
     curl_easy_setopt(e, CURLOPT_URL, q->url);
-    curl_easy_setopt(e, CURLOPT_PATH_AS_IS, 1L); /* keys may hold "..": as they were signed */
+    curl_easy_setopt(e, CURLOPT_PATH_AS_IS, 1L); /* keys may hold "..", and the path must stay as it was signed */
     curl_easy_setopt(e, CURLOPT_HTTPHEADER, t->headers);
     choose_connection(e, q);
     curl_easy_setopt(e, CURLOPT_LOW_SPEED_LIMIT, 1L);
@@ -423,7 +424,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     return true;
 }
 
-/* NULL: no memory. */
+/* Returns NULL without memory. */
 static struct ufs_transfer *send_request(struct ufs_http_request *q)
 {
     struct ufs_transfer *t = ufs_transfer_new();
@@ -435,15 +436,15 @@ static struct ufs_transfer *send_request(struct ufs_http_request *q)
     return t;
 }
 
-/* The two race. At the user's limit of connections, the second replaces the first. */
+/* Starts a second transfer that races the first. At the user's limit of connections, the second replaces the first. */
 static void send_second(struct ufs_http_request *q)
 {
     struct ufs_http *h = q->http;
-    drop(h, take(q->second));
+    drop_transfer(h, take(q->second));
     q->second = send_request(q);
     q->resent += q->second != NULL;
     if (q->second && h->transfers > h->line.most) {
-        drop(h, q->transfer);
+        drop_transfer(h, q->transfer);
         q->transfer = take(q->second);
     }
 }
@@ -457,7 +458,7 @@ static void check_late(struct loop_timer *timer)
     if (q->transfer->responded_ns || (q->second && q->second->responded_ns) ||
         (q->deadline_ns && q->deadline_ns < now + late_ns && !q->response_ms))
         return;
-    if (now < q->began_ns + late_ns) /* all answers have become slower */
+    if (now < q->began_ns + late_ns) /* all responses have become slower */
         return loop_timer_start(h->loop, timer, q->began_ns + late_ns);
     const bool is_suspect = q->began_ns < h->suspect_ns;
     if (!is_suspect && now >= q->began_ns + max(2 * late_ns, DEAD_NS) && now >= h->tried_ns + DEAD_NS)
@@ -469,7 +470,8 @@ static void check_late(struct loop_timer *timer)
         loop_timer_start(h->loop, timer, now + late_ns);
 }
 
-/* The first bytes only fill the socket's buffer. A store that copies or completes an object says nothing until it has finished. */
+/* Samples the progress of a request. The first bytes do not count, since they only fill the socket's buffer. A store
+ * that copies or completes an object is silent until it has finished, so that wait counts as progress. */
 static void check_sent(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
@@ -484,7 +486,7 @@ static void check_sent(struct loop_timer *timer)
 
 /* ---- the queue ---- */
 
-static void begin(struct ufs_http_request *q)
+static void begin_request(struct ufs_http_request *q)
 {
     struct ufs_http *h = q->http;
     const uint64_t late_ns = ufs_line_late_ns(&h->line, q->kind);
@@ -501,7 +503,7 @@ static void begin(struct ufs_http_request *q)
         loop_timer_start(h->loop, &q->timer, q->began_ns + (late_ns ?: SAMPLE_NS));
 }
 
-/* The search is short: few requests wait that are not urgent. */
+/* The search is short, because few waiting requests are not urgent. */
 static struct ufs_http_request *next_waiting(struct ufs_http *h)
 {
     struct ufs_http_request *best = list_entry(h->waiting.next, struct ufs_http_request, link);
@@ -548,7 +550,7 @@ static void send_waiting(struct ufs_http *h)
         if (has_waited_too_long(q))
             fail_unsent(q);
         else
-            begin(q);
+            begin_request(q);
     }
 }
 
@@ -567,7 +569,7 @@ static void recheck_soon(struct ufs_http_request *q)
         loop_timer_start(q->http->loop, &q->timer, is_watched ? min(deadline_ns, clock_ns() + SAMPLE_NS) : deadline_ns);
 }
 
-/* A request advances while the store serves those before it. */
+/* A waiting request counts as making progress while the store serves the requests before it. */
 static void check_waiting(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
@@ -605,7 +607,7 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
     if (q->is_held && !loop_timer_running(&h->retry_timer))
         release_next_retry(&h->retry_timer);
     else if (!q->is_held && may_pass_limit(h, q))
-        begin(q);
+        begin_request(q);
     send_waiting(h);
     q->has_waited = !q->transfer;
 }
@@ -615,7 +617,7 @@ void ufs_http_cancel(struct ufs_http_request *q)
     fail(q, -ECANCELED);
 }
 
-/* ---- life ---- */
+/* ---- creating and closing ---- */
 
 static void global_init(void)
 {
@@ -638,7 +640,7 @@ void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size)
     const char *lower = getenv("no_proxy"), *given = lower && *lower ? lower : getenv("NO_PROXY");
     if (proxy.url && *proxy.url)
         given = proxy.except;
-    if (given && strcmp(given, "*") == 0) /* only alone */
+    if (given && strcmp(given, "*") == 0) /* libcurl accepts "*" only alone */
         snprintf(out, size, "*");
     else
         snprintf(out, size, "127.0.0.1,localhost,::1%s%s", given && *given ? "," : "", given ? given : "");

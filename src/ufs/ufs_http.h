@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * HTTP requests to one store, on connections that are kept and reused. Retries and meaning belong to the caller.
+ * HTTP requests to one store, on connections that are kept and reused. The caller retries them and interprets their responses.
  * Owner: the loop, on which all callbacks run. If it has a group (io/loop_group.h), libcurl and TLS run on the group's loops.
  */
 #pragma once
@@ -21,10 +21,11 @@ struct ufs_proxy {
 };
 
 struct ufs_http_options {
-    /* At most so many requests travel at once, each on a connection; 0: as many as the line rewards (ufs_line.h). Others wait here, by
-     * priority, and not in libcurl: there the time for connecting runs while a request waits (since 8.8). */
+    /* The limit of requests in flight, each on its own connection. 0: the limit adapts (ufs_line.h). Further requests
+     * wait here, by priority. They do not wait in libcurl, whose connect timeout runs while a request waits (since
+     * 8.8). */
     unsigned connections;
-    const char *ca_file; /* certificates to trust instead of the system's; "": those */
+    const char *ca_file; /* certificates to trust; "": the system's */
     bool insecure;       /* do not verify the server's certificate */
     struct ufs_proxy proxy;
 };
@@ -32,8 +33,8 @@ struct ufs_http_options {
 /* Errors: -ENOMEM. */
 int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs_http **ret);
 
-/* Hosts that are reached without a proxy, as libcurl takes them: those of proxy or of the environment, and this one.
- * out: large enough for all of it; what does not fit is left out. */
+/* Writes the hosts that need no proxy, in libcurl's syntax: the local host, and those of `proxy` or of the environment.
+ * The list is truncated to `size`. */
 void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size);
 /* The variable of the environment that names a proxy for this URL ("": one with https://), or NULL. */
 const char *ufs_http_proxy_variable(const char *url);
@@ -49,7 +50,7 @@ void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg);
 #define HTTP_ERROR_TEXT_MAX 16384
 #define HTTP_HEADERS_MAX    160
 
-/* Embedded in what it serves. Zero it, fill the input, start it. */
+/* One HTTP request. The caller embeds it, zeroes it, fills the input and starts it. */
 struct ufs_http_request {
     /* Input: must stay until done. */
     const char *method; /* "GET", "HEAD", "PUT", "DELETE", "POST" */
@@ -60,54 +61,56 @@ struct ufs_http_request {
         deadline_ns; /* by clock_ns(), waiting for a connection included; 0: only connecting and stalling are bounded
                            * (10 s, 30 s) */
     uint32_t
-        response_ms; /* not 0: once it has a connection, it outlasts the deadline until it has been silent for so long */
-    const struct ufs_op *op; /* it hears of progress (ufs_progress()); may be NULL */
-    bool is_retry;           /* it waits for its turn while the store fails all requests */
-    uint64_t moved_before;   /* an earlier attempt has moved so many bytes, so those are no progress */
+        response_ms; /* If not 0, a request that has a connection outlasts the deadline until it has been silent for this long. */
+    const struct ufs_op *op; /* is notified of progress (ufs_progress()); may be NULL */
+    bool is_retry;           /* retries are paced while the store fails all requests */
+    uint64_t moved_before;   /* an earlier attempt moved so many bytes, so they count as no progress */
     bool once;               /* libcurl must not repeat it, as it does when a reused connection is dead */
-    bool slow;               /* the server may work for minutes before it answers */
-    enum line_kind kind;     /* unless LINE_ONCE: if its response is late, it is sent on another connection, too */
+    bool slow;               /* the server may work for minutes before it responds */
+    /* Unless this is LINE_ONCE, a request with a late response is also sent on a second connection. */
+    enum line_kind kind;
     const enum ufs_priority *priority; /* it may change while the request waits. NULL: urgent */
     struct ufs_body *body;             /* of PUT and POST; NULL: an empty one */
     struct text before, after;         /* sent around the body */
-    /* Does this text of a throttling answer concern one name, and not the store's load? May be NULL. */
+    /* Returns whether this text of a throttling response concerns one key, and not the store's load. May be NULL. */
     bool (*limits_one_name)(struct text refusal);
     /* Each header of the response; may be NULL. */
     void (*header)(struct ufs_http_request *q, struct text name, struct text value);
-    /* A piece of the body of a successful (2xx) answer; a negative result ends the request with it. */
+    /* Receives a piece of the body of a 2xx response. A negative result ends the request with that code. */
     int (*piece)(struct ufs_http_request *q, const void *p, size_t n);
     void (*done)(struct ufs_http_request *q); /* once, on the loop, not from inside ufs_http_start */
 
     /* Results. */
-    int result;        /* 0: there was a response (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
-    int status;        /* HTTP status */
-    bool connected;    /* the server was reached */
-    bool of_gateway;   /* it is a gateway of Curvine */
-    unsigned resent;   /* so often it was sent again, for a late answer */
-    bool no_response;  /* the server may have got all of a request other than GET or HEAD, and gave no whole answer */
-    char error[160];   /* result != 0: what went wrong */
-    char etag[72];     /* without quotes */
-    bool weak_etag;    /* the body may be another form of the content, such as an unpacked one */
-    uint64_t mtime_ns; /* Last-Modified, 0: none */
+    int result;      /* 0: there was a response (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
+    int status;      /* HTTP status */
+    bool connected;  /* the server was reached */
+    bool of_gateway; /* the server is a gateway of Curvine */
+    unsigned resent; /* how often a late response caused a second request */
+    /* The server may have received all of a request other than GET or HEAD, but sent no complete response. */
+    bool no_response;
+    char error[160];         /* result != 0: what went wrong */
+    char etag[72];           /* without quotes */
+    bool weak_etag;          /* the body may be another form of the content, such as an unpacked one */
+    uint64_t mtime_ns;       /* Last-Modified, 0: none */
     uint64_t sent, received; /* bytes of the bodies */
-    uint64_t began_ns;       /* when it got a connection; 0: never */
+    uint64_t began_ns;       /* when the request got a connection; 0: never */
     int64_t length;          /* Content-Length, -1: none */
     int64_t range_start;     /* Content-Range of 206, -1: none */
-    int64_t range_total;     /* bytes of the object by Content-Range (206, 416), -1: it does not say */
+    int64_t range_total;     /* the object's size by Content-Range (206, 416); -1: unknown */
     uint32_t retry_after_ms;
     char region[40];      /* x-amz-bucket-region */
     int64_t date_s;       /* Date: the server's clock; 0: none */
-    bool untrusted;       /* its certificate was refused, and not for its name */
+    bool untrusted;       /* the certificate was refused, and not for its host name */
     const char *location; /* where a redirect leads, until done returns; NULL: nowhere */
-    struct buf text;      /* start of the body of a response that is no success; freed after done */
+    struct buf text;      /* start of the body of an unsuccessful response; freed after done */
 
     /* Private. */
     struct ufs_http *http;
     struct ufs_transfer *transfer, *second;
     bool reading, ending, was_urgent, has_waited;
-    bool is_held, is_fresh;  /* it waits for its turn; its next transfer gets a new connection */
+    bool is_held, is_fresh;  /* it waits in ufs_http.held; its next transfer gets a new connection */
     uint64_t trial_ns;       /* when it began to test the pool with a new connection; or 0 */
-    uint64_t sampled;        /* one more than it had sent at the last look; 0: there was none */
+    uint64_t sampled;        /* the bytes sent at the last sample, plus one; 0: no sample yet */
     struct loop_timer timer; /* while it waits for a connection, or for the response */
     struct loop_job job;
     struct list link;
@@ -115,5 +118,5 @@ struct ufs_http_request {
 
 void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q);
 
-/* done runs later, with -ECANCELED unless the request was faster. */
+/* done runs later, with -ECANCELED unless the request finishes first. */
 void ufs_http_cancel(struct ufs_http_request *q);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the header lines of an HTTP response into the results of its request. */
 #include "ufs/ufs_http_head.h"
 
 #include <curl/curl.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What all under file systems share: their parameters, and the end of an operation. */
+/* Helpers for the drivers of all stores: parameters, conditions, and the start and end of an operation. */
 #include "ufs/ufs_impl.h"
 
 #include <assert.h>
@@ -104,14 +104,14 @@ bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity 
     return a->mtime_ns == b->mtime_ns && a->size == b->size;
 }
 
-/* Such ETags begin with the file's number. */
+/* The ETags of such stores begin with the file's inode number. */
 bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b)
 {
     size_t n = strcspn(a->etag, "-");
     return a->etag[n] && strncmp(a->etag, b->etag, n + 1) == 0;
 }
 
-/* Whoever may write to the bucket must not get a set-user-ID program out of that. */
+/* Write access to the bucket must not be enough to create a set-user-ID program. */
 void ufs_entry_restore(struct ufs_entry *e, const struct ufs_metadata *metadata)
 {
     e->mtime_ns = metadata->mtime_ns;
@@ -244,7 +244,7 @@ void ufs_change_drop(struct ufs_change *c, const char *line)
 {
     static const struct {
         const char *start, *words;
-        bool whole; /* the rest of the name is not told */
+        bool whole; /* the message omits the rest of the name */
     } names[] = {{"x-amz-meta-", "metadata "},
                  {"x-amz-tagging", "tags"},
                  {"x-amz-storage-class", "storage class"},

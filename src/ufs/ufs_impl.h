@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The functions that an under file system implements, and those it may use (ufs_impl.c). Only for src/ufs. */
+/* The interface that a store's driver implements, and the helpers that it may use (ufs_impl.c). Only for src/ufs. */
 #pragma once
 
 #include "ufs/ufs_directory.h"
@@ -9,15 +9,15 @@
 /* Our unfinished files and probes have names that begin like this. Listings leave them out. */
 #define UFS_HIDDEN        ".curvine-upload-"
 #define UFS_TAG_XATTR     "user.curvine.write"   /* where stores without metadata keep a write's tag */
-#define UFS_SYMLINK_XATTR "user.curvine.symlink" /* in a store without symlinks: the target that this file stands for */
+#define UFS_SYMLINK_XATTR "user.curvine.symlink" /* in a store without symlinks: the target of the emulated symlink */
 
-/* A write as a store gets it: checked, with a tag, and with a zero after each text. Keys of MKDIR end with '/'. */
+/* A write as the driver receives it: validated, with a tag, and with a zero after each text. Keys of MKDIR end with '/'. */
 struct ufs_change {
     struct ufs_write w;
     struct ufs_identity expect, from;
     const char *from_root;    /* the root of the ufs that from.key is in */
     const char *name;         /* of its kind, for messages */
-    unsigned xattrs_left_out; /* the store says */
+    unsigned xattrs_left_out; /* the driver counts them */
     char dropped[240];        /* see ufs_change_drop() */
     bool blind;               /* a probe: leave the condition to the store */
     struct ufs_op *op;
@@ -25,10 +25,10 @@ struct ufs_change {
     char texts[];
 };
 
-/* The store cannot hold this line of a description. The write's message names it. */
+/* Notes that the store cannot hold this line of a description. The write's message will name the line. */
 void ufs_change_drop(struct ufs_change *c, const char *line);
 
-/* CREATE: only that there is no object yet. It goes with neither of the others. */
+/* The conditions that a store enforces. CREATE means only that no object exists yet, and excludes the other two. */
 enum { UFS_ENFORCES_PUT = 1, UFS_ENFORCES_DELETE = 2, UFS_ENFORCES_CREATE = 4 };
 extern const char *const ufs_enforced_names[5];
 
@@ -36,17 +36,17 @@ struct ufs_level;
 
 struct ufs_ops {
     const char *scheme;
-    /* u->prefix and parameters are set. Set u->impl. message: see ufs_open. */
+    /* Sets u->impl. u->prefix and the parameters are set already. For `message`, see ufs_open(). */
     int (*open)(struct ufs *u, struct text authority, char *message, size_t size);
-    void (*close)(struct ufs *u); /* nothing runs any more */
+    void (*close)(struct ufs *u); /* all operations have ended */
     void (*check)(struct ufs *u, struct ufs_op *op);
     void (*stat)(struct ufs *u, struct ufs_op *op, struct text key);
     void (*list)(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive);
     void (*read_level)(struct ufs *u, struct ufs_op *op, struct ufs_level *l); /* for ufs_tree_list() */
     void (*get)(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
                 uint64_t n);
-    void (*write)(struct ufs *u, struct ufs_op *op);                       /* op->change; never a probe */
-    void (*cancel)(struct ufs_op *op);                                     /* op runs */
+    void (*write)(struct ufs *u, struct ufs_op *op); /* executes op->change, which is never a probe */
+    void (*cancel)(struct ufs_op *op);               /* only for a running operation */
     enum ufs_directory (*directory)(const struct ufs *u, struct text key); /* NULL: all are UFS_CHANGING */
 };
 
@@ -70,11 +70,11 @@ struct ufs {
     unsigned abilities;                      /* enum ufs_ability; open sets it */
     unsigned enforced;                       /* UFS_ENFORCES_ */
     bool only_creates;                       /* the service has no other condition than UFS_ENFORCES_CREATE */
-    bool keeps_versions;                     /* learned: what a write replaces stays as an older version */
+    bool keeps_versions;                     /* learned: a replaced object stays as an older version */
     uint64_t part_bytes;                     /* the least size of a part */
     const struct ufs_http *pool;             /* NULL: the store is not reached by HTTP */
     struct keyring *keyring;                 /* NULL: the store needs no keys */
-    void (*keyring_news)(struct keyring *k); /* both come with it: see keyring.h */
+    void (*keyring_news)(struct keyring *k); /* both are set with the keyring: see keyring.h */
     void (*keyring_stop)(struct keyring *k);
     struct ufs_counters counters;
     _Atomic uint64_t last_contact_ns; /* see ufs_last_contact_ns() */
@@ -102,50 +102,50 @@ struct ufs_proxy ufs_proxy_of(const struct ufs *u);
 /* The value of a variable of the environment, or "". ufs_variables() then names it. */
 const char *ufs_take_variable(struct ufs *u, const char *name);
 
-/* Write why a store cannot be opened. Returns -EINVAL. */
+/* Writes into `message` why a store cannot be opened. Returns -EINVAL. */
 int ufs_refuse(char *message, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 /* Set a parameter unless it was given. Errors: -ENOMEM. */
 int ufs_param_preset(struct ufs *u, const char *name, const char *value);
 
-/* op, of which nothing is under way, goes on with the newest parameters: op->ufs may be another one then. */
+/* Moves op, which has no request in flight, to the ufs with the newest parameters. So op->ufs may change. */
 void ufs_catch_up(struct ufs_op *op);
 
 /* The ufs that has the newest parameters of u. */
 struct ufs *ufs_newest(struct ufs *u);
 
-/* Is the last name of this key one of UFS_HIDDEN? */
+/* Returns whether the last component of this key begins with UFS_HIDDEN. */
 bool ufs_is_hidden(struct text key);
 
 bool ufs_is_absent(const struct ufs_identity *identity);
 
-/* Does a write's condition hold? found NULL: the key holds nothing. */
+/* Returns whether a write's condition holds. `found` is NULL if the key has no object. */
 bool ufs_expected(const struct ufs_identity *expect, const struct ufs_identity *found);
 
-/* May a rename take this file as its source? */
+/* Returns whether a rename may take this file as its source. */
 bool ufs_is_source(const struct ufs_from *from, const struct ufs_identity *found);
 
-/* Is it "user.*", and not our tag? */
+/* Returns whether the name is "user.*", and none of Curvine's internal attributes. */
 bool ufs_is_user_xattr(struct text name);
-/* Does an extended attribute of the previous object stay, with its old value or a new one? */
+/* Returns whether an extended attribute of the previous object stays, with its old value or a new one. */
 bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name);
-/* Does this one of a->xattrs replace what the previous object has? */
+/* Returns whether this member of a->xattrs replaces the previous object's value. */
 bool ufs_sets_xattr(const struct ufs_attributes *a, struct text name);
 /* Replace the unchanged mode and owners by those of the previous file, and drop unchanged xattrs: the store copies its own. */
 void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous);
 
-/* Something besides operations runs, which closing has to wait for; and has ended: u may be gone soon after. */
+/* Count background work that is no operation. Closing waits for that work, so u may be freed soon after ufs_idle(). */
 void ufs_busy(struct ufs *u);
 void ufs_idle(struct ufs *u);
 
-/* The store has advanced op. Any thread. */
+/* Notes that the store has made progress on op. Any thread. */
 void ufs_progress(const struct ufs_op *op);
 
-/* op runs on u from here on; then the call of ops follows. */
+/* Registers op as running on u. The caller then calls the driver. */
 void ufs_begin(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *));
 
-/* End op: from the loop, never from inside the call that started it. */
+/* Ends op. Call it from the loop, never from inside the call that started op. */
 void ufs_finish(struct ufs_op *op, int result);
 
-/* End op with a reason in words. */
+/* Ends op with an error message. */
 void ufs_fail(struct ufs_op *op, int result, const char *format, ...) __attribute__((format(printf, 3, 4)));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Adapts the limit of requests in flight to a store, and estimates its delays (ufs_line.h). */
 #include "ufs/ufs_line.h"
 
 #include "base/cleanup.h"
@@ -7,12 +8,13 @@
 #define LIMIT_FIRST       32u
 #define LIMIT_MOST        256u
 #define LIMIT_LEAST       4u /* after SlowDown: a stalled request must not stop all others */
-#define RECOVER_RESPONSES 8u /* for one more connection */
+#define RECOVER_RESPONSES 8u /* responses that earn one more connection */
 #define REST_ROUNDS       16u
-#define BRIEF_ROUNDS      4u /* of a trial with small requests: opening connections, or one hiccup, spoils such a round */
-#define GAIN_LEAST        1.25
-#define REQUEST_BYTES     (256u << 10)   /* a request counts as so many bytes */
-#define SLOW_NS           (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
+/* A trial with small requests gets so many rounds, because opening connections, or one delay, spoils such a round. */
+#define BRIEF_ROUNDS  4u
+#define GAIN_LEAST    1.25
+#define REQUEST_BYTES (256u << 10)   /* a request counts as so many bytes */
+#define SLOW_NS       (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
 
 #define MIB        (UINT64_C(1) << 20)
 #define PART_LEAST (MIB / 8)
@@ -22,7 +24,7 @@
 #define LATE_NS      (100 * NS_PER_MS) /* at least */
 #define NEAR_NS      (10 * NS_PER_MS)
 #define NEAR_LATE_NS                                                                                                   \
-    (3 * NS_PER_S) /* a near store that answers late waits for its disks, and a second request does, too */
+    (3 * NS_PER_S) /* A near store that responds late waits for its disks, and a second request would wait, too. */
 
 void ufs_line_init(struct ufs_line *l, unsigned connections)
 {
@@ -39,7 +41,7 @@ static void begin_round(struct ufs_line *l, uint64_t now)
     l->round = (typeof(l->round)){.began_ns = now};
 }
 
-static void judge_round(struct ufs_line *l, bool crowded)
+static void adapt_limit(struct ufs_line *l, bool crowded)
 {
     const double rate = (double)l->limit * (double)l->round.bytes / (double)(l->round.spent_ns + 1);
     const unsigned before = l->before;
@@ -74,7 +76,7 @@ void ufs_line_done(struct ufs_line *l, uint64_t began_ns, uint64_t bytes, bool c
         l->limit++;
         begin_round(l, l->round.began_ns);
     } else if (!recovers && l->round.responses >= l->limit / 2) {
-        judge_round(l, crowded);
+        adapt_limit(l, crowded);
         begin_round(l, now);
     }
 }
@@ -91,7 +93,7 @@ void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_fligh
     begin_round(l, now);
 }
 
-/* ---- late answers: the estimate of RFC 6298 ---- */
+/* ---- late responses: the estimate of RFC 6298 ---- */
 
 void ufs_line_note_response(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns)
 {

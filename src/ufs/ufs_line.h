@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What we have learned of the line to a store: how many requests it rewards, and when a response is late. Pure: times are arguments.
+ * Congestion control for the connections to a store: estimates the best number of requests in flight, and when a
+ * response is late. The module is pure: times are arguments.
  *
- * While requests wait for a connection, the limit doubles for a round. It stays doubled if the line then carries a quarter more
- * (by Little's law: the limit times the speed of one request). Otherwise it goes back, and rests. SlowDown halves it, once for all requests
- * that were in flight; then it grows by an eighth for each limit's worth of answers.
+ * While requests wait for a connection, the limit doubles for a trial round. It stays doubled if the throughput grows
+ * by a quarter (by Little's law: the limit times the speed of one request). Otherwise the limit returns, and trials
+ * pause. SlowDown halves the limit, once for all requests that were in flight. Then it grows by one for every eight
+ * responses.
  *
- * Requests whose response is late may be sent again, one in twenty at most (Dean and Barroso, "The Tail at Scale", 2013).
+ * Requests whose response is late may be sent again, one in twenty at most (Dean and Barroso, "The Tail at Scale",
+ * 2013).
  */
 #pragma once
 
@@ -18,7 +21,7 @@ enum line_kind { LINE_ONCE, LINE_OBJECT, LINE_LISTING, LINE_KINDS };
 
 struct ufs_line {
     unsigned limit;       /* requests in flight */
-    unsigned first, most; /* of the limit */
+    unsigned first, most; /* the initial and the highest limit */
     unsigned before;      /* the limit before it doubled; 0: this round is no trial */
     double rate_before;
     unsigned failed_rounds; /* of this trial */
@@ -32,27 +35,28 @@ struct ufs_line {
         uint64_t mean_ns, deviation_ns;
     } delays[LINE_KINDS];
     uint64_t least_delay_ns;
-    uint64_t mib_ns; /* that one connection takes for a MiB; 0: not known */
-    unsigned credit; /* answers that have not paid for a second request */
+    uint64_t mib_ns; /* the time that one connection takes for a MiB; 0: unknown */
+    unsigned credit; /* responses that have not yet paid for a second request */
 };
 
 /* connections: the user's limit; 0: none. */
 void ufs_line_init(struct ufs_line *l, unsigned connections);
 
-/* A request has ended well. crowded: others wait for its connection. */
+/* Records a successful request. crowded: other requests wait for a connection. */
 void ufs_line_done(struct ufs_line *l, uint64_t began_ns, uint64_t bytes, bool crowded, uint64_t now);
 void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_flight, uint64_t now);
 
-/* A response has begun, so long after its request. */
+/* Records the delay between a request and the start of its response. */
 void ufs_line_note_response(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns);
 uint64_t ufs_line_late_ns(const struct ufs_line *l, enum line_kind kind); /* 0: never */
 bool ufs_line_take_resend(struct ufs_line *l);
 bool ufs_line_is_distant(const struct ufs_line *l); /* false before the first response */
 
-/* The body of a response has taken so long. */
+/* Records how long the body of a response took. */
 void ufs_line_received(struct ufs_line *l, uint64_t bytes, uint64_t spent_ns);
-/* What one connection carries in a quarter of a round trip: smaller requests are hardly faster. UINT32_MAX: not known. */
+/* Returns the bytes that one connection carries in a quarter of a round trip. Smaller requests are hardly faster.
+ * UINT32_MAX: unknown. */
 uint32_t ufs_line_part_bytes(const struct ufs_line *l);
 
-/* Of so many free places in a queue with priorities, one goes to the request that has waited longest. So none starves. */
+/* A queue with priorities gives one in so many free slots to the request that has waited longest, so none starves. */
 #define LINE_FAIR_SHARE 8u

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the requests of this process to stores, by URI and by directory (ufs_meter.h). */
 #include "ufs/ufs_meter.h"
 
 #include <pthread.h>
@@ -16,7 +17,7 @@ struct meter {
     char uri[];
 };
 
-/* Only the stores that were asked since the last drain, so the list is short. A lock is nothing beside a request. */
+/* The list has only the stores with requests since the last drain, so it is short. A lock is cheap beside a request. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct meter *meters;
 
@@ -101,7 +102,7 @@ static bool add_within(struct rec_directory_usage u, uint64_t bytes_max)
 
 void ufs_meter_add_directory(const struct rec_directory_usage *usage)
 {
-    static const uint32_t levels[] = {8, 4, 2, 1}; /* each may fill one more part of the bound */
+    static const uint32_t levels[] = {8, 4, 2, 1}; /* each depth may fill one more quarter of the bound */
     struct rec_directory_usage u = *usage;
     pthread_mutex_lock(&lock);
     for (size_t i = 0; i < array_size(levels); i++) {

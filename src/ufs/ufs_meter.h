@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What this process has asked of stores, by URI. Every ufs counts here, on whichever loop it runs. Any thread. */
+/* Counts the requests of this process to stores, by URI. Every ufs counts here, on whichever loop it runs. Any thread. */
 #pragma once
 
 #include "wire/message.h"
@@ -13,13 +13,13 @@ struct ufs_metered {
     const char *key;   /* below the URI; of a listing the prefix. May be NULL */
 };
 
-/* A request has ended. Beyond the bound ufs_meters it is not counted. */
+/* Counts a request that has ended. Stores beyond the bound ufs_meters are not counted. */
 void ufs_meter_count(const char *uri, const struct ufs_metered *request);
 
-/* Hand over and forget what was counted. */
+/* Passes the counts to `each`, and resets them. */
 void ufs_meter_drain(void (*each)(void *arg, struct text uri, const union store_usage *usage), void *arg);
 
-/* Requests are also counted by directory, for the teams. As the bound ufs_meter_bytes comes near, a new directory counts for one above
- * it. The leader adds what workers report. */
+/* Requests are also counted by directory, to attribute their cost to teams. Near the bound ufs_meter_bytes, a new
+ * directory counts for one of its ancestors. The leader adds the counts that workers report. */
 void ufs_meter_add_directory(const struct rec_directory_usage *usage);
 void ufs_meter_drain_directories(void (*each)(void *arg, const struct rec_directory_usage *usage), void *arg);

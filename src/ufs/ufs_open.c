@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The life of a ufs: opening, replacing and closing. */
+/* Opens, replaces and closes a ufs. */
 #include "ufs/ufs_impl.h"
 
 #include <assert.h>
@@ -81,7 +81,7 @@ static int take_params(struct ufs *u, const struct ufs_param *params, unsigned n
     return 0;
 }
 
-/* "/a/b" after the authority becomes "a/b/"; for files the path stays absolute and is the implementation's. */
+/* "/a/b" after the authority becomes "a/b/". The file driver keeps the absolute path itself. */
 static char *prefix_of(const char *path)
 {
     while (*path == '/')

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Pools the buffers of downloads, and counts them for flow control (ufs_piece.h). */
 #include "ufs/ufs_piece.h"
 
 #include <assert.h>
@@ -9,7 +10,7 @@
 #include "base/cleanup.h"
 #include "base/host.h"
 
-/* New memory costs more in page faults than the copy into it. */
+/* Pieces are pooled, because new memory costs more in page faults than the copy into it. */
 static struct spares {
     pthread_mutex_t lock;
     struct list pieces;
@@ -35,7 +36,8 @@ static struct ufs_piece *take_spare(struct spares *s, size_t size)
     return piece;
 }
 
-/* The more pieces are in use, the more their number swings. A large host keeps more: freeing costs its one control loop. */
+/* The pool grows with the pieces in use, since their number then varies more. A large host keeps more, because freeing
+ * takes time on its single control loop. */
 static void put_spare(struct spares *s, struct ufs_piece *piece)
 {
     const uint64_t kept = bound(ufs_pieces) * max(host_defaults()->worker_store_loops / 8, 1u);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Bytes on their way from a source to a disk. The loop that decides passes them on without a copy. The source counts the pieces that
- * the receiver has kept, and pauses while there are too many. So a slow disk slows only its own sources.
- */
+/* Buffers for bytes on their way from a source to a disk, with flow control. The control loop passes them on without a
+ * copy. The source counts the pieces that the receiver has kept, and pauses while there are too many. So a slow disk
+ * slows only its own sources. */
 #pragma once
 
 #include <stddef.h>
@@ -25,26 +24,27 @@ struct ufs_piece {
     _Alignas(max_align_t) uint8_t bytes[];
 };
 
-/* Empty. NULL: no memory. Any thread. */
+/* Returns an empty piece, or NULL without memory. Any thread. */
 struct ufs_piece *ufs_piece_new(uint32_t capacity);
-/* A piece that was given is freed on the loop of its flow. NULL is fine. */
+/* A piece that belongs to a flow must be freed on the flow's loop. Accepts NULL. */
 void ufs_piece_free(struct ufs_piece *piece);
 void ufs_pieces_free(struct list *pieces);
 
-/* For the piece function of a get: keep its bytes. They are copied only if the store has not used ufs_flow_offer(). NULL: no memory. */
+/* Lets the piece function of a get keep its bytes. They are copied only if the driver has not used ufs_flow_offer().
+ * Returns NULL without memory. */
 struct ufs_piece *ufs_piece_keep(const void *p, size_t n);
 
-/* The pieces that one source has given away. Owner: the receiver's loop. */
+/* The pieces that one source has passed to its receiver. Owner: the receiver's loop. */
 struct ufs_flow {
     struct list kept;
     unsigned count;
-    void (*freed)(struct ufs_flow *flow); /* one of them; it must not call the receiver */
+    void (*freed)(struct ufs_flow *flow); /* a piece was freed; must not call the receiver */
 };
 
 void ufs_flow_init(struct ufs_flow *flow, void (*freed)(struct ufs_flow *flow));
-void ufs_flow_fini(struct ufs_flow *flow); /* kept pieces stay valid; fine on one that is all zero */
+void ufs_flow_fini(struct ufs_flow *flow); /* kept pieces stay valid; accepts a zeroed flow */
 void ufs_flow_add(struct ufs_flow *flow, struct ufs_piece *piece);
 
-/* Around the call of a piece function. The first adds the piece, and the second frees it unless it was kept. */
+/* Call these around a piece function. The first adds the piece to the flow, and the second frees it unless it was kept. */
 void ufs_flow_offer(struct ufs_flow *flow, struct ufs_piece *piece);
 void ufs_flow_offer_end(void);

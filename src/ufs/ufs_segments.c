@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The keys and identities of a staged file that consists of segments (ufs_segments.h). */
 #include "ufs/ufs_segments.h"
 
 #include <inttypes.h>

@@ -13,7 +13,7 @@
 
 #define UFS_SEGMENT_KEY_SIZE 128
 
-/* 0: it is an ordinary object. identity may be NULL. */
+/* Returns the size of a segment, or 0 for an ordinary object. identity may be NULL. */
 uint64_t ufs_segment_bytes(struct text key, const struct ufs_identity *identity);
 struct ufs_identity ufs_segments_identity(uint64_t size, uint64_t segment_bytes, uint64_t tag);
 struct text ufs_segments_prefix(struct text key, char out[UFS_SEGMENT_KEY_SIZE]);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A direct-mapped cache of the hashes of uploaded parts (ufs_sent.h). */
 #include "ufs/ufs_sent.h"
 
 #include <stdlib.h>
@@ -28,7 +29,7 @@ static uint64_t name_of(const char *upload_id, const struct ufs_part *part)
 
 void ufs_sent_put(struct ufs_sent *s, const char *upload_id, const struct ufs_part *part, uint64_t hash)
 {
-    if (!part->etag[strspn(part->etag, "0")]) /* Azure's for any content whose MD5 came too late */
+    if (!part->etag[strspn(part->etag, "0")]) /* Azure's ETag for any part whose MD5 came too late */
         return;
     if (s->slots || (s->slots = calloc(SLOTS, sizeof(*s->slots))))
         s->slots[place_of(upload_id, part)] = (struct ufs_sent_slot){name_of(upload_id, part), hash};

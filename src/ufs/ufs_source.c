@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sources that read the bytes of a write from memory, a file or an object (ufs_source.h). */
 #include "ufs/ufs_source.h"
 
 #include <stdio.h>
@@ -29,14 +30,14 @@ struct fd_read {
     size_t got;
 };
 
-static void fd_got(struct io_op *io, int result)
+static void on_fd_read(struct io_op *io, int result)
 {
     struct fd_read *f = container_of(io, struct fd_read, io);
     struct ufs_read *rd = f->rd;
     f->got += (size_t)max(result, 0);
     if (result > 0 && f->got < rd->n) {
         io_read(f->source->loop, io, f->source->fd, (char *)rd->p + f->got, rd->n - f->got, rd->offset + f->got,
-                fd_got);
+                on_fd_read);
         return;
     }
     free(f);
@@ -54,7 +55,7 @@ static void fd_read(struct ufs_source *source, struct ufs_read *rd)
         return;
     }
     *f = (struct fd_read){.source = s, .rd = rd};
-    io_read(s->loop, &f->io, s->fd, rd->p, rd->n, rd->offset, fd_got);
+    io_read(s->loop, &f->io, s->fd, rd->p, rd->n, rd->offset, on_fd_read);
 }
 
 struct ufs_source *ufs_fd_source_init(struct ufs_fd_source *s, struct loop *loop, int fd)
@@ -69,7 +70,7 @@ struct object_read {
     struct ufs_op op;
     struct ufs_read *rd;
     size_t got, requested;
-    const struct ufs_object_source *segments; /* it takes a request for each */
+    const struct ufs_object_source *segments; /* each segment takes a request; NULL: one object */
 };
 
 static int object_piece(struct ufs_op *op, const void *p, size_t n)
@@ -81,7 +82,7 @@ static int object_piece(struct ufs_op *op, const void *p, size_t n)
     return 0;
 }
 
-static void object_got(struct ufs_op *op);
+static void on_object_range(struct ufs_op *op);
 
 static void object_request_range(struct object_read *o, struct ufs *u, struct text key,
                                  const struct ufs_identity *identity)
@@ -91,10 +92,10 @@ static void object_request_range(struct object_read *o, struct ufs *u, struct te
     const uint64_t n = segment_bytes ? min(left, segment_bytes - at % segment_bytes) : left;
     o->requested += n;
     o->op = (struct ufs_op){.watch = o->rd->watch};
-    ufs_get(u, &o->op, key, identity, at, n, object_piece, object_got);
+    ufs_get(u, &o->op, key, identity, at, n, object_piece, on_object_range);
 }
 
-static void object_got(struct ufs_op *op)
+static void on_object_range(struct ufs_op *op)
 {
     struct object_read *o = container_of(op, struct object_read, op);
     struct ufs_read *rd = o->rd;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where the bytes of a write come from: a read function, and three ready ones. Owner: the loop of the ufs that writes. */
+/* The source of a write's bytes: an interface, and implementations for memory, a file and an object. Owner: the loop of
+ * the ufs that writes. */
 #pragma once
 
 #include "ufs/ufs.h"
 
-/* One request to a source. Several may run at once, and a retry may ask for the same range again. */
+/* One request to a source. Several may run at once, and a retry may request the same range again. */
 struct ufs_read {
     uint64_t offset;
     size_t n; /* never 0, 16 MiB at most */
@@ -14,13 +15,13 @@ struct ufs_read {
     /* The source calls it exactly once, on the loop, inside read() or later: 0 when all n bytes are at p, or a negative code,
      * which ends the write. A cancelled write waits for it. */
     void (*done)(struct ufs_read *rd, int result);
-    void (*cancel)(struct ufs_read *rd); /* the source may set it: call done soon, but not from inside */
+    void (*cancel)(struct ufs_read *rd); /* the source may set it; it calls done soon, but not from inside */
     struct ufs_watch *watch;             /* of ufs_object_read(); may be NULL */
     void *state;                         /* the source's */
-    char message[400];                   /* the source may say why it failed */
+    char message[400];                   /* the source may give the reason of a failure */
 };
 
-/* Embed it in what has the bytes. */
+/* The provider of the bytes embeds this struct. */
 struct ufs_source {
     void (*read)(struct ufs_source *source, struct ufs_read *rd);
     bool is_near; /* many small reads cost no more than a large one */
@@ -39,8 +40,8 @@ struct ufs_fd_source {
 };
 struct ufs_source *ufs_fd_source_init(struct ufs_fd_source *s, struct loop *loop, int fd);
 
-/* An object of a store on the same loop, as long as it has this identity. key is borrowed. The source follows ufs_replace(), and
- * ufs_close() waits for ufs_object_source_fini(). */
+/* Reads an object of a store on the same loop, as long as it has this identity. key is borrowed. The source follows
+ * ufs_replace(), and ufs_close() waits for ufs_object_source_fini(). */
 struct ufs_object_source {
     struct ufs_source source;
     struct ufs *ufs;

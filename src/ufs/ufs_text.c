@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats and parses the texts, times and MD5 sums of requests to stores (ufs_text.h). */
 #include "ufs/ufs_text.h"
 
 #include <ctype.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds and reads the small texts of requests. A process that lacks the memory for one ends. */
+/* Builds and parses the small texts of requests. The process ends if it lacks the memory for one. */
 #pragma once
 
 #include <openssl/evp.h>
@@ -15,7 +15,7 @@ void ufs_print_encoded(struct buf *b, const char *s, bool keep_slashes);
 /* "&name=value" of a query or a form. A value that is NULL or empty is left out. */
 void ufs_print_field(struct buf *b, const char *name, const char *value);
 
-void ufs_wipe(struct buf *b); /* and free */
+void ufs_wipe(struct buf *b); /* zeroes and frees the buffer */
 
 static inline const char *ufs_string(const struct buf *b)
 {
@@ -36,12 +36,12 @@ static inline bool ufs_begins(const char *s, const char *with)
  * ones name the action and the reason. Then it loses its end. */
 void ufs_shorten(char *s, size_t most);
 
-/* Printable ASCII without spaces? */
+/* Returns whether s is printable ASCII without spaces. */
 bool ufs_is_word(const char *s);
 
 /* "2026-12-21T05:00:00Z", also with a fraction or "+01:00". Seconds since 1970. Errors: -EINVAL. */
 int ufs_time_parse(const char *s, int64_t *ret);
-/* The same in nanoseconds, cut to whole seconds as in Last-Modified; 0: no time. */
+/* The same in nanoseconds, truncated to whole seconds as in Last-Modified; 0: no time. */
 uint64_t ufs_time_ns(const char *s);
 
 /* MD5 as a checksum, which a host in FIPS mode allows. NULL: this host's OpenSSL has none. */

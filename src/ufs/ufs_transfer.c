@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs one HTTP request in libcurl on a store loop, and exchanges its bytes with the home loop (ufs_transfer.h). */
 #include "ufs/ufs_transfer.h"
 
 #include <errno.h>
@@ -8,7 +9,7 @@
 #include "base/descriptors.h"
 #include "ufs/ufs_http.h"
 
-#define FLUSH_MS    500 /* a slow line does not keep bytes back for longer */
+#define FLUSH_MS    500 /* after this time, a partial piece is passed on */
 #define FIRST_BYTES (64u << 10)
 #define HEAD_MAX    (1u << 20)
 
@@ -28,7 +29,7 @@ static void unref(struct ufs_transfer *t)
 
 /* ---- on the store loop ---- */
 
-/* Lock held: once the transfer is dropped, its home may end. */
+/* The caller holds the lock, because the home loop may end once the transfer is dropped. */
 static void post_news(struct ufs_transfer *t)
 {
     if (t->news_posted || t->dropped)
@@ -65,7 +66,7 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
     return t->head.n + n <= HEAD_MAX && buf_append(&t->head, line, n) == 0 ? n : 0;
 }
 
-/* If it is, the next piece that the receiver frees brings an order. */
+/* If the receiver is full, the next piece that it frees resumes the transfer. */
 static bool is_receiver_full(struct ufs_transfer *t)
 {
     pthread_mutex_lock(&t->lock);
@@ -79,7 +80,7 @@ static void flush(struct loop_timer *timer)
     publish(container_of(timer, struct ufs_transfer, there.flush), false);
 }
 
-/* Except for a small first one, it ends at a multiple of piece_bytes, or with the body. */
+/* A piece ends at a multiple of piece_bytes, or with the body. A small first piece is the exception. */
 static struct ufs_piece *begin_piece(struct ufs_transfer *t)
 {
     const bool is_small = t->begins_small && !t->there.received && t->there.left >= UFS_PIECE_BYTES;
@@ -88,8 +89,8 @@ static struct ufs_piece *begin_piece(struct ufs_transfer *t)
     return ufs_piece_new(t->there.left > 0 && t->there.left < n ? (uint32_t)t->there.left : n);
 }
 
-/* The last piece of a body goes with the end. */
-static bool gather(struct ufs_transfer *t, const char *p, size_t n)
+/* Copies received bytes into pieces. The last piece of a body is published with the end of the transfer. */
+static bool append_to_pieces(struct ufs_transfer *t, const char *p, size_t n)
 {
     for (uint32_t step; n; p += step, n -= step) {
         struct ufs_piece *piece = t->there.piece ?: begin_piece(t);
@@ -107,7 +108,7 @@ static bool gather(struct ufs_transfer *t, const char *p, size_t n)
     return true;
 }
 
-/* Then the rest is not read, since it may have no end. The status still counts. */
+/* The rest of a long error text is not read, since it may be endless. The status still counts. */
 static bool is_error_text_full(const struct ufs_transfer *t)
 {
     return t->status / 100 != 2 && t->text.n == HTTP_ERROR_TEXT_MAX;
@@ -131,7 +132,7 @@ static size_t on_body(char *p, size_t size, size_t count, void *user)
     if (begins_piece && t->there.left != (curl_off_t)n && is_receiver_full(t))
         return CURL_WRITEFUNC_PAUSE;
     t->curl->moved_bytes += n;
-    return gather(t, p, n) ? n : 0;
+    return append_to_pieces(t, p, n) ? n : 0;
 }
 
 static size_t on_send(char *p, size_t size, size_t count, void *user)
@@ -169,7 +170,7 @@ static int on_rewind(void *user, curl_off_t offset, int origin)
     return CURL_SEEKFUNC_OK;
 }
 
-/* CURLOPT_PREREQFUNCTION would tell the same, but needs libcurl 7.80. */
+/* Counts how often the request is sent. CURLOPT_PREREQFUNCTION would do the same, but needs libcurl 7.80. */
 static int on_trace(CURL *easy, curl_infotype type, const char *p, size_t n, void *user)
 {
     struct ufs_transfer *t = user;
@@ -178,7 +179,7 @@ static int on_trace(CURL *easy, curl_infotype type, const char *p, size_t n, voi
     return 0;
 }
 
-/* The home loop holds the transfer until it has heard of this, or an order does. */
+/* t stays valid: the home loop holds a reference until it learns of the end, or else a pending order holds one. */
 static void end(struct ufs_transfer *t, CURLcode code)
 {
     char *to = NULL;
@@ -203,15 +204,15 @@ static void on_ended(CURL *easy, CURLcode code)
     end(t, code);
 }
 
-static CURLcode go_on(struct ufs_transfer *t)
+static CURLcode start_or_resume(struct ufs_transfer *t)
 {
     if (t->there.added)
-        return curl_easy_pause(t->easy, CURLPAUSE_CONT); /* the callbacks pause it again if they have to */
+        return curl_easy_pause(t->easy, CURLPAUSE_CONT); /* the callbacks pause it again if necessary */
     t->there.added = true;
     return ufs_curl_add(t->curl, t->easy) ? CURLE_OK : CURLE_OUT_OF_MEMORY;
 }
 
-static void obey(struct loop_job *job)
+static void run_orders(struct loop_job *job)
 {
     struct ufs_transfer *t = container_of(job, struct ufs_transfer, order_job);
     pthread_mutex_lock(&t->lock);
@@ -223,7 +224,7 @@ static void obey(struct loop_job *job)
         t->fed.n = 0;
     }
     pthread_mutex_unlock(&t->lock);
-    const CURLcode code = !t->easy ? CURLE_OK : cancelled ? CURLE_ABORTED_BY_CALLBACK : go_on(t);
+    const CURLcode code = !t->easy ? CURLE_OK : cancelled ? CURLE_ABORTED_BY_CALLBACK : start_or_resume(t);
     if (code != CURLE_OK)
         end(t, code);
     unref(t);
@@ -275,8 +276,11 @@ struct ufs_transfer *ufs_transfer_new(void)
     CURL *e = t ? curl_easy_init() : NULL;
     if (!e)
         return NULL;
-    *t = (struct ufs_transfer){
-        .easy = e, .refs = 1, .order_job.run = obey, .news_job.run = deliver_news, .lock = PTHREAD_MUTEX_INITIALIZER};
+    *t = (struct ufs_transfer){.easy = e,
+                               .refs = 1,
+                               .order_job.run = run_orders,
+                               .news_job.run = deliver_news,
+                               .lock = PTHREAD_MUTEX_INITIALIZER};
     list_init(&t->news.pieces);
     loop_timer_init(&t->there.flush, flush);
     ufs_flow_init(&t->flow, piece_freed);

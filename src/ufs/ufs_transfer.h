@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One HTTP request on one connection. Its home loop decides. A store loop (io/loop_group.h) runs libcurl and TLS, and touches the bytes.
+ * One HTTP request on one connection. Its home loop controls it. A store loop (io/loop_group.h) runs libcurl and TLS,
+ * and copies the bytes.
  *
- *      home loop ── orders: begin, bytes to send, go on, cancel ──► store loop
- *                ◄── news: pieces, bytes are wanted, the end ──────
+ *      home loop ── orders: begin, bytes to send, resume, cancel ──► store loop
+ *                ◄── news: pieces, bytes are wanted, the end ───────
  *
  * All functions run on the home loop. Only for ufs_http.c.
  */
@@ -17,8 +18,8 @@
 #include "ufs/ufs_piece.h"
 
 struct transfer_news {
-    struct list pieces; /* of the body of a 2xx answer; the receiver offers them to t->flow, or frees them */
-    bool wants;         /* ufs_transfer_feed() from wants_at on. It no longer uses what it was fed before */
+    struct list pieces; /* of a 2xx body; the receiver offers them to t->flow, or frees them */
+    bool wants; /* The transfer needs ufs_transfer_feed() from wants_at on, and no longer uses the previous window. */
     uint64_t wants_at;
     bool ended;
 };
@@ -52,7 +53,7 @@ struct ufs_transfer {
 
     /* Valid at the end. */
     CURLcode code;
-    struct buf text; /* start of the body of a response that is no success */
+    struct buf text; /* start of the body of an unsuccessful response */
     char *location;
     char detail[CURL_ERROR_SIZE];
 
@@ -71,7 +72,7 @@ struct ufs_transfer {
     unsigned pieces_out;
     bool cancelled, dropped, full, order_posted, news_posted;
 
-    struct { /* the store loop's */
+    struct { /* only the store loop uses these */
         struct transfer_window window;
         struct ufs_piece *piece;
         struct loop_timer flush;
@@ -81,7 +82,7 @@ struct ufs_transfer {
     } there;
 };
 
-/* The connections to one store, by the loop that has them. All zero but for the first two fields. */
+/* The connections to one store, for each store loop. The caller sets the first two fields and zeroes the rest. */
 struct ufs_connections {
     struct loop *home;
     unsigned most;
@@ -89,18 +90,18 @@ struct ufs_connections {
     unsigned transfers[LOOP_GROUP_MAX + 1];
     unsigned loop_count;
 };
-void ufs_connections_close(struct ufs_connections *c); /* all transfers are dropped */
+void ufs_connections_close(struct ufs_connections *c); /* all transfers must have been dropped */
 
 /* NULL: no memory. */
 struct ufs_transfer *ufs_transfer_new(void);
 /* Errors: -ENOMEM. */
 int ufs_transfer_start(struct ufs_transfer *t, struct ufs_connections *c);
-/* The bytes stay valid until it wants others, or has ended. Also before the start. */
+/* The bytes must stay valid until the transfer wants others, or has ended. May be called before the start. */
 void ufs_transfer_feed(struct ufs_transfer *t, struct transfer_window window);
-/* It ends soon. */
+/* Makes the transfer end soon. */
 void ufs_transfer_cancel(struct ufs_transfer *t);
-/* Cancel it and hear no more of it. One that was started and fed must have ended. NULL is fine. */
+/* Cancels the transfer and suppresses its news. A started transfer that sends a body must have ended. Accepts NULL. */
 void ufs_transfer_drop(struct ufs_transfer *t);
 
-/* Before the start. libcurl repeats a request by itself if a reused connection breaks. method: a constant. */
+/* Call it before the start. libcurl repeats a request by itself if a reused connection breaks. `method` is borrowed. */
 void ufs_transfer_count_sendings(struct ufs_transfer *t, const char *method);

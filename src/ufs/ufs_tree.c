@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Walks a store's directories in the order of keys, and pauses between pages (ufs_tree.h). */
 #include "ufs/ufs_tree.h"
 
 #include <errno.h>
@@ -8,12 +9,12 @@
 #include "base/log.h"
 #include "ufs/ufs_text.h"
 
-#define PAUSED_MAX 4 /* listings that may go on */
+#define PAUSED_MAX 4 /* listings that can be resumed */
 #define PAUSED_MS  60000
 
-/* Where a listing stands. */
+/* The position of a listing. */
 struct ufs_paused {
-    struct ufs_level *level; /* NULL: nowhere */
+    struct ufs_level *level; /* NULL: no position */
     char *prefix, *after;
     bool recursive;
     uint64_t until_ns;
@@ -25,7 +26,7 @@ struct walk {
     struct ufs_paused place;
     uint32_t max, given;
     uint64_t patience_ns; /* for each directory; 0: no limit */
-    bool flat;            /* it stands in for a bucket's recursive listing, which has markers and no directories */
+    bool flat;            /* emulates a bucket's recursive listing, which has markers and no directories */
     bool cancelled;
 };
 
@@ -128,7 +129,7 @@ void ufs_tree_forget(struct ufs *u)
     free(take(u->paused));
 }
 
-/* In the place of the one that waits longest. Without memory the directories are read again. */
+/* Saves the position in place of the oldest paused listing. Without memory, the directories are read again. */
 static void pause_walk(struct walk *w)
 {
     struct ufs *u = w->op->ufs;
@@ -144,7 +145,7 @@ static void pause_walk(struct walk *w)
     w->place = (struct ufs_paused){0};
 }
 
-/* Take what an earlier listing had read after this place. What nobody came back for goes. */
+/* Takes over the directories of a listing that paused at this position. Drops the paused listings that have expired. */
 static void take_paused(struct ufs *u, struct ufs_paused *place)
 {
     uint64_t now = clock_ns();
@@ -173,7 +174,7 @@ static char *copy_of(struct text t)
 
 static void on_read(struct ufs_op *read);
 
-static void enter(struct walk *w, struct text directory)
+static void enter_directory(struct walk *w, struct text directory)
 {
     struct ufs_level *l = malloc(sizeof(*l));
     if (!l)
@@ -192,13 +193,13 @@ static void enter(struct walk *w, struct text directory)
     w->op->ufs->ops->read_level(w->op->ufs, &w->read, l);
 }
 
-/* Is everything in the directory before "after", so that it need not be entered? */
+/* Returns whether all keys in the directory precede `after`, so that the walk can skip it. */
 static bool all_before(const char *directory, const char *after)
 {
     return strcmp(directory, after) < 0 && strncmp(directory, after, strlen(directory)) != 0;
 }
 
-static int give(struct walk *w, const struct ufs_entry *e)
+static int emit_entry(struct walk *w, const struct ufs_entry *e)
 {
     if (++w->given == w->max) {
         free(w->place.after);
@@ -212,8 +213,8 @@ static int give(struct walk *w, const struct ufs_entry *e)
     return w->cancelled ? -ECANCELED : r;
 }
 
-/* Give entries until a directory has to be read, or the end. Returns 1 when one is being read. */
-static int walk_on(struct walk *w)
+/* Emits entries until the end, or until a directory must be read. Returns 1 if such a read has started. */
+static int emit_entries(struct walk *w)
 {
     for (struct ufs_level *l; (l = w->place.level);) {
         if (l->at == l->count) {
@@ -228,22 +229,22 @@ static int walk_on(struct walk *w)
             return 0;
         }
         l->at++;
-        int r = wanted ? give(w, e) : 0;
+        int r = wanted ? emit_entry(w, e) : 0;
         if (r < 0)
             return r;
         if (e->type == UFS_DIRECTORY && w->place.recursive && !all_before(e->key.p, w->place.after)) {
-            enter(w, e->key);
+            enter_directory(w, e->key);
             return 1;
         }
     }
     return 0;
 }
 
-static void go_on(struct io_op *io, int result)
+static void continue_walk(struct io_op *io, int result)
 {
     struct walk *w = container_of(io, struct walk, io);
     struct ufs_op *op = w->op;
-    int r = w->cancelled ? -ECANCELED : result < 0 ? result : walk_on(w);
+    int r = w->cancelled ? -ECANCELED : result < 0 ? result : emit_entries(w);
     if (r == 1)
         return;
     place_drop(&w->place);
@@ -254,11 +255,11 @@ static void go_on(struct io_op *io, int result)
 static void on_read(struct ufs_op *read)
 {
     struct walk *w = container_of(read, struct walk, read);
-    int r = read->result == -ENOENT && w->place.level->up ? 0 : read->result; /* it has gone meanwhile */
+    int r = read->result == -ENOENT && w->place.level->up ? 0 : read->result; /* a subdirectory was deleted meanwhile */
     w->op->transient = read->transient;
     if (r < 0)
         memcpy(w->op->message, read->message, sizeof(read->message));
-    go_on(&w->io, r);
+    continue_walk(&w->io, r);
 }
 
 static int nothing(void *arg)
@@ -290,7 +291,7 @@ void ufs_tree_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct 
     op->cancel = cancel;
     take_paused(u, &w->place);
     if (w->place.level)
-        io_work(u->loop, &w->io, nothing, w, go_on);
+        io_work(u->loop, &w->io, nothing, w, continue_walk);
     else
-        enter(w, prefix);
+        enter_directory(w, prefix);
 }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Listings of stores with real directories. Such a store gives names in any order, so a directory is read and sorted as a whole.
- * When a listing stops at its max, what it has read is kept for the one that goes on after the last key: a listing in pages reads
- * each directory once. Only for src/ufs.
- */
+/* Lists stores that have real directories. Such a store returns names in any order, so each directory is read whole and
+ * sorted. A listing that stops at its max keeps its directories for the call that continues after the last key. So a
+ * listing in pages reads each directory once. Only for src/ufs. */
 #pragma once
 
 #include "ufs/ufs_impl.h"
@@ -11,7 +9,7 @@
 /* A directory being listed. ops->read_level fills and sorts it, on any thread. */
 struct ufs_level {
     struct ufs_level *up;
-    const struct ufs_op *read; /* that fills it: new entries are its progress. May be NULL */
+    const struct ufs_op *read; /* fills the level; new entries count as its progress. May be NULL */
     char *directory;           /* key: "" or with a final '/' */
     struct ufs_entry *entries; /* they own their texts. Type 0: left out */
     size_t count, capacity, at;
@@ -21,9 +19,10 @@ struct ufs_level {
 
 /* Copies name, entry->target and entry->xattrs. Errors: -ENOMEM. */
 int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry *entry);
-/* An entry of a level becomes as `with`, which has its key, and another type, target or xattrs. Copies them. Errors: -ENOMEM. */
+/* Replaces an entry of a level by `with`, which has the same key but another type, target or xattrs. Copies the texts.
+ * Errors: -ENOMEM. */
 int ufs_level_amend(struct ufs_entry *e, const struct ufs_entry *with);
-/* A file of a level has turned out to be a directory. */
+/* Changes an entry of a level from a file into a directory. */
 void ufs_entry_make_directory(struct ufs_entry *e);
 /* Sorts by key and drops repeated names. */
 void ufs_level_sort(struct ufs_level *l);

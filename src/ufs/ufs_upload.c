@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ *      The uploader (ufs_upload.h). Its steps:
+ *
  *      small:   PUT or COPY
  *      large:   stat the key -> BEGIN -> parts -> stat the base -> COMPLETE
  *                    ^                     ^
@@ -10,7 +12,7 @@
  * The CRC follows its part as a trailer, so a worker sends a new file while it reads it, and holds 1 MiB of each part.
  * A worker recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag that is their MD5.
  *
- * The first stat saves sending what the condition would refuse, or what an earlier run has completed. The second one is for
+ * The first stat saves an upload that the condition would refuse, or that an earlier run has completed. The second one is for
  * stores that copy parts without checking their source. If the key takes no parts, the uploader drops
  * those that other programs have left there. If that does not help, the object goes like a small one.
  *
@@ -37,7 +39,7 @@
 #define PART_UNIT      (1ull << 20)
 #define WHOLE_COPY_MAX (256ull << 20) /* above it, parts in parallel are faster */
 #define COPY_MAX       (5ull << 30)   /* S3 copies no more in one request */
-#define CRC_BYTES_MIN  (64ull << 20)  /* the MD5 of less does not pay for the test */
+#define CRC_BYTES_MIN  (64ull << 20)  /* for a smaller object, the MD5 costs less than the test */
 #define TEST_BYTES_MAX 64u            /* a store that does not know trailers keeps them as content */
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
@@ -46,14 +48,14 @@
 struct slot {
     struct ufs_op op;
     struct ufs_upload_run *run;
-    struct ufs_part *part; /* NULL: none travels */
+    struct ufs_part *part; /* NULL: no part is in flight */
     bool copies;
     uint64_t hash; /* of the part as it was sent; 0: not known */
     struct ufs_body compared;
 };
 
 struct ufs_upload_run {
-    struct ufs_op op; /* stands for the upload among the operations of the ufs */
+    struct ufs_op op; /* represents the upload among the operations of the ufs */
     struct ufs_upload *up;
     void (*done)(struct ufs_upload *up);
     struct loop_job start;
@@ -67,8 +69,8 @@ struct ufs_upload_run {
     bool may_copy, stays_open;
     bool in_one_request, clears_key; /* after -CV_NO_PARTS */
     bool cancelled;
-    bool resumes;  /* an upload that the store has listed */
-    bool inherits; /* from the base, also if the store will not copy its bytes */
+    bool resumes;  /* continues an upload that the store has listed */
+    bool inherits; /* inherits from the base, even if the store will not copy its bytes */
     int result;    /* the first failure */
     unsigned slot_count, busy;
     struct slot slots[];
@@ -194,7 +196,8 @@ static void note_failure(struct ufs_upload_run *run, int result, const char *mes
 
 static bool goes_without_parts(struct ufs_upload_run *run);
 
-/* After a step, when nothing travels. true: it or an earlier one has failed, and the upload ends or begins again. */
+/* Called after a step, with no request in flight. Returns true if this or an earlier step has failed. The upload then
+ * ends or restarts. */
 static bool gives_up(struct ufs_upload_run *run, int result, const char *message)
 {
     note_failure(run, result, message);
@@ -220,7 +223,7 @@ static void succeed(struct ufs_upload_run *run, const struct ufs_op *last)
     ufs_finish(&run->op, 0);
 }
 
-static void begin_anew(struct ufs_upload_run *run);
+static void restart_upload(struct ufs_upload_run *run);
 
 static bool is_refusal(int result)
 {
@@ -230,10 +233,10 @@ static bool is_refusal(int result)
 static void on_spoiled_aborted(struct ufs_op *op)
 {
     if (!gives_up(run_of(op), is_refusal(op->result) ? 0 : op->result, op->message))
-        begin_anew(run_of(op));
+        restart_upload(run_of(op));
 }
 
-/* After a race at its end, S3 never completes an upload. */
+/* S3 never completes an upload that has lost a race at its end, so the upload restarts. */
 static void on_completed(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
@@ -245,7 +248,7 @@ static void on_completed(struct ufs_op *op)
         gives_up(run, op->result, op->message);
 }
 
-/* If the base is the key itself, the condition of COMPLETE guards it, and knows our own earlier success. */
+/* If the base is the key itself, the condition of COMPLETE guards it, and also recognises our earlier success. */
 static bool base_needs_stat(const struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
@@ -284,7 +287,7 @@ static bool store_has(const struct ufs_upload_run *run, uint64_t offset, uint64_
     return run->may_copy && offset + n <= run->base.identity.size && (!up->unchanged || up->unchanged(up, offset, n));
 }
 
-/* The store would not copy, but we can still send the bytes. */
+/* Returns whether a copy that the store refused can be replaced by sending the bytes. */
 static bool sends_instead(struct slot *l)
 {
     struct ufs_upload_run *run = l->run;
@@ -297,14 +300,14 @@ static bool sends_instead(struct slot *l)
     return true;
 }
 
-static bool is_ours(const struct ufs_upload_run *run, const struct ufs_part *part)
+static bool is_in_share(const struct ufs_upload_run *run, const struct ufs_part *part)
 {
     const struct ufs_upload *up = run->up;
     const uint64_t offset = (part->number - 1) * run->part_bytes;
     return !up->share_bytes || (offset >= up->share_offset && offset - up->share_offset < up->share_bytes);
 }
 
-static struct ufs_part *next_doubted(struct ufs_upload_run *run)
+static struct ufs_part *next_to_compare(struct ufs_upload_run *run)
 {
     uint32_t index;
     if (run->result < 0 || !run->doubted.n)
@@ -314,18 +317,18 @@ static struct ufs_part *next_doubted(struct ufs_upload_run *run)
     return &run->parts[index];
 }
 
-/* Parts are compared while the missing ones travel. A share compares first, since it ends at a difference. */
+/* Parts are compared while the missing ones are sent. A share compares first, since it ends at a difference. */
 static struct ufs_part *next_part(struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
     if (up->share_bytes && run->doubted.n)
-        return next_doubted(run);
+        return next_to_compare(run);
     while (run->result == 0 && run->next < up->parts) {
         struct ufs_part *part = &run->parts[run->next++];
-        if (is_ours(run, part) && !*part->etag)
+        if (is_in_share(run, part) && !*part->etag)
             return part;
     }
-    return next_doubted(run);
+    return next_to_compare(run);
 }
 
 static void on_part(struct ufs_op *op);
@@ -339,7 +342,7 @@ static void keep_part(struct ufs_upload *up, const struct ufs_part *part)
         up->has_part(up, part);
 }
 
-/* A driver may add a colon and more. */
+/* A driver may append a colon and a suffix to the ETag. */
 static bool etag_is_md5(const char *etag, const uint8_t md5[UFS_MD5_BYTES])
 {
     char hex[UFS_MD5_DIGITS + 1];
@@ -382,8 +385,8 @@ static void slot_compare(struct slot *l)
     ufs_body_load(&l->compared, 0, on_compared, l);
 }
 
-/* The uploads to a store share its connections; only half of them where readers get no further ones. Returns how many parts this one may
- * have in flight. */
+/* Returns how many parts this upload may have in flight. The uploads to a store share its connections. They get only
+ * half of them if readers cannot exceed the limit. */
 static unsigned parts_allowed(const struct ufs_upload_run *run)
 {
     const struct ufs *u = ufs_newest(run->op.ufs);
@@ -421,7 +424,7 @@ static void send_parts(struct ufs_upload_run *run)
         !run->cancelled) { /* SeaweedFS lists a lost upload as empty */
         run->result = 0;
         run->op.message[0] = '\0';
-        return begin_anew(run);
+        return restart_upload(run);
     }
     if (gives_up(run, 0, ""))
         return;
@@ -485,7 +488,7 @@ static uint32_t number_for_test(const struct ufs_upload_run *run)
         ufs_newest(run->op.ufs)->abilities & UFS_CHECKS_CRC)
         return 0;
     for (const struct ufs_part *part = run->parts; part < run->parts + run->up->parts; part++)
-        if (is_ours(run, part) && !*part->etag && part->size > TEST_BYTES_MAX &&
+        if (is_in_share(run, part) && !*part->etag && part->size > TEST_BYTES_MAX &&
             !store_has(run, (part->number - 1) * run->part_bytes, part->size))
             return part->number;
     return 0;
@@ -532,7 +535,7 @@ static void on_key_stat(struct ufs_op *op)
     }
 }
 
-static void begin(struct ufs_upload_run *run)
+static void begin_multipart(struct ufs_upload_run *run)
 {
     if (run->up->expect)
         stat_key(run, run->op.ufs, run->up->key, on_key_stat);
@@ -540,13 +543,13 @@ static void begin(struct ufs_upload_run *run)
         slot_send(run->slots, UFS_WRITE_BEGIN, on_begun);
 }
 
-static void begin_anew(struct ufs_upload_run *run)
+static void restart_upload(struct ufs_upload_run *run)
 {
     run->resumes = false;
     run->up->upload_id[0] = '\0';
     run->up->sent_bytes = run->up->copied_bytes = run->next = 0;
     plan_parts(run);
-    begin(run);
+    begin_multipart(run);
 }
 
 static int take_part(struct ufs_op *op, const struct ufs_part *part)
@@ -559,7 +562,7 @@ static int take_part(struct ufs_op *op, const struct ufs_part *part)
     if (!planned || doubtful || planned->size != part->size || *planned->etag || !*part->etag)
         return 0;
     *planned = *part;
-    const struct ufs_part *trusted = !up->compare ? part : up->share_bytes ? next_doubted(run) : NULL;
+    const struct ufs_part *trusted = !up->compare ? part : up->share_bytes ? next_to_compare(run) : NULL;
     if (trusted)
         keep_part(up, trusted);
     return up->compare ? buf_append(&run->doubted, &(uint32_t){part->number - 1}, sizeof(uint32_t)) : 0;
@@ -570,8 +573,9 @@ static void on_parts_listed(struct ufs_op *op)
     struct ufs_upload_run *run = run_of(op);
     const bool may_begin = run->result == 0 && !run->up->share_bytes;
     if (may_begin && op->result == -CV_UPLOAD_GONE) {
-        begin_anew(run);
-    } else if (may_begin && is_refusal(op->result) && op->result != -CV_UFS_FAILED) { /* that one may pass */
+        restart_upload(run);
+    } else if (may_begin && is_refusal(op->result) &&
+               op->result != -CV_UFS_FAILED) { /* -CV_UFS_FAILED may be transient */
         slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
     } else if (!gives_up(run, op->result, op->message)) {
         run->resumes = may_begin;
@@ -633,7 +637,7 @@ static void send_bytes(struct ufs_upload_run *run)
     else if (*up->upload_id)
         slot_send(run->slots, UFS_WRITE_LIST_PARTS, on_parts_listed);
     else
-        begin(run);
+        begin_multipart(run);
 }
 
 static void send_or_copy(struct ufs_upload_run *run, bool may_copy_whole)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The uploader writes one whole object of any size up to 5 TiB. A small object takes one request. A large one goes in parts,
- * several at once, and can be resumed. The store copies by itself what it already has. Conditions, tags and errors: ufs_write.h.
+ * several at once, and can be resumed. The store copies the ranges that it already has. Conditions, tags and errors:
+ * ufs_write.h.
  *
  *      upload:   .key, .size, .source
  *      copy:     .key, .size, .base                            inside the store where it can, else through this process
- *      change:   .key, .size, .source, .base, .unchanged       only parts with a changed byte travel
+ *      change:   .key, .size, .source, .base, .unchanged       only parts with a changed byte are sent
  *
  * Each running part holds 16 MiB at most, whatever the object's size. A bucket checks the MD5 of each part. That costs
  * more than all the rest, so the parts of a large object carry a CRC32 instead, if the bucket has refused a wrong one.
@@ -16,9 +17,9 @@
 #include "ufs/ufs_sent.h"
 #include "ufs/ufs_write.h"
 
-#define UFS_OBJECT_MAX (5ull << 40) /* above it: -EFBIG */
+#define UFS_OBJECT_MAX (5ull << 40) /* a larger object fails with -EFBIG */
 
-/* Embed it, zero it, fill the input. What the input points to stays until done. */
+/* The caller embeds this struct, zeroes it and fills the input. The input's pointers must stay valid until done. */
 struct ufs_upload {
     struct text key;
     uint64_t size;
@@ -30,11 +31,11 @@ struct ufs_upload {
     struct ufs_from base;      /* identity NULL: none. Its ufs may be any store on this loop */
     uint64_t base_offset;      /* of our first byte in base. Only with a source, and in a bucket */
     struct text previous;      /* see ufs_write.h */
-    /* Is this range of base still the same? NULL: every range is. */
+    /* Returns whether this range of base is unchanged. NULL: every range is. */
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
     const struct object_part_sums *sums; /* one for each part, or NULL. Only without a base */
     uint64_t part_bytes;                 /* 0: ufs_upload_part_bytes() */
-    bool in_parts;                       /* also if one is enough: that gives another ETag */
+    bool in_parts;                       /* even if one request is enough; that gives another ETag */
     bool never_copies;                   /* the bytes of base go through this process */
     unsigned parallel;                   /* parts at once; 0: 4 to 64, as the store's other uploads leave connections */
     struct ufs_watch *watch;             /* of all its requests; may be NULL */
@@ -43,18 +44,19 @@ struct ufs_upload {
     /* Resuming. Given an id, the uploader keeps the parts that the store has: the caller promises that content and size are the
      * same. If the store has forgotten the id, or refuses to list its parts, the upload begins again. */
     char upload_id[UFS_UPLOAD_ID_MAX];
-    /* The store has these parts of it, so it need not list them. The uploader sets known_count to 0. */
+    /* Parts that the store is known to have, so it need not list them. The uploader sets known_count to 0. */
     const struct ufs_part *known;
     size_t known_count;
-    /* If the content may have changed, too: the same bytes as source. A part is then kept only if its ETag is their MD5. With a
-     * share only the last one is compared, and a difference gives -CV_SOURCE_CHANGED. */
+    /* Set this if the content may have changed, too. It has the same bytes as `source`. A part is then kept only if its
+     * ETag is their MD5. With a share, only the last part is compared, and a difference gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
     struct ufs_sent *sent; /* its parts are compared without an MD5, and new ones join it. May be NULL */
-    /* upload_id is new: record it. With this function or a given id, a failed upload stays open, and the caller resumes or aborts
-     * it (UFS_WRITE_ABORT) if upload_id is not "". Otherwise the uploader aborts it. */
+    /* Called when upload_id is new, so that the caller can record it. With this function or a given id, a failed upload
+     * stays open, and the caller resumes or aborts it (UFS_WRITE_ABORT) if upload_id is not "". Otherwise the uploader
+     * aborts it. */
     void (*begun)(struct ufs_upload *up);
     /* For hosts that share an upload_id: send only the parts that begin in this range, and do not complete. A last run without
-     * a share sends what is missing and completes. share_bytes 0: no share. */
+     * a share sends the missing parts and completes. share_bytes 0: no share. */
     uint64_t share_offset, share_bytes;
     void (*progress)(struct ufs_upload *up);                              /* after each part; may be NULL */
     void (*has_part)(struct ufs_upload *up, const struct ufs_part *part); /* also for a resumed one; may be NULL */
@@ -74,12 +76,12 @@ struct ufs_upload {
 /* done runs exactly once, later, on the loop. */
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up));
 
-/* The source has grown to `size`: a share that covers all of it also sends the new parts. Then up->size has grown, too.
- * Nothing happens while no part travels, or after a short part. */
+/* Notifies the upload that the source has grown to `size`. A share that covers the whole source then also sends the new
+ * parts, and up->size grows. The call has no effect while no part is in flight, or after a short part. */
 void ufs_upload_grow(struct ufs_upload *up, uint64_t size);
 
-/* done runs with -ECANCELED unless the upload was faster. */
+/* done runs with -ECANCELED, unless the upload finishes first. */
 void ufs_upload_cancel(struct ufs_upload *up);
 
-/* The size of all parts but the last of such an object. An object that is no larger goes in one request. */
+/* Returns the size of all parts but the last, for an object of this size. An object that is no larger takes one request. */
 uint64_t ufs_upload_part_bytes(const struct ufs *u, uint64_t size);

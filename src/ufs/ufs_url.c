@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Percent-encodes and decodes the parts of URLs (RFC 3986). */
 #include "ufs/ufs_url.h"
 
 #include <ctype.h>
@@ -24,7 +25,7 @@ int url_encode(struct text p, bool keep_slashes, struct buf *out)
     return 0;
 }
 
-static int digit(char c)
+static int hex_digit_value(char c)
 {
     return c >= '0' && c <= '9'                                                   ? c - '0'
            : tolower((unsigned char)c) >= 'a' && tolower((unsigned char)c) <= 'f' ? tolower((unsigned char)c) - 'a' + 10
@@ -35,8 +36,8 @@ size_t url_decode(char *p, size_t n)
 {
     char *to = p;
     for (size_t i = 0; i < n; i++) {
-        if (p[i] == '%' && i + 2 < n && digit(p[i + 1]) >= 0 && digit(p[i + 2]) >= 0) {
-            *to++ = (char)(digit(p[i + 1]) << 4 | digit(p[i + 2]));
+        if (p[i] == '%' && i + 2 < n && hex_digit_value(p[i + 1]) >= 0 && hex_digit_value(p[i + 2]) >= 0) {
+            *to++ = (char)(hex_digit_value(p[i + 1]) << 4 | hex_digit_value(p[i + 2]));
             i += 2;
         } else {
             *to++ = p[i];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Begins writes, and runs the probe: a few writes to a hidden key that show what we may do and what the store enforces. */
+/* Starts writes, and runs the probe: a few writes to a hidden key that test our permissions and the store's conditions. */
 #include "ufs/ufs_write.h"
 
 #include <inttypes.h>
@@ -17,7 +17,7 @@ static const struct probe_step {
     unsigned tests; /* the store enforces this only if it refuses the step */
     const struct ufs_identity *expect;
 } steps[] = {
-    {UFS_WRITE_DELETE}, /* first: keys that may not delete would leave the object behind */
+    {UFS_WRITE_DELETE}, /* first, because credentials that may not delete would leave the object behind */
     {UFS_WRITE_PUT},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT | UFS_ENFORCES_CREATE, &ufs_absent},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT, &another},
@@ -30,7 +30,7 @@ struct probe {
     unsigned at, enforced;
     bool cancelled, written;
     char key[sizeof(UFS_HIDDEN) + 32];
-    /* Of an upload in parts. */
+    /* For the probe of an upload in parts. */
     const struct ufs_identity *expect;
     int result;
     struct ufs_memory_source memory;
@@ -106,7 +106,7 @@ static void probe_stepped(struct ufs_op *step)
     probe_step(p);
 }
 
-/* ---- some stores judge the condition of a PUT, and ignore it at the end of an upload in parts ---- */
+/* ---- some stores enforce the condition of a PUT, but ignore it at the end of an upload in parts ---- */
 
 static const enum ufs_write_kind parts_steps[] = {UFS_WRITE_PUT,      UFS_WRITE_BEGIN, UFS_WRITE_PART,
                                                   UFS_WRITE_COMPLETE, UFS_WRITE_ABORT, UFS_WRITE_DELETE};
@@ -162,7 +162,7 @@ static void parts_stepped(struct ufs_op *step)
     ufs_finish(op, r);
 }
 
-/* ---- beginning ---- */
+/* ---- entry points ---- */
 
 static void probe_cancel(struct ufs_op *op)
 {

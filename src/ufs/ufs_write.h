@@ -7,13 +7,14 @@
  * Operations run and end as in ufs.h. An object appears whole or not at all, and missing parent directories appear with it.
  *
  * Conditions. `expect` says what the key must hold: NULL anything, &ufs_absent nothing, else that object. Otherwise the result is
- * -CV_STALE_IDENTITY and nothing changes. Where a store is not known to enforce a condition, we look at the key first: then only
+ * -CV_STALE_IDENTITY and nothing changes. Where a store is not known to enforce a condition, we check the key first: then only
  * a change between the two requests goes unnoticed. An ETag without size and time is enough. With `atomic` that
- * look will not do: if the store turns out not to judge the condition, the result is -CV_NO_CONDITIONS.
+ * check is not enough: if the store does not enforce the condition, the result is -CV_NO_CONDITIONS.
  *
- * Lost answers. The store keeps the write's `tag` with the object. A write whose condition fails because the key already holds
- * its tag and size has succeeded. So a caller that gives the same tag may repeat a write after a crash. After a failure other
- * than -CV_STALE_IDENTITY, or a cancellation, the write may still have happened: ufs_stat() tells by entry.tag and entry.unfinished.
+ * Lost responses. The store keeps the write's `tag` with the object. A write whose condition fails because the key
+ * already holds its tag and size has succeeded. So a caller that gives the same tag may repeat a write after a crash.
+ * After a failure other than -CV_STALE_IDENTITY, or a cancellation, the write may still have happened: ufs_stat() shows
+ * that in entry.tag and entry.unfinished.
  *
  * Inheritance. A write changes only what it names. Everything else comes from the *previous* object, which is the source of a copy,
  * or else the one at `previous`: a bucket's headers, metadata, encryption, storage class, tags and ACL; a file's ACL and xattrs.
@@ -52,11 +53,11 @@ struct ufs_attributes {
     const struct ufs_xattr
         *xattrs; /* borrowed until done. Those that do not fit are left out, with a remark in op->message */
     unsigned xattr_count;
-    unsigned unchanged;        /* enum ufs_attribute: nobody has set these, so those of the previous object count */
+    unsigned unchanged;        /* enum ufs_attribute: nobody has set these, so the previous object's values stay */
     bool removes_xattrs;       /* the previous object's "user.*" attributes that xattrs lacks do not stay */
     struct text xattr_changes; /* unless empty, only these are set or removed there (base/xattr_changes.h). Borrowed */
     struct text description;   /* of the new object, which then inherits only a file's rights. Borrowed until done */
-    bool new_content;          /* the description was given for other bytes, so its encoding may not hold */
+    bool new_content;          /* the description was given for other bytes, so its encoding may be wrong */
     bool foreign; /* the description is from another service, whose classes, KMS keys and ACLs mean nothing here */
 };
 
@@ -72,7 +73,8 @@ struct ufs_open_upload {
     uint64_t begun_ns; /* since 1970 */
 };
 
-/* With the fields that each kind uses. "->": op->entry.identity is the new object's; a bucket may leave its mtime_ns 0. */
+/* Each kind lists the fields that it uses. "->" means that op->entry.identity becomes the new object's. A bucket may
+ * leave its mtime_ns 0. */
 enum ufs_write_kind {
     UFS_WRITE_PUT,  /* key, expect, tag, attributes, source, size -> */
     UFS_WRITE_COPY, /* key, expect, tag, attributes, from -> ; inside the store. from.key may be key: new attributes */
@@ -85,8 +87,8 @@ enum ufs_write_kind {
     UFS_WRITE_TAGS, /* key, attributes.description: its x-amz-tagging replaces the tags. The identity stays. -ENOENT */
     UFS_WRITE_FINISH, /* key, tag, size -> ; does the rest of the write with that tag, whose entry is `unfinished` */
     UFS_WRITE_APPEND, /* key, expect (needed), source, size -> ; the source's bytes from expect->size on. Not atomic */
-    UFS_WRITE_PROBE, /* may we write and delete? Makes and removes an object that listings hide; op->message may remark.
-                      * With expect: does the store judge such a condition at COMPLETE? Else -CV_NO_CONDITIONS */
+    UFS_WRITE_PROBE, /* tests that we may write and delete. Makes and removes an object that listings hide; op->message may remark.
+                      * With expect: tests that COMPLETE enforces such a condition, else -CV_NO_CONDITIONS */
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id.
      * -CV_NO_PARTS: it takes this key only in one request. */
     UFS_WRITE_BEGIN,        /* key, tag, attributes, ret_upload_id */
@@ -102,11 +104,11 @@ enum ufs_write_kind {
 /* How a bucket checks a part. All but the first need UFS_MAY_CHECK_CRC. */
 enum ufs_part_check {
     UFS_PART_MD5,
-    UFS_PART_CRC,       /* if it is known to check it, else by MD5. At COMPLETE: parts may have had one */
+    UFS_PART_CRC,       /* if the store is known to check CRCs, else by MD5. At COMPLETE: parts may have had one */
     UFS_PART_WRONG_CRC, /* the test: its response sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
 };
 
-/* An object to copy or rename. -CV_SOURCE_CHANGED: it is gone or another one. */
+/* An object to copy or rename. -CV_SOURCE_CHANGED: it was deleted or has changed. */
 struct ufs_from {
     struct ufs *ufs; /* NULL: the one that is written; else one of ufs_same_store(). Used only during the call */
     struct text key;
@@ -114,7 +116,8 @@ struct ufs_from {
     bool may_be_written; /* RENAME: ufs_same_file() is enough */
 };
 
-/* ufs_write() copies it with its texts and identities. source, parts, xattrs and ret_upload_id stay until done. */
+/* The parameters of a write. ufs_write() copies them with their texts and identities. source, parts, xattrs and
+ * ret_upload_id must stay valid until done. */
 struct ufs_write {
     enum ufs_write_kind kind;
     struct text key;
@@ -124,7 +127,7 @@ struct ufs_write {
     bool same_content; /* the new object has exactly the bytes of `from` */
     bool replaces;     /* MKDIR: one that exists first loses its ACL and "user." attributes, as if it were made anew */
     bool of_anybody;   /* ABORT, after -CV_NO_PARTS: also drop the parts that other programs have left at the key */
-    bool may_fail;     /* ABORT: the work goes on without it, so it gets few attempts if the store declines it */
+    bool may_fail;     /* ABORT: the upload continues without it, so it gets few attempts if declined */
     struct ufs_attributes attributes;
     struct ufs_source *source;
     uint64_t offset, size; /* offset: in the object and in the source */
@@ -157,28 +160,28 @@ enum ufs_ability {
     UFS_CHECKS_FIRST = 64, /* a get of an object that has changed fails before its first byte */
     UFS_CAN_DESCRIBE = 128,
     UFS_GUARDS_ABSENT = 256, /* the store itself refuses to replace an object if the write expects none */
-    UFS_GUARDS_MATCH = 512,  /* or if it expects another one */
+    UFS_GUARDS_MATCH = 512,  /* or if the write expects another object */
     UFS_GUARDS_COPY = 1024,  /* both, also if the write is a copy */
     UFS_CAN_TAG = 2048,
     UFS_SETS_METADATA = 1 << 24,     /* a COPY onto itself without a description moves no bytes, whatever the size */
     UFS_PARTS_ARE_OBJECTS = 1 << 25, /* the store does not know them as an upload, so it never drops them */
-    UFS_MAY_CHECK_FIRST = 1 << 15,   /* exclusive=look: a look at the key is a substitute for UFS_GUARDS_ABSENT */
+    UFS_MAY_CHECK_FIRST = 1 << 15,   /* exclusive=look: a check of the key replaces UFS_GUARDS_ABSENT */
     UFS_GUARDS_DELETE = 1 << 16,
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,
-    UFS_MAY_CHECK_CRC = 1 << 20,  /* of a part: its API has that, and it has not failed the test */
-    UFS_CHECKS_CRC = 1 << 21,     /* it has refused a wrong one */
-    UFS_DISLIKES_CRC = 1 << 22,   /* but also a right one, or the parts that had one */
+    UFS_MAY_CHECK_CRC = 1 << 20,  /* of a part: the API has CRCs, and the store has not failed the test */
+    UFS_CHECKS_CRC = 1 << 21,     /* the store has refused a wrong CRC */
+    UFS_DISLIKES_CRC = 1 << 22,   /* but it also refused a correct CRC, or the parts that had one */
     UFS_LISTS_METADATA = 1 << 19, /* a listing with op->attributes needs no HEAD for an object */
     UFS_LISTS_SORTED = 1 << 26,   /* listings are known to be in the bytewise order of keys */
     UFS_UNIQUE_NAMES = 1 << 30,   /* the user says that no object has the name of a directory */
 };
 unsigned ufs_abilities(const struct ufs *u);
 const char *ufs_uri(const struct ufs *u);
-/* Is the store known to judge this condition at COMPLETE? UFS_WRITE_PROBE finds out. */
+/* Returns whether the store is known to enforce this condition at COMPLETE. UFS_WRITE_PROBE tests that. */
 bool ufs_guards_parts(const struct ufs *u, const struct ufs_identity *expect);
 
-/* Can `to` copy objects of `from` by itself? */
+/* Returns whether `to` can copy objects of `from` inside the store. */
 bool ufs_same_store(const struct ufs *to, const struct ufs *from);
 
 /* After UFS_WRITE_PROBE: a value for the parameter "conditions", or NULL. An attachment that keeps it saves a request for each write. */

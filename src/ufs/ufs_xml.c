@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the XML responses of stores: listings with expat, and small documents by searching (ufs_xml.h). */
 #include "ufs/ufs_xml.h"
 
 #include <expat.h>
@@ -87,7 +88,8 @@ int xml_walk(struct text document, const char *root, int (*each)(void *arg, cons
     return w.error ? w.error : whole ? 0 : -CV_BAD_MESSAGE;
 }
 
-/* The character an XML reference stands for, as far as error documents use them, and how long it is; 0: it is none. */
+/* Returns the character that an XML reference encodes, and the reference's length, or 0 if there is none at p. It knows
+ * only the references of error documents. */
 static char reference(const char *p, size_t n, size_t *ret_length)
 {
     static const struct {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens an Azure container, and translates the service's headers and errors (azure.h). */
 #include "ufs/azure/azure.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #define SOURCE_ERROR    "x-ms-copy-source-error-code"
 #define INFERRED        "x-ms-access-tier-inferred"
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static const struct bucket_code codes[] = {
     {"ServerBusy", 0, BUCKET_PASSES,
@@ -122,8 +123,8 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     }
 }
 
-/* The folder "a" is the marker "a/", and no object "a". */
-static void judge_folder(struct bucket_job *j)
+/* The folder "a" appears as the marker "a/", and not as an object "a". */
+static void translate_folder(struct bucket_job *j)
 {
     const char *key = bucket_request_key(j);
     const bool marker = *key && key[strlen(key) - 1] == '/';
@@ -151,20 +152,20 @@ static bool on_response(struct bucket_job *j)
     if (strcmp(j->code, "CannotVerifyCopySource") == 0 &&
         (web_is_passing(q) || (*of_source && strstr("ServerBusy OperationTimedOut InternalError", of_source))))
         snprintf(j->code, sizeof(j->code), "ServerBusy");
-    /* A tier that nobody has set follows the account's. A new content is not archived. */
+    /* An inferred tier follows the account's, so it is not inherited. Neither is the archive tier. */
     if (strcmp(bucket_headers_value(&j->seen, INFERRED), "true") == 0 ||
         (j->call && !bucket_translate(tiers, bucket_headers_value(&j->seen, BUCKET_CLASS))))
         bucket_headers_remove(&j->seen, BUCKET_CLASS);
     bucket_headers_remove(&j->seen, INFERRED);
     if (q->status == 200 && bucket_kind_of(j)->verb == UFS_HEAD &&
         !(j->call && azure_is_action(ufs_string(&j->call->query))))
-        judge_folder(j);
+        translate_folder(j);
     return false;
 }
 
 /* ---- opening ---- */
 
-/* The host of CONTAINER@ACCOUNT.dfs.core.windows.net, or only the account. */
+/* `host` is the host of CONTAINER@ACCOUNT.dfs.core.windows.net, or only the account. */
 static int take_host(struct ufs *u, const char *host, struct buf *endpoint, char *message, size_t size)
 {
     const char *rest = strchrnul(host, '.'), *given = ufs_param(u, "account");
@@ -244,5 +245,5 @@ const struct bucket_dialect azure_dialect = {
     .describes_at_end = true,
     .lists_start_key = true,
     .lists_metadata = true,
-    .lists_no_history = true, /* it does not tell when a blob was deleted */
+    .lists_no_history = true, /* Azure does not report when a blob was deleted */
 };

@@ -3,7 +3,7 @@
  * The dialect of Azure Blob Storage ("Azure Blob Storage REST API").
  *
  *      azure_folders.c   begins operations, once it is known how the account keeps directories
- *      azure.c           opens a container; what answers and errors mean
+ *      azure.c           opens a container; responses and errors
  *      azure_write.c     the requests of writes
  *      azure_rights.c    the ACL and owners of a new blob
  *      azure_build.c     a request: URL, headers, signature
@@ -36,19 +36,19 @@ static inline struct azure *azure_of(const struct bucket_job *j)
     return container_of(bucket_of(j), struct azure, bucket);
 }
 
-/* Does this key stand for a folder, which is the blob without the final '/'? */
+/* Returns whether this key names a folder, which is the blob without the final '/'. */
 static inline bool azure_is_folder_key(const struct bucket_job *j, const char *key)
 {
     return (bucket_of(j)->has_folders || j->requests_folder) && *key && key[strlen(key) - 1] == '/';
 }
 
-/* Is this header one of the rights that a hierarchical namespace keeps? */
+/* Returns whether this header holds the ACL, owner or group that a hierarchical namespace keeps. */
 static inline bool azure_is_of_access(const char *line)
 {
     return ufs_begins(line, AZURE_ACL) || ufs_begins(line, AZURE_OWNER) || ufs_begins(line, AZURE_GROUP);
 }
 
-/* Does this query get or set an ACL? Its response describes no blob. */
+/* Returns whether this query gets or sets an ACL. Its response describes no blob. */
 static inline bool azure_is_action(const char *query)
 {
     return ufs_begins(query, "action=");
@@ -69,7 +69,8 @@ bool azure_follows_up(struct bucket_write *x);
 void azure_rights_record(struct bucket_write *x);
 /* After a HEAD of an unfinished blob: x->description gets its metadata, and those recorded rights that it lacks. */
 void azure_rights_recall(struct bucket_write *x);
-/* Ask for the ACL of the folder above; and after the response, print the one that a new folder gets there. */
+/* The first requests the ACL of the parent folder. After the response, the second prints the ACL that a new folder gets
+ * there. */
 void azure_rights_fetch_parent(struct bucket_write *x);
 void azure_rights_of_child(const struct bucket_write *x, struct buf *acl);
 bool azure_rights_are_due(const struct bucket_write *x);
@@ -77,7 +78,7 @@ void azure_rights_request(struct bucket_write *x);
 int azure_rights_written(struct bucket_write *x, int result);
 
 int azure_build(struct bucket_job *j);
-uint64_t azure_time_ns(const char *date); /* as in HTTP; 0: it is none */
+uint64_t azure_time_ns(const char *date); /* parses an HTTP date; 0: invalid */
 void azure_list_query(const struct bucket_job *j, struct buf *query);
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
 

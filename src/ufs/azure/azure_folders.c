@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Starts the operations on Azure, once it is known how the account keeps directories.
+ *
  * An account with a hierarchical namespace has folders, and so has a container that Hadoop writes. The first operation on a directory of
- * az:// asks which kind of account it is. A listing of folders is not in the order of keys, so it goes directory by directory.
+ * az:// queries the kind of the account. A listing of folders is not in the order of keys, so it goes directory by directory.
  * A folder that a PUT through the gateway has created is deleted with its last key. Any other directory stays when it becomes empty. A folder
  * that is removed and created again before write-back gets its parent's default ACL, or else rwxr-x---. It keeps its owner and group.
  */
@@ -9,7 +11,7 @@
 #include "base/log.h"
 #include "ufs/azure/azure.h"
 
-/* An operation that waits for the response. */
+/* An operation that waits for the query of the account's kind. */
 struct question {
     struct ufs_op *op, request;
     struct bucket_call call;
@@ -24,7 +26,7 @@ static void release(struct bucket_call *call)
     buf_fini(&call->query);
 }
 
-/* Not all credentials may ask. Then the first listing tells. */
+/* Not all credentials may query the account. Then the first listing shows its kind. */
 static void on_account(struct bucket_job *j)
 {
     if (j->http.result < 0 || web_is_passing(&j->http)) {
@@ -62,7 +64,7 @@ static void cancel(struct ufs_op *op)
     bucket_cancel(&q->request);
 }
 
-/* NULL: the response is known. */
+/* Starts the query. Returns NULL if the account's kind is known already. */
 static struct question *new_account_query(struct ufs_op *op, struct text key, void (*resume)(const struct question *q))
 {
     if (((const struct azure *)op->ufs->impl)->knows_folders)
@@ -109,7 +111,7 @@ static void resume_list(const struct question *q)
     azure_list(q->op->ufs, q->op, ufs_text(&q->key), ufs_text(&q->after), q->max, q->recursive);
 }
 
-/* Who wants only the first name, or one flat page (and heeds op->unordered), needs no more than one request. */
+/* One request is enough for a caller that wants only the first name, or one flat page (and heeds op->unordered). */
 void azure_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive)
 {
     struct question *q = new_account_query(op, prefix, resume_list);

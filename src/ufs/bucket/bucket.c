@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens a bucket, begins and cancels operations. */
+/* Opens a bucket, and starts and cancels its operations. */
 #include <stdio.h>
 #include <strings.h>
 #include <unistd.h>
@@ -25,7 +25,7 @@ void bucket_check(struct ufs *u, struct ufs_op *op)
 
 void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
 {
-    /* HEAD of the bucket's root would ask for something else. */
+    /* A HEAD without a key would address the bucket itself. */
     bool root = key.n == 0;
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
     if (root && bucket_wants_entries(j))
@@ -87,7 +87,7 @@ void bucket_get(struct ufs *u, struct ufs_op *op, struct text key, const struct 
     }
     j->offset = offset;
     j->left = n;
-    if (n == 0) /* there is no range of no bytes: only see that the object is there */
+    if (n == 0) /* HTTP has no empty range, so only check that the object exists */
         j->kind = BUCKET_STAT;
     bucket_job_send(j);
 }
@@ -112,7 +112,7 @@ void bucket_cancel(struct ufs_op *op)
     }
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------------------------ */
+/* ---- opening and closing ---- */
 
 static int take_conditions(struct ufs *u, char *message, size_t size)
 {
@@ -187,7 +187,7 @@ int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text
         return r;
     if (u->enforced & UFS_ENFORCES_PUT && (dialect->has_conditions || b->place.aws))
         u->abilities |= UFS_GUARDS_COPY;
-    b->no_tags |= b->place.aws; /* its HeadObject has x-amz-tagging-count */
+    b->no_tags |= b->place.aws; /* Amazon's HeadObject has x-amz-tagging-count */
     if (unique_names)
         u->abilities |= UFS_UNIQUE_NAMES;
     if (dialect->lists_metadata)

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What all object stores share. An operation is one job: it sends a request, looks at the response, and then ends, retries after a pause, or
- * sends the next request. A *dialect* puts these requests into the words of one API: see the folders s3, oss, azure and google.
+ * The common driver of all object stores. An operation is one job: it sends a request, checks the response, and then
+ * ends, retries after a pause, or sends the next request. A *dialect* translates these requests for one API: see the
+ * folders s3, oss, azure and google.
  *
  *      bucket.c             opens a bucket; operations begin and are cancelled
- *      bucket_write.c       the steps of a write: conditions, inheritance, lost answers
- *      bucket_job.c         a job's attempts, and what answers mean
+ *      bucket_write.c       the steps of a write: conditions, inheritance, lost responses
+ *      bucket_job.c         a job's attempts, and the interpretation of responses
  *      bucket_pages.c       pages of a listing, and how to continue after one
- *      bucket_why.c         what a refusal means, in words
+ *      bucket_why.c         error messages for refusals
  *      bucket_times.c       times from the metadata of objects
  *      bucket_request.c     the parts of a request that all dialects have
  *      bucket_protection.h, bucket_meta.h, bucket_headers.h, bucket_page.h, bucket_place.h
@@ -28,7 +29,7 @@
 struct bucket_job;
 struct bucket_write;
 
-/* The first member of what a dialect keeps. */
+/* The state of an open bucket. It is the first member of a dialect's state. */
 struct bucket {
     const struct bucket_dialect *dialect;
     struct ufs_http *http;
@@ -36,22 +37,22 @@ struct bucket {
     struct bucket_place place;
     struct keyring keys;
     struct bucket_times times;
-    char remark[80]; /* for whoever attaches it */
+    char remark[80]; /* for the user who attaches the bucket */
     bool opaque_etags;
-    bool append_only; /* its parameter */
-    bool unpacks; /* objects that are stored with gzip, unless a request accepts it; and a HEAD need not show that */
+    bool append_only; /* the parameter of that name */
+    bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */
     bool canned_acls; /* see bucket_protection_note_canned_acl() */
-    /* Known, or learned from its responses. */
+    /* Properties of the service, known or learned from its responses. */
     bool has_folders;   /* a directory is an object without a final '/', so listings are not in the order of keys */
     bool any_order;     /* order=any */
     bool found_order;   /* a page had more sorted keys in a row than chance explains */
-    bool found_folders; /* another program has left some beside the markers */
-    bool first_version; /* it lists in the first version of S3's API only */
-    bool needs_md5;     /* with every body: it encrypts with keys of a KMS, or locks objects */
+    bool found_folders; /* another program has left folders beside the markers */
+    bool first_version; /* the service has only version 1 of S3's listing API */
+    bool needs_md5;     /* with every body: the service encrypts with a KMS, or locks objects */
     bool refuses_md5;   /* Content-MD5; the header with a CRC32 takes its place */
     bool bare_etags;    /* If-Match of a write must have no quotes */
-    bool no_tags;       /* but those that a HEAD counts */
-    bool no_acls;       /* that need a request of their own */
+    bool no_tags;       /* objects have no tags except those that a HEAD counts */
+    bool no_acls;       /* objects have no ACLs that need a separate request */
     unsigned refuses_conditions; /* a bit for each enum ufs_write_kind */
 };
 
@@ -66,36 +67,37 @@ struct bucket_code {
 };
 
 struct bucket_dialect {
-    size_t bytes; /* of what it keeps */
-    /* b->name is the URI's authority. Set place and keys, and what is known of the service. */
+    size_t bytes; /* the size of the dialect's state */
+    /* Sets the place, the keys and the known properties of the service. b->name is the URI's authority. */
     int (*open)(struct ufs *u, struct bucket *b, char *message, size_t size);
 
     /* Fill j->url and j->headers, and sign. j->http has method and body. Errors: -ENOMEM. */
     int (*build)(struct bucket_job *j);
-    /* A header of the response: what it says of the object goes to j->seen. */
+    /* Receives a header of the response, and adds the object's properties to j->seen. */
     void (*header)(struct bucket_job *j, struct text name, struct text value);
-    /* The request has ended: set j->code and j->said, and make j->http say what S3's answer would. true: it has been sent again. */
+    /* Runs when a request has ended. Sets j->code and j->said, and translates j->http into the response that S3 would
+     * give. Returns true if it has sent the request again. */
     bool (*on_response)(struct bucket_job *j);
     /* Fill and sort a page. Errors: -CV_BAD_MESSAGE it is no listing; -ENOMEM. */
     int (*read_page)(struct bucket_job *j, struct text document, struct bucket_page *page);
     const struct bucket_code *codes;
     const char *(*permission)(const struct bucket_job *j); /* advice after 401 or 403 */
 
-    /* Both return an enum bucket_next (bucket_write.h) or an error. Fill x->call for the next request of a write; */
+    /* Both return an enum bucket_next (bucket_write.h) or an error. request() fills x->call for a write's next request. */
     int (*request)(struct bucket_write *x);
-    /* and take its response. */
+    /* written() processes the response. */
     int (*written)(struct bucket_write *x, int result);
-    /* A HEAD has found the key as the write leaves it. true: further requests are due. May be NULL. */
+    /* Runs when a HEAD has found the write's result at the key. Returns true if further requests are due. May be NULL. */
     bool (*follows_up)(struct bucket_write *x);
-    /* Does this header of a HEAD hold the rights of a file? May be NULL. */
+    /* Returns whether this header of a HEAD holds the permissions of a file. May be NULL. */
     bool (*is_of_access)(const char *line);
 
-    size_t key_bytes_max; /* 0: the service names that cause itself */
+    size_t key_bytes_max; /* 0: the service itself reports a key that is too long */
     struct bucket_names names;
     struct bucket_meta_rules metadata;
     const char *tags_query, *tags_element; /* NULL: objects have no tags */
-    bool has_conditions;                   /* every service of this API takes them as they are */
-    bool copies_tags;                      /* a copy keeps them by itself */
+    bool has_conditions;                   /* every service of this API enforces conditions as they are sent */
+    bool copies_tags;                      /* a copy keeps the tags without a request */
     bool describes_at_end;                 /* an upload in parts gets its description when it is completed */
     bool has_first_version;                /* of listings */
     bool lists_start_key;                  /* a listing begins with the key that it was given, not after it */

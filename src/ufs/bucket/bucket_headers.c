@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A list of HTTP header lines in one buffer (bucket_headers.h). */
 #include "ufs/bucket/bucket_headers.h"
 
 #include <ctype.h>

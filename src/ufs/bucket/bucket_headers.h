@@ -12,8 +12,8 @@
 #define BUCKET_ACL        "x-amz-acl"
 #define BUCKET_GRANT      "x-amz-grant-"
 #define BUCKET_CHECKSUM   "x-amz-checksum-"
-#define BUCKET_MD5        "cv-content-md5" /* of a whole object, where its writer has to set that */
-#define BUCKET_UNFINISHED "cv-unfinished"  /* what the object's write still has to do, in the words of its dialect */
+#define BUCKET_MD5        "cv-content-md5" /* of a whole object, where the writer must set it */
+#define BUCKET_UNFINISHED "cv-unfinished"  /* the remaining steps of the object's write, in its dialect's terms */
 
 /* Lines "name: value", a zero after each. */
 struct bucket_headers {
@@ -26,7 +26,7 @@ void bucket_headers_add(struct bucket_headers *h, const char *format, ...) __att
 void bucket_headers_clear(struct bucket_headers *h);
 /* The line after this one; the first after NULL; NULL after the last. */
 const char *bucket_headers_next(const struct bucket_headers *h, const char *line);
-/* "": there is none. */
+/* Returns "" if the header is missing. */
 const char *bucket_headers_value(const struct bucket_headers *h, const char *name);
 
 void bucket_headers_set(struct bucket_headers *h, const char *name, const char *value); /* "": remove it */
@@ -38,5 +38,5 @@ static inline const char *bucket_line_value(const char *line)
     return *colon ? colon + strlen(": ") : colon;
 }
 
-/* Copy a name in lower case. What does not fit is cut. */
+/* Copies a name in lower case, truncated to `size`. */
 void bucket_lower(struct text name, char *out, size_t size);

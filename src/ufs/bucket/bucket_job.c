@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends the requests of a job, retries them, and interprets their responses (bucket_job.h). */
 #include "ufs/bucket/bucket_job.h"
 
 #include <assert.h>
@@ -87,25 +88,27 @@ static bool worth_retrying(const struct bucket_job *j)
            (web_is_passing(&j->http) || j->http.status == 408 || code->flags & BUCKET_PASSES);
 }
 
-/* Was it the keys? A HEAD has no body to say so in. */
+/* Returns whether the credentials may have caused the refusal. The response to a HEAD has no body that could say so. */
 static bool doubts_keys(const struct bucket_job *j)
 {
     const struct ufs_http_request *q = &j->http;
     if (q->result < 0 || q->status < 400 || q->status > 403 || (j->call && j->call->anonymous))
         return false;
-    if (need_of(j) != BUCKET_NEEDED && bucket_job_is_declined(j)) /* the plain way will tell */
+    /* The fallback request will show whether the keys are bad. */
+    if (need_of(j) != BUCKET_NEEDED && bucket_job_is_declined(j))
         return false;
     return !*j->code || bucket_code_of(j)->flags & BUCKET_BAD_KEYS;
 }
 
-/* Given keys may have been replaced a moment ago, and then lost their rights. Returns true if the job waits to hear of that. */
+/* Given keys may have been replaced a moment ago, and then lost their rights. Returns true if the job waits for newer
+ * parameters. */
 static bool waits_for_newer_keys(struct bucket_job *j)
 {
     struct keyring *keys = &bucket_of(j)->keys;
     return j->http.status == 403 && !keys->source && keyring_refused(keys, &j->keys);
 }
 
-/* ---- again? ---- */
+/* ---- retries ---- */
 
 static void send_again(struct bucket_job *j)
 {
@@ -128,7 +131,7 @@ bool bucket_job_retry(struct bucket_job *j)
     return j->waiting;
 }
 
-static void keys_came(struct keyring_waiter *w, int result, const char *why)
+static void on_keys(struct keyring_waiter *w, int result, const char *why)
 {
     struct bucket_job *j = container_of(w, struct bucket_job, keys);
     if (result == 0) {
@@ -149,7 +152,7 @@ static void keys_came(struct keyring_waiter *w, int result, const char *why)
 
 /* ---- one attempt ---- */
 
-static void identify(struct bucket_job *j)
+static void use_generation_as_etag(struct bucket_job *j)
 {
     if (!j->dialect->has_generations)
         return;
@@ -157,7 +160,7 @@ static void identify(struct bucket_job *j)
     j->http.weak_etag = false;
 }
 
-/* A frozen data set asks for the store's own id. */
+/* Returns whether the object was only appended to since op->version. A frozen data set names the store's own version id. */
 static bool has_only_grown(const struct bucket_job *j)
 {
     struct ufs_entry now = {.identity.mtime_ns = j->http.mtime_ns};
@@ -166,22 +169,23 @@ static bool has_only_grown(const struct bucket_job *j)
            strcmp(j->op->version, object_grows(text_of(j->op->version)) ? now.version : j->growth.version) == 0;
 }
 
-/* Is the body of this answer what the object stores, from the byte that we want? A service that unpacks an object ignores the range,
- * weakens the ETag, and tells another size or none. Errors: -CV_STALE_IDENTITY, -CV_UFS_FAILED, with q->error. */
+/* Checks that the body of this response is the stored content, from the requested byte on. A service that unpacks an
+ * object ignores the range, weakens the ETag, and reports another size or none.
+ * Errors: -CV_STALE_IDENTITY, -CV_UFS_FAILED, with q->error. */
 static int check_fit(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     int64_t size = q->status == 206 ? q->range_total : q->length;
     const bool grown = j->may_have_grown && size >= j->object_size && has_only_grown(j);
     bool other_size = !grown && j->object_size >= 0 && size >= 0 && size != j->object_size;
-    identify(j);
+    use_generation_as_etag(j);
     if (!grown && *j->if_match && *q->etag && strcmp(j->if_match, q->etag) != 0) {
         snprintf(q->error, sizeof(q->error), "the object has changed%s",
                  j->may_have_grown ? "" : ", and the service does not heed If-Match");
         return -CV_STALE_IDENTITY;
     }
     j->misfit = true;
-    /* A service that replaces content and ETag one after the other shows a change only here for a moment. */
+    /* Some services replace the content before the ETag. For a moment, only the size then shows the change. */
     if (other_size && !q->weak_etag) {
         snprintf(q->error, sizeof(q->error), "the object has another size than it had");
         return -CV_STALE_IDENTITY;
@@ -190,7 +194,7 @@ static int check_fit(struct bucket_job *j)
         snprintf(q->error, sizeof(q->error), "the answer does not have the object's size: the service may unpack it");
         return -CV_UFS_FAILED;
     }
-    /* 200 instead of 206 is the whole object: fine when that was wanted from its start. */
+    /* 200 instead of 206 returns the whole object, which is fine if the range begins at 0. */
     if (q->status == 206 ? q->range_start >= 0 && (uint64_t)q->range_start != j->offset : j->offset > 0) {
         snprintf(q->error, sizeof(q->error), "the service did not answer with the range that was asked for");
         return -CV_UFS_FAILED;
@@ -199,7 +203,8 @@ static int check_fit(struct bucket_job *j)
     return 0;
 }
 
-/* Ask once more, for the object as it is stored. Accepting gzip at once would let proxies compress other objects. */
+/* Repeats the request for the object as it is stored. Accepting gzip from the start would let proxies compress other
+ * objects. */
 static bool request_as_stored(struct bucket_job *j)
 {
     const struct ufs_http_request *q = &j->http;
@@ -217,7 +222,7 @@ static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
     struct ufs_op *op = j->op;
     op->ufs->counters.bytes_in += n;
     if (j->kind == BUCKET_STAT_RANGE)
-        return q->status == 206 ? 0 : -CV_CANCELLED; /* all of it comes: its headers are enough */
+        return q->status == 206 ? 0 : -CV_CANCELLED; /* the whole object follows, but its headers are enough */
     if (j->kind != BUCKET_GET)
         return j->response.n + n > RESPONSE_MAX ? -CV_BAD_MESSAGE : buf_append(&j->response, p, n);
     int r = j->range_seen ? 0 : check_fit(j);
@@ -230,7 +235,7 @@ static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
     j->left -= wanted;
     op->bytes += wanted;
     bool more = wanted < n || (q->status != 206 && (q->length < 0 || (uint64_t)q->length > j->offset));
-    return r == 0 && j->left == 0 && more ? -CV_CANCELLED : r; /* what follows was not asked for: stop it */
+    return r == 0 && j->left == 0 && more ? -CV_CANCELLED : r; /* abort the bytes beyond the requested range */
 }
 
 static void on_header(struct ufs_http_request *q, struct text name, struct text value)
@@ -241,7 +246,7 @@ static void on_header(struct ufs_http_request *q, struct text name, struct text 
 
 static void on_response(struct ufs_http_request *q);
 
-static int build(struct bucket_job *j)
+static int build_request(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     *q = (struct ufs_http_request){.method = bucket_kind_of(j)->method, .piece = on_piece, .done = on_response};
@@ -273,7 +278,7 @@ static void forget_response(struct bucket_job *j)
 }
 
 /* Moves the job to the newest parameters. Their store may not have learned yet that the account has folders, but the
- * job's earlier requests have relied on that. false: the job cannot go on there. */
+ * job's earlier requests have relied on that. Returns false if the job cannot continue there. */
 static bool catch_up(struct bucket_job *j)
 {
     const struct ufs *old = j->op->ufs;
@@ -303,7 +308,7 @@ void bucket_job_send(struct bucket_job *j)
         return;
     const uint64_t moved = web_moved(&j->http, j->attempts);
     forget_response(j);
-    int r = build(j);
+    int r = build_request(j);
     if (r < 0)
         return bucket_job_end_later(j, r);
     struct ufs_http_request *q = &j->http;
@@ -312,7 +317,7 @@ void bucket_job_send(struct bucket_job *j)
     q->op = j->op;
     q->is_retry = j->attempts;
     q->moved_before = moved;
-    q->once |= j->kind == BUCKET_CHECK; /* it tests the store, and not a connection */
+    q->once |= j->kind == BUCKET_CHECK; /* a check tests the store, not an old connection */
     q->priority = &j->op->priority;
     q->kind = j->call ? LINE_ONCE : j->kind == BUCKET_LIST ? LINE_LISTING : LINE_OBJECT;
     u->counters.requests[bucket_kind_of(j)->verb]++;
@@ -320,7 +325,7 @@ void bucket_job_send(struct bucket_job *j)
     ufs_http_start(bucket_of(j)->http, q);
 }
 
-/* ---- what a response means ---- */
+/* ---- responses ---- */
 
 struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size)
 {
@@ -360,8 +365,8 @@ static int found_nothing(struct bucket_job *j)
     return -ENOENT;
 }
 
-/* HEAD did not say how long the object is (Content-Length is optional in its responses): a range of it does. */
-static int range_behind_stat(struct bucket_job *j)
+/* Content-Length is optional in the response to a HEAD. Without it, a GET of a range shows the object's size. */
+static int stat_by_range(struct bucket_job *j)
 {
     j->op->entry = bucket_job_entry(j, 0);
     j->kind = BUCKET_STAT_RANGE;
@@ -394,7 +399,7 @@ int bucket_job_seek_directory(struct bucket_job *j)
     return 1;
 }
 
-/* What whoever attaches the bucket should know. */
+/* Writes the remarks for the user who attaches the bucket. */
 static void remark(struct bucket_job *j)
 {
     const struct bucket *s = bucket_of(j);
@@ -409,7 +414,7 @@ static void remark(struct bucket_job *j)
         op->message[n - 2] = '\0';
 }
 
-static void resume(struct bucket_job *j);
+static void resume_listing(struct bucket_job *j);
 
 static int read_page(struct bucket_job *j)
 {
@@ -419,7 +424,7 @@ static int read_page(struct bucket_job *j)
     return r;
 }
 
-/* Success by status. Returns 1 when another request is under way. */
+/* Processes a response with a 2xx status. Returns 1 if another request has started. */
 static int on_success(struct bucket_job *j)
 {
     switch (j->kind) {
@@ -432,7 +437,7 @@ static int on_success(struct bucket_job *j)
         int r = j->timed ? 0 : read_page(j);
         if (r < 0)
             return r;
-        if (j->kind == BUCKET_LIST && bucket_times_request(j, resume))
+        if (j->kind == BUCKET_LIST && bucket_times_request(j, resume_listing))
             return 1;
         r = bucket_take_page(j);
         if (r == 1) {
@@ -451,7 +456,7 @@ static int on_success(struct bucket_job *j)
         return -ENOTDIR;
     case BUCKET_STAT:
         if (j->http.length < 0)
-            return range_behind_stat(j);
+            return stat_by_range(j);
         j->op->entry = bucket_job_entry(j, j->http.length);
         take_texts(j);
         return 0;
@@ -478,11 +483,11 @@ static int on_failure(struct bucket_job *j)
     if (j->op->as_of_ns && (q->status == 400 || q->status == 405 || q->status == 501))
         return -EOPNOTSUPP;
     if (j->kind == BUCKET_CHECK_OBJECT && (q->status == 404 || q->status == 403))
-        return found_nothing(j); /* whoever may list only does not hear that there is no object */
+        return found_nothing(j); /* keys that may only list get 403 for a missing object */
     if (j->kind == BUCKET_STAT && j->op->attributes && q->status == 400)
         return -EACCES; /* such as an object that is encrypted with a key of its owner */
     if (j->kind == BUCKET_STAT_RANGE && q->status == 416 && q->range_total <= 0)
-        return 0; /* no byte 0: it is empty, and HEAD said the rest */
+        return 0; /* no byte 0, so the object is empty; the HEAD gave the rest */
     switch (q->status) {
     case 404:
         if (bucket_kind_of(j)->verb == UFS_LIST)
@@ -500,7 +505,7 @@ static int on_failure(struct bucket_job *j)
     }
 }
 
-/* A service may send "200 OK" before it has done the work, and then nothing. */
+/* A service may send "200 OK" before it has done the work, and then never send the result. */
 static void check_whole(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
@@ -523,12 +528,12 @@ static void on_response(struct ufs_http_request *q)
     if (j->dialect->on_response(j))
         return;
     q->text = (struct buf){0};
-    identify(j);
+    use_generation_as_etag(j);
     check_whole(j);
     web_note_doubt(j->op, q); /* the body of a "200 OK" may have changed its meaning */
     if (request_as_stored(j))
         return;
-    if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* what is left must be of the same object */
+    if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* the rest must come from the same object */
         snprintf(j->if_match, sizeof(j->if_match), "%s", q->etag);
     bool whole = ((j->kind == BUCKET_GET && j->left == 0) || j->kind == BUCKET_STAT_RANGE) && q->status / 100 == 2;
     bool ok = whole || (q->result == 0 && q->status / 100 == 2);
@@ -539,7 +544,7 @@ static void on_response(struct ufs_http_request *q)
     if (!ok && worth_retrying(j) && bucket_job_retry(j))
         return bucket_keep_refusal(j);
     if (!ok && doubts_keys(j)) {
-        bucket_explain(j); /* the response is gone when it is known that there are no other keys */
+        bucket_explain(j); /* now, because the response is gone when the keyring replies */
         if (keyring_refused(&bucket_of(j)->keys, &j->keys))
             return;
     }
@@ -561,17 +566,17 @@ static void on_response(struct ufs_http_request *q)
     bucket_job_end(j, r < 0 ? r : 0);
 }
 
-/* The page of a listing has its times. */
-static void resume(struct bucket_job *j)
+/* Continues a listing whose page has got its times. */
+static void resume_listing(struct bucket_job *j)
 {
     int r = j->cancelled ? -ECANCELED : on_success(j);
     if (r != 1)
         bucket_job_end(j, r);
 }
 
-/* ---- beginning ---- */
+/* ---- creating a job ---- */
 
-/* j owns copies of what it needs. An operation this small that gets no memory cannot be told from a process at its end. */
+/* The job copies its inputs. If so small an allocation fails, the process cannot continue anyway. */
 struct bucket_job *bucket_job_new(struct ufs_op *op, enum bucket_kind kind, struct text key)
 {
     struct bucket_job *j = calloc(1, sizeof(*j));
@@ -589,7 +594,7 @@ struct bucket_job *bucket_job_new(struct ufs_op *op, enum bucket_kind kind, stru
     j->kind = kind;
     j->object_size = -1;
     j->keys.deadline_ns = op->deadline_ns;
-    j->keys.done = keys_came;
+    j->keys.done = on_keys;
     loop_timer_init(&j->timer, on_retry);
     op->state = j;
     return j;

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * One operation on a bucket, request after request: pages of a listing; a LIST after a HEAD that found nothing; a GET of one byte after a
- * HEAD that did not say how long the object is. A GET that broke continues at the byte it had reached, tied to the same object; one that
- * brings more than was asked for is stopped.
- */
+/* A job runs one operation on a bucket as a series of requests: the pages of a listing, a LIST after a HEAD that found
+ * nothing, or a GET of one byte after a HEAD without a size. A broken GET resumes at the byte that it had reached, on
+ * the same object. A GET that returns more than the requested range is stopped. */
 #pragma once
 
 #include "ufs/bucket/bucket.h"
@@ -11,7 +9,7 @@
 enum bucket_kind {
     BUCKET_CHECK,
     BUCKET_CHECK_OBJECT,
-    BUCKET_VERSIONING, /* is it on? The dialect asks and reads as for a listing */
+    BUCKET_VERSIONING, /* Checks whether versioning is on. The dialect treats it like a listing. */
     BUCKET_STAT,
     BUCKET_STAT_LIST,
     BUCKET_STAT_RANGE,
@@ -20,21 +18,21 @@ enum bucket_kind {
     BUCKET_CALL
 };
 
-/* By kind: how it is asked for, and what it is counted as. */
+/* The HTTP method of a kind of job, and the verb under which it is counted. */
 struct bucket_kind_row {
     const char *method;
     enum ufs_verb verb;
 };
 const struct bucket_kind_row *bucket_kind_of(const struct bucket_job *j);
 
-/* What follows if the service does not take a request. */
+/* The consequence if the service refuses a request. */
 enum bucket_need {
     BUCKET_NEEDED,   /* the write fails */
-    BUCKET_OPTIONAL, /* there is a plain way, so a request that the service declines gets few attempts */
+    BUCKET_OPTIONAL, /* a fallback exists, so a declined request gets few attempts */
     BUCKET_TEST,     /* few attempts, whatever the failure */
 };
 
-/* A request of a write. The job signs, sends and retries it, and leaves the meaning of its response to the write. */
+/* A request of a write. The job signs, sends and retries it, and the write interprets the response. */
 struct bucket_call {
     struct bucket_kind_row kind;
     const char *bucket, *key; /* NULL: the job's. key "": the bucket itself */
@@ -45,15 +43,15 @@ struct bucket_call {
     struct buf path;          /* encoded; empty: that of the key */
     enum bucket_need need;
     bool slow;
-    bool anonymous;                      /* it goes without our keys */
+    bool anonymous;                      /* sent without credentials */
     bool copies;                         /* the service reads the write's source */
-    const char *last_tag;                /* a whole answer has it; NULL: it has no document */
+    const char *last_tag;                /* a complete response has this tag; NULL: no document */
     void (*again)(struct bucket_job *j); /* sends in place of a plain retry; may be NULL */
     void (*on_response)(struct bucket_job *j);
-    void (*release)(struct bucket_call *call); /* the job ends */
+    void (*release)(struct bucket_call *call); /* runs when the job ends */
 };
 
-/* What a response says of an object that may only grow. */
+/* The properties of an append-only object, as a response reports them. */
 struct bucket_growth {
     bool appendable;
     uint64_t created_ns;
@@ -71,47 +69,47 @@ struct bucket_job {
     char *key; /* whole key in the bucket; of listings the prefix */
     size_t key_n;
     bool cancelled, in_flight, waiting;
-    bool wants_names;    /* check: something must be below the prefix */
+    bool wants_names;    /* check: a key must exist below the prefix */
     bool redirected;     /* to another region, once */
-    bool probes_reason;  /* a HEAD was refused without a reason: a GET of one byte is answered with one */
-    int64_t object_size; /* GET: of the object that is meant; -1: any */
-    bool range_seen;     /* the response's range was compared with what was asked for */
-    bool accepts_gzip;   /* a response did not fit the object: the service may have unpacked it */
-    bool misfit;         /* the running one does not */
+    bool probes_reason;  /* a HEAD was refused without a reason, so a GET of one byte fetches it */
+    int64_t object_size; /* GET: of the expected object; -1: any */
+    bool range_seen;     /* the response's range was compared with the requested one */
+    bool accepts_gzip;   /* a response did not match the object, so the service may have unpacked it */
+    bool misfit;         /* the current response does not match */
     bool lacks_result;   /* "200 OK" came without the call's last tag */
     unsigned attempts;
     char refusal[200]; /* why the attempt before this one failed, with advice */
     struct keyring_waiter keys;
     struct loop_timer timer;
-    struct loop_job failure; /* ends an operation that could not start, on a later turn */
+    struct loop_job failure; /* ends an operation that could not start, in a later iteration */
     struct ufs_http_request http;
     struct buf url, secret_url; /* as messages show it; as it is sent, if that differs */
-    struct buf response;        /* its body, unless that is the object's */
+    struct buf response;        /* the response's body, unless that is the object's content */
     char code[64], said[1024];  /* of a refusal */
     char generation[24];
     bool is_folder;       /* the response describes a directory */
     bool requests_folder; /* the marker "a/" stands for the folder "a", although the bucket has markers */
     uint64_t patience_ns; /* from its start to its deadline */
-    struct bucket_headers headers, seen; /* sent; what the response says of the object */
+    struct bucket_headers headers, seen; /* those sent; the object's properties from the response */
     struct bucket_call *call;
     /* get */
     char if_match[80];     /* etag the object must have; "" any */
-    uint64_t offset, left; /* what is still wanted */
+    uint64_t offset, left; /* the range that remains to be read */
     bool may_have_grown;   /* within op->version. No If-Match is sent then */
     struct bucket_growth growth;
     /* list */
     struct bucket_page page;
     struct ufs_level *level;        /* takes the entries in place of op->each; may be NULL */
-    struct bucket_times_run *times; /* asks for times of the page */
-    bool timed;                     /* it has them, as far as there are */
+    struct bucket_times_run *times; /* fetches the times of the page's entries */
+    bool timed;                     /* the page has its times, as far as they exist */
     char *from;                     /* the listing begins after this key; NULL: at the start */
-    char *after, *token; /* the next page begins after this key; or what the last one gave to ask for it with */
+    char *after, *token;            /* the key after which the next page begins; the continuation token */
     uint32_t max, given;
     uint32_t idle_pages;      /* in a row, that brought no key */
-    uint64_t pages, landmark; /* that had keys; the hash of an earlier one, to notice a circle */
-    bool old_token;           /* an earlier call got it: it may have expired */
+    uint64_t pages, landmark; /* pages that had keys; the hash of an earlier page, to detect a cycle */
+    bool old_token;           /* the token is from an earlier call, and may have expired */
     bool recursive;
-    bool first_version; /* asked for in the first version of the API */
+    bool first_version; /* the request uses version 1 of the listing API */
 };
 
 static inline struct bucket *bucket_of(const struct bucket_job *j)
@@ -124,40 +122,40 @@ static inline bool bucket_is_signed(const struct bucket_job *j)
     return *bucket_of(j)->keys.now.access_key && !(j->call && j->call->anonymous);
 }
 
-/* A job for an operation, with the whole key, prefix included. Always there. */
+/* Creates the job for an operation, and prepends the prefix to its key. Never returns NULL. */
 struct bucket_job *bucket_job_new(struct ufs_op *op, enum bucket_kind kind, struct text key);
-/* Build and send what it wants next; the operation ends when that has come to its end. */
+/* Builds and sends the job's next request. The operation ends after the last one. */
 void bucket_job_send(struct bucket_job *j);
-/* A stat goes on with the question whether keys lie below its key. Returns 1. */
+/* Continues a stat with a LIST that checks for keys below its key. Returns 1. */
 int bucket_job_seek_directory(struct bucket_job *j);
-/* End the operation; nothing of it is in flight. The job is gone. */
+/* Ends the operation and frees the job. No request may be in flight. */
 void bucket_job_end(struct bucket_job *j, int result);
 
-/* The same on a later turn of the loop. */
+/* The same in a later iteration of the loop. */
 void bucket_job_end_later(struct bucket_job *j, int result);
 
-/* Send it again after a pause. false: its attempts or its time are used up. */
+/* Sends the request again after a pause. Returns false if the attempts or the time have run out. */
 bool bucket_job_retry(struct bucket_job *j);
-/* Does the last response say that the service cannot or will not execute such a request? Throttling, a broken connection,
- * expired keys and the state of an object do not count. */
+/* Returns whether the last response says that the service cannot or will not execute such a request. Throttling, a
+ * broken connection, expired keys and the state of an object do not count. */
 bool bucket_job_is_declined(const struct bucket_job *j);
 /* The object that the last response describes. */
 struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size);
 
-/* A page of a listing has come in whole. Returns 1 when the next one is to be asked for. Errors: -CV_BAD_MESSAGE the
- * listing does not get on; -ERESTART, -E2BIG see ufs_cursor;
- * those of op->each; -ENOENT BUCKET_STAT_LIST: there is nothing. */
+/* Processes a complete page of a listing. Returns 1 if the next page must be requested.
+ * Errors: -CV_BAD_MESSAGE the listing makes no progress; -ERESTART, -E2BIG see ufs_cursor; those of op->each; -ENOENT
+ * BUCKET_STAT_LIST found no key. */
 int bucket_take_page(struct bucket_job *j);
-/* The service refuses to list like this; there is another way, and j takes it. */
+/* Switches j to another form of listing after a refusal. Returns false if there is none. */
 bool bucket_list_otherwise(struct bucket_job *j);
-/* Otherwise its LIST only shows whether there is a key. */
+/* Returns whether a stat's LIST also returns the directory's entries. Otherwise it only shows whether a key exists. */
 bool bucket_wants_entries(const struct bucket_job *j);
 
-/* Why the service refused, and what to do about it: into the operation's message. */
+/* Writes the reason of a refusal and its remedy into the operation's message. */
 void bucket_explain(struct bucket_job *j);
 /* Alibaba names the missing action in an element of its own. Append that to j->said. */
 void bucket_note_denied_action(struct bucket_job *j, struct text document);
-/* Keep that for later: the deadline may cut the next attempt short, and a timeout alone would hide the cause. */
+/* Saves the explanation of a refusal. The deadline may end the next attempt, and a timeout alone would hide the cause. */
 void bucket_keep_refusal(struct bucket_job *j);
 
 /* The dialect's row for j->code; an empty one if it has none. */
@@ -168,16 +166,16 @@ static inline const char *bucket_url(const struct bucket_job *j)
     return ufs_string(&j->url);
 }
 
-/* A job of many requests gets on: its attempts and its time begin again. */
+/* Notes that a job of many requests has made progress, which resets its attempts and its deadline. */
 void bucket_job_progress(struct bucket_job *j);
 
-/* Of the next request. */
+/* These describe the job's next request. */
 bool bucket_is_listing(const struct bucket_job *j);
 unsigned bucket_page_keys(const struct bucket_job *j);
 const char *bucket_request_bucket(const struct bucket_job *j);
 const char *bucket_request_version(const struct bucket_job *j); /* "": the current one */
-const char *bucket_request_key(const struct bucket_job *j);     /* "": it is for the bucket */
+const char *bucket_request_key(const struct bucket_job *j);     /* "": the request is for the bucket itself */
 /* Add the range and If-Match of a read, or the headers of a call, to j->headers. range: the name of that header. */
 void bucket_request_headers(struct bucket_job *j, const char *range);
-/* Make j->http.headers those of j->headers. */
+/* Points j->http.headers at the lines of j->headers. */
 void bucket_request_point(struct bucket_job *j);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes a file's mode, owners, time and xattrs as object metadata (bucket_meta.h). */
 #include "ufs/bucket/bucket_meta.h"
 
 #include <ctype.h>
@@ -26,7 +27,8 @@
 
 enum meaning { NO_MEANING, TIME, MODE, UID, GID, IS_SYMLINK, TARGET };
 
-/* What tools record in an object's metadata. Of two entries with one meaning, the first row counts. */
+/* The names under which tools record attributes in an object's metadata. Of two entries with one meaning, the first row
+ * counts. */
 static const struct convention {
     const char *name;
     enum meaning meaning;
@@ -62,7 +64,7 @@ static const struct convention *convention_of(const char *line)
     return NULL;
 }
 
-/* "": nothing has that meaning. */
+/* Returns the value of the entry with this meaning, or "". */
 static const char *recorded(const struct bucket_headers *seen, enum meaning meaning)
 {
     const struct convention *best = conventions + array_size(conventions);
@@ -179,7 +181,7 @@ static bool has_type(unsigned long mode)
     return mode <= UINT16_MAX && (S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode));
 }
 
-/* rclone writes octal and s3fs decimal, both without a sign of it: the type bits tell. */
+/* rclone writes octal and s3fs decimal, both without a prefix. The type bits show which it is. */
 static uint32_t mode_parse(const char *s)
 {
     char *end;
@@ -214,7 +216,7 @@ const char *bucket_meta_target(const struct bucket_headers *seen)
     return recorded(seen, TARGET);
 }
 
-/* The next text between quotes, without its escapes \u00XX. It is overwritten. NULL at the end. */
+/* Returns the next quoted text, with its escapes \u00XX resolved in place, or NULL at the end. */
 static char *next_quoted(char **at)
 {
     strsep(at, "\"");
@@ -263,7 +265,7 @@ bool bucket_meta_hides_md5(const struct bucket_headers *seen)
 
 /* ---- writing ---- */
 
-/* The metadata of a new object, while it is put together. */
+/* The metadata of a new object, while it is being built. */
 struct draft {
     struct bucket_headers *h;
     const struct bucket_headers *old;
@@ -340,7 +342,7 @@ static bool has_same_content(const struct ufs_write *w)
            (w->attributes.description.n && !w->attributes.new_content);
 }
 
-/* A new content loses set-id bits, as on a disk. A symlink stays one, also where it is shown as a file. */
+/* New content loses the set-ID bits, as on a disk. A symlink stays one, even where it is shown as a file. */
 static bool keeps_mode(const struct ufs_write *w, uint32_t old)
 {
     if (!w->attributes.mode || (S_ISLNK(old) && has_same_content(w)))
@@ -376,7 +378,7 @@ static bool is_inherited(const char *line, const struct ufs_write *w, struct tex
     return ufs_begins(line, BUCKET_META) || describes_content(line);
 }
 
-/* The three are read together. An object that has none gets none, unless somebody has set one. */
+/* Readers take mode, uid and gid together. An object without them gets none, unless a program has set one. */
 static void write_mode_and_owners(struct draft *d)
 {
     const struct ufs_attributes *a = &d->w->attributes;

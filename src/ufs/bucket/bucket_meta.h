@@ -15,21 +15,21 @@
 #include "ufs/bucket/bucket_headers.h"
 #include "ufs/ufs_impl.h"
 
-/* Keep a header of a response if it describes the object. Its name is one of S3's. */
+/* Keeps a header of a response if it describes the object. `name` is in S3's terms. */
 void bucket_meta_note(struct bucket_headers *seen, struct text name, struct text value);
 
 /* The same for an entry of metadata, in a store that keeps the case of their names. */
 void bucket_meta_note_entry(struct bucket_headers *seen, struct text name, struct text value);
 
-/* Append the description of ufs_write.h. */
+/* Appends the object's description (ufs_write.h) to `out`. */
 void bucket_meta_describe(const struct bucket_headers *seen, struct buf *out);
-/* And back. Errors: -EINVAL a line is no header, or there are too many. */
+/* Parses a description into headers. Errors: -EINVAL a line is no header, or there are too many. */
 int bucket_meta_parse(struct text description, struct bucket_headers *ret);
 
 /* Set entry->storage_class, entry->tag, entry->unfinished and entry->metadata. */
 void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry);
 
-/* Of a symlink whose object is empty; "": the content is the target. */
+/* Returns the target of a symlink whose object is empty, or "" if the content is the target. */
 const char *bucket_meta_target(const struct bucket_headers *seen);
 
 /* Append the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */
@@ -39,11 +39,12 @@ struct bucket_meta_rules {
     size_t bytes;      /* of metadata that the service allows in all */
     bool rfc3339;      /* the form of mtime that rclone reads there */
     bool trims;        /* leave out inherited entries that do not fit */
-    struct text start; /* the first bytes of the content, if they are at hand */
+    struct text start; /* the first bytes of the content, if they are loaded */
 };
 
-/* Add the metadata and content headers of a new object. It inherits from `old` what the attributes do not change. What is inherited
- * or was set comes first; the tag, a time that nobody set and extended attributes follow while there is room. c learns what did not fit. */
+/* Adds the metadata and content headers of a new object. It inherits from `old` whatever the attributes do not change.
+ * Inherited and explicitly set entries come first. The tag, a time that nobody set and extended attributes follow while
+ * there is space. c records the entries that did not fit. */
 void bucket_meta_write(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old,
                        const struct bucket_meta_rules *rules);
 

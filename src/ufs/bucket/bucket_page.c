@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects and sorts the entries of one page of a listing (bucket_page.h). */
 #include "ufs/bucket/bucket_page.h"
 
 #include <stdio.h>

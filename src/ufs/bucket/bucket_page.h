@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One page of a listing. Services give objects and common prefixes one kind after the other, so a page is collected and sorted. */
+/* One page of a listing. Services return objects and common prefixes separately, so a page is collected and sorted. */
 #pragma once
 
 #include "ufs/bucket/bucket_headers.h"
@@ -9,25 +9,25 @@ struct bucket_page_entry {
     char *key;
     size_t key_n;
     struct buf extra;       /* target or xattrs */
-    struct ufs_entry entry; /* borrows from above, once the page is sorted. Type 0: the key is deleted */
+    struct ufs_entry entry; /* borrows the texts above once the page is sorted. Type 0: a deleted key */
     bool described;         /* the listing gave entry.metadata and the xattrs */
-    bool indirect;          /* a symlink of OSS: it reads as its target, whose identity only a HEAD gives */
+    bool indirect;          /* an OSS symlink: it reads as its target, whose identity needs a HEAD */
     bool unproved;          /* a prefix among versions: all keys below it may be deleted */
     bool latest;            /* of its key's versions */
     uint32_t number;        /* in the order of the response */
 };
 
-/* All zero is an empty one. */
+/* All zero is an empty page. */
 struct bucket_page {
     struct bucket_page_entry *entries;
     size_t count, capacity;
     bool more;          /* further pages follow */
-    struct buf token;   /* asks for the next one; a zero follows it */
-    struct buf marker;  /* or: they begin after this key */
+    struct buf token;   /* requests the next page; zero-terminated */
+    struct buf marker;  /* or else the next page begins after this key */
     bool first_version; /* this is a response of the first version of S3's API */
     bool unordered;     /* its objects, or its prefixes, had to be sorted */
     size_t longest_run; /* of objects or prefixes that came in ascending order */
-    bool needs_order;   /* only the order of pages tells an old version from the newest */
+    bool needs_order;   /* only the order of pages separates an old version from the newest */
     int error;          /* the metadata of an entry could not be read */
 };
 
@@ -40,7 +40,7 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
 void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *seen);
 void bucket_page_sort(struct bucket_page *p);
 
-/* Errors: -CV_BAD_MESSAGE it is too long. */
+/* Errors: -CV_BAD_MESSAGE the version is too long. */
 int bucket_page_set_version(struct ufs_entry *e, const char *version);
-/* Without its quotes. */
+/* Stores the ETag without its quotes. */
 void bucket_page_set_etag(struct ufs_entry *e, const char *etag);

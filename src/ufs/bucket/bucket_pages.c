@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pages of a listing, from services of all ages. Behind a page that is not the last one we go on with what it gives:
+ * Pagination of listings, for old and new services. The next request depends on what an unfinished page returns:
  *
  *      a token               continuation-token
  *      the next marker       start-after; marker, in the first version of the API
  *      neither               the same, with the last key
  *
- * A service that knows only the first version ignores what it does not know ("list-type=2") and shows it in its response, or
- * refuses it. It is remembered, so that this costs one request. Pages without keys may come between others. What never gets
- * on ends with an error.
+ * A service that knows only the first version refuses "list-type=2", or ignores it, which its response shows. The
+ * bucket remembers that, so it costs one request. Pages without keys may come between others. A listing that makes no
+ * progress ends with an error.
  *
- * Services differ in their order. A listing with a cursor stops only between two pages. Going on after any key of those
- * pages can repeat keys, but cannot skip one. So a key that is not above all earlier ones shows any other order.
+ * Services differ in their order. A listing with a cursor stops only between two pages. Continuing after any key of
+ * those pages can repeat keys, but cannot skip one. So any other order shows as a key that is not above all earlier
+ * ones.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -21,7 +22,7 @@
 #include "ufs/bucket/bucket_job.h"
 
 #define IDLE_PAGES_MAX 1000
-#define ORDERED_RUN    12 /* shuffled keys are sorted once in 12! = 479 million times */
+#define ORDERED_RUN    12 /* shuffled keys are sorted by chance once in 12! = 479 million times */
 
 static bool requests_first_version(const struct bucket_job *j)
 {
@@ -47,7 +48,7 @@ bool bucket_list_otherwise(struct bucket_job *j)
     return true;
 }
 
-static int gets_nowhere(struct bucket_job *j)
+static int fail_without_progress(struct bucket_job *j)
 {
     snprintf(j->op->message, sizeof(j->op->message),
              "GET %.180s: the service says that there are more keys behind '%.100s', and does not list them",
@@ -55,7 +56,7 @@ static int gets_nowhere(struct bucket_job *j)
     return -CV_BAD_MESSAGE;
 }
 
-/* Tokens may differ while the pages repeat. This is Brent's way to find a cycle. */
+/* Tokens may differ while the pages repeat. Brent's algorithm detects such a cycle. */
 static bool goes_in_circles(struct bucket_job *j, struct text last)
 {
     const uint64_t hash = hash_bytes(0, last.p, last.n);
@@ -76,19 +77,19 @@ static bool repeats_token(const struct bucket_job *j)
     return j->page.token.n && j->token && strcmp(ufs_string(&j->page.token), j->token) == 0;
 }
 
-/* Where the next page begins. last: the greatest key of this one, or empty. Returns 1. */
-static int go_behind(struct bucket_job *j, const char *token, struct text last)
+/* Sets where the next page begins. `last` is the greatest key of this page, or empty. Returns 1 or an error. */
+static int prepare_next_page(struct bucket_job *j, const char *token, struct text last)
 {
     struct text next = *token || !j->page.marker.n ? last : ufs_text(&j->page.marker);
     const bool later = is_later(j, next);
     j->idle_pages = next.n ? 0 : j->idle_pages + 1;
     if (!*token && !later && !requests_first_version(j)) {
-        j->first_version = true; /* it did not heed start-after */
+        j->first_version = true; /* the service has ignored start-after */
         return 1;
     }
     if (repeats_token(j) || (!*token && !later) || j->idle_pages > IDLE_PAGES_MAX ||
         (next.n && goes_in_circles(j, next)))
-        return gets_nowhere(j);
+        return fail_without_progress(j);
     char *after = later ? strndup(next.p, next.n) : NULL, *copy = strdup(token);
     if (!copy || (later && !after)) {
         free(after);
@@ -111,7 +112,8 @@ static int add_to_level(struct ufs_level *l, const struct ufs_entry *e)
                                     : ufs_level_add(l, (struct text){e->key.p + above, e->key.n - above - slash}, e);
 }
 
-/* The service has not heeded where to begin; or it repeats the last key, such as a directory with further keys. */
+/* Returns whether to skip this key: the service has ignored the start key, or repeats the last key, such as a directory
+ * with further keys. */
 static bool is_passed(const struct bucket_job *j, struct text key)
 {
     return (j->from && text_compare(key, text_of(j->from)) <= 0) || (j->after && text_equal(key, text_of(j->after)));
@@ -125,7 +127,8 @@ static bool goes_back(const struct bucket_job *j)
     return false;
 }
 
-/* A directory's listing turns to levels at the first sign, since the name of an object depends on its neighbours. */
+/* A directory's listing switches to by_levels at the first sign of disorder, since the name of an object depends on its
+ * neighbours. */
 static int check_order(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);
@@ -159,8 +162,8 @@ static void move_cursor(const struct bucket_job *j, struct text last)
     }
 }
 
-/* Returns 1 when that is enough. */
-static int give(struct bucket_job *j, const struct bucket_page_entry *entries, size_t count)
+/* Passes the entries to the caller. Returns 1 when j->max is reached. */
+static int emit_entries(struct bucket_job *j, const struct bucket_page_entry *entries, size_t count)
 {
     struct ufs_op *op = j->op;
     size_t prefix_n = strlen(op->ufs->prefix);
@@ -186,10 +189,11 @@ static int give(struct bucket_job *j, const struct bucket_page_entry *entries, s
     return 0;
 }
 
-/* A prefix that nothing begins with is a typing mistake, or the key of an object. Returns 1. */
+/* A prefix without keys is a typing mistake, or the key of an object. Prepares a HEAD that checks the latter, and
+ * returns 1. */
 static int search_for_object(struct bucket_job *j)
 {
-    j->key[--j->key_n] = '\0'; /* its slash */
+    j->key[--j->key_n] = '\0'; /* remove the final slash */
     j->kind = BUCKET_CHECK_OBJECT;
     return 1;
 }
@@ -231,24 +235,24 @@ int bucket_take_page(struct bucket_job *j)
     const size_t count = page->count;
     const struct text last = count ? entries[count - 1].entry.key : (struct text){0};
     j->old_token = false;
-    if (page->error < 0) /* a HEAD has failed, and has said why */
+    if (page->error < 0) /* a HEAD has failed, and has set the message */
         return page->error;
     bool knew = requests_first_version(j), by_key = j->after && !(j->token && *j->token);
     bucket_of(j)->first_version |= page->first_version || j->first_version;
     if (j->kind == BUCKET_CHECK)
         return count || page->more || !j->wants_names || !j->key_n ? 0 : search_for_object(j);
     if (page->first_version && !knew && by_key)
-        return 1;                                    /* it did not understand where to begin */
+        return 1;                                    /* the service has ignored the start key */
     if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
         j->op->more = bucket_wants_entries(j) && page->more;
         for (size_t i = 0; bucket_wants_entries(j) && i < count; i++)
             j->op->newest_ns = max(j->op->newest_ns, entries[i].entry.identity.mtime_ns);
-        return bucket_wants_entries(j) && is_whole_directory(j) ? give(j, entries, count) : 0;
+        return bucket_wants_entries(j) && is_whole_directory(j) ? emit_entries(j, entries, count) : 0;
     }
     if (page->more && (page->token.n ? repeats_token(j) : !is_later(j, last) && !is_later(j, ufs_text(&page->marker))))
-        return go_behind(j, ufs_string(&page->token), last); /* the same page again */
-    int r = j->kind == BUCKET_LIST ? check_order(j) ?: give(j, entries, count) : 0;
+        return prepare_next_page(j, ufs_string(&page->token), last); /* the same page again */
+    int r = j->kind == BUCKET_LIST ? check_order(j) ?: emit_entries(j, entries, count) : 0;
     if (r)
         return r < 0 ? r : 0;
     if (j->kind == BUCKET_LIST && j->op->cursor)
@@ -257,11 +261,12 @@ int bucket_take_page(struct bucket_job *j)
         return after_last_page(j);
     if (j->level && j->level->count_max && j->level->count >= j->level->count_max)
         return -E2BIG;
-    if (j->level || j->op->as_of_ns) /* it gives no name before it has all, or the page had only old versions */
+    /* A level emits no name before it has all, and a page may have only old versions. */
+    if (j->level || j->op->as_of_ns)
         bucket_job_progress(j);
     const bool full = j->max && j->given + bucket_of(j)->dialect->lists_start_key >= j->max;
     j->op->more = j->given && (j->op->one_page || full);
     if (j->op->more)
         return 0;
-    return go_behind(j, ufs_string(&page->token), last);
+    return prepare_next_page(j, ufs_string(&page->token), last);
 }

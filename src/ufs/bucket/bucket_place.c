@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the address of a bucket, and knows the partitions of AWS (bucket_place.h). */
 #include "ufs/bucket/bucket_place.h"
 
 #include <assert.h>
@@ -55,7 +56,8 @@ static bool has(const char *host, size_t n, const char *part)
     return memmem(host, n, part, strlen(part));
 }
 
-/* Of "s3.eu-west-1.amazonaws.com" and the like; else NULL. Endpoints inside a private network stay as they are. */
+/* Returns the domain of a host like "s3.eu-west-1.amazonaws.com", or NULL. VPC endpoints give NULL, so they stay as
+ * they are. */
 static const char *aws_domain_of(const char *host, size_t n)
 {
     if (n <= 3 || (strncasecmp(host, "s3.", 3) != 0 && strncasecmp(host, "s3-", 3) != 0) || has(host, n, ".vpce."))
@@ -66,7 +68,7 @@ static const char *aws_domain_of(const char *host, size_t n)
     return NULL;
 }
 
-/* curl does not send the scheme's own port in the header Host, so it must not be signed. */
+/* curl omits the scheme's default port from the header Host, so the signature must omit it, too. */
 static size_t without_own_port(const char *host, size_t n, bool https)
 {
     const char *port = https ? ":443" : ":80";

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where a bucket is reached: scheme, host and path, from the parameters endpoint, region and addressing. */
+/* The address of a bucket: scheme, host and path, from the parameters endpoint, region and addressing. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,14 +7,15 @@
 
 struct bucket_place {
     char *base;           /* scheme://host[:port]: URLs begin with it */
-    char *host;           /* as signed and sent: without the scheme's own port */
+    char *host;           /* as signed and sent: without the scheme's default port */
     char *path;           /* of the service and the bucket, before "/KEY": "", "/bucket" or "/gateway/bucket" */
-    bool aws;             /* AWS itself, so the region decides on the host */
-    bool fips, dualstack; /* which of its endpoints */
+    bool aws;             /* the service is AWS, so the region determines the host */
+    bool fips, dualstack; /* the variant of its endpoint */
     const char *domain;   /* of its partition; a constant */
 };
 
-/* endpoint "": AWS of the region. bucket "": the endpoint names it. On success the old place is freed. Errors: -EINVAL with a message; -ENOMEM. */
+/* Computes the address. endpoint "": AWS of the region. bucket "": the endpoint names it. On success the old place is
+ * freed. Errors: -EINVAL with a message; -ENOMEM. */
 int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *region, const char *bucket,
                      bool virtual_style, char *message, size_t size);
 /* Moves a place at AWS to the same kind of endpoint in another region of its partition. Errors: the same. */
@@ -22,12 +23,12 @@ int bucket_place_move(struct bucket_place *p, const char *region, const char *bu
                       size_t size);
 void bucket_place_fini(struct bucket_place *p);
 
-/* Of the partition that has the region, such as ".amazonaws.com". */
+/* Returns the domain of the region's partition, such as ".amazonaws.com". */
 const char *bucket_aws_domain(const char *region);
 const char *bucket_aws_dualstack_domain(const char *region); /* of other services than S3 */
 /* Credentials are valid in all regions of their partition, and in no other. */
 bool bucket_aws_same_partition(const char *region, const char *other);
 
 #define BUCKET_DIRECTORY_SUFFIX "--x-s3"
-/* Of S3 Express One Zone. */
+/* Returns whether this is a bucket of S3 Express One Zone. */
 bool bucket_is_directory_bucket(const char *name);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Carries the encryption, storage class, tags and ACL of an object over to its new version (bucket_protection.h). */
 #include "ufs/bucket/bucket_protection.h"
 
 #include <errno.h>
@@ -159,7 +160,7 @@ void bucket_protection_print_tags(struct buf *out, const char *element, const ch
     ufs_print(out, "</TagSet></%s>", element);
 }
 
-/* Returns how many of them are not the owner's, which goes without saying. */
+/* Lists the grantees of a permission. Returns how many of them are not the owner, whose grant is implied. */
 static unsigned list_grantees(struct text document, const char *permission, const char *owner, struct buf *list)
 {
     static const char *const kinds[][2] = {{"ID", "id"}, {"URI", "uri"}, {"EmailAddress", "emailAddress"}};
@@ -238,8 +239,8 @@ const char *bucket_protection_refusal(const struct ufs *u, const struct bucket_h
     return NULL;
 }
 
-/* Returns whether there were any. */
-static bool repeat(struct bucket_headers *h, const struct bucket_headers *old, const char *prefix)
+/* Copies the headers with this prefix from `old`. Returns whether there were any. */
+static bool copy_headers(struct bucket_headers *h, const struct bucket_headers *old, const char *prefix)
 {
     unsigned before = h->count;
     for (const char *line = NULL; (line = bucket_headers_next(old, line));)
@@ -248,7 +249,7 @@ static bool repeat(struct bucket_headers *h, const struct bucket_headers *old, c
     return h->count > before;
 }
 
-/* AWS reports AES256 of every object, so that gives way to a parameter. An object's own KMS key does not. */
+/* AWS reports AES256 for every object, so a parameter overrides that. It does not override an object's own KMS key. */
 static void write_encryption(struct bucket_headers *h, const struct ufs *u, const struct bucket_headers *old,
                              enum bucket_origin origin)
 {
@@ -256,7 +257,7 @@ static void write_encryption(struct bucket_headers *h, const struct ufs *u, cons
     bool stays = origin == BUCKET_SAME_PLACE
                      ? bucket_meta_hides_md5(old) || !has_encryption_given(u) || is(how, "none")
                      : origin == BUCKET_GIVEN || (origin == BUCKET_SAME_SERVICE && !has_encryption_given(u));
-    if ((stays && repeat(h, old, BUCKET_ENCRYPTION)) || !has_encryption_given(u) || is(how, "none"))
+    if ((stays && copy_headers(h, old, BUCKET_ENCRYPTION)) || !has_encryption_given(u) || is(how, "none"))
         return;
     bucket_headers_add(h, BUCKET_ENCRYPTION ": %s", *how ? how : "aws:kms");
     if (*key)
@@ -271,7 +272,7 @@ static void write_tags(struct bucket_headers *h, const struct ufs *u, const stru
     const bool stay = origin == BUCKET_SAME_PLACE || origin == BUCKET_GIVEN || !*tags;
     if (stay && copies && (origin != BUCKET_GIVEN || *bucket_headers_value(old, BUCKET_TAGS "-directive")))
         return;
-    if (!(stay && repeat(h, old, BUCKET_TAGS ":")) && !is(tags, "none") && encode_tags(tags, &encoded) < 0)
+    if (!(stay && copy_headers(h, old, BUCKET_TAGS ":")) && !is(tags, "none") && encode_tags(tags, &encoded) < 0)
         log_fatal(-ENOMEM, "build a request");
     if (encoded.n)
         bucket_headers_add(h, BUCKET_TAGS ": %.*s", (int)encoded.n, (char *)encoded.p);
@@ -284,7 +285,7 @@ static void write_class(struct bucket_headers *h, struct ufs_change *c, const st
 {
     const char *class = ufs_param(c->op->ufs, "storage_class"), *had = bucket_headers_value(old, BUCKET_CLASS);
     if (origin == BUCKET_SAME_PLACE || (origin == BUCKET_SAME_SERVICE && !*class)) {
-        repeat(h, old, BUCKET_CLASS);
+        copy_headers(h, old, BUCKET_CLASS);
         return;
     }
     if (origin == BUCKET_GIVEN && *had)
@@ -297,7 +298,7 @@ static void write_class(struct bucket_headers *h, struct ufs_change *c, const st
         ufs_change_drop(c, BUCKET_CLASS);
 }
 
-/* What only one service knows stays within it. */
+/* Headers that only one service knows are kept only within that service. */
 static void write_rest(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old,
                        enum bucket_origin origin)
 {
@@ -335,6 +336,6 @@ void bucket_protection_write(struct bucket_headers *h, struct ufs_change *c, con
         write_foreign_acl(h, c, old);
     const bool stays =
         origin == BUCKET_SAME_PLACE || origin == BUCKET_GIVEN || (origin == BUCKET_SAME_SERVICE && !*acl);
-    if (!(stays && (repeat(h, old, BUCKET_GRANT) || repeat(h, old, BUCKET_ACL))) && *acl)
+    if (!(stays && (copy_headers(h, old, BUCKET_GRANT) || copy_headers(h, old, BUCKET_ACL))) && *acl)
         bucket_headers_add(h, BUCKET_ACL ": %s", acl);
 }

@@ -68,7 +68,8 @@ const char *bucket_request_key(const struct bucket_job *j)
 void bucket_request_headers(struct bucket_job *j, const char *range)
 {
     struct bucket_headers *h = &j->headers;
-    /* SeaweedFS judges If-Match by the newest version, whichever is asked for. We compare the ETag of the response anyway. */
+    /* SeaweedFS compares If-Match with the newest version, whichever is requested. We compare the ETag of the response
+     * anyway. */
     if (j->kind == BUCKET_GET && *j->if_match && !j->dialect->has_generations && !j->may_have_grown &&
         !*bucket_request_version(j))
         bucket_headers_add(h, "if-match: \"%s\"", j->if_match);

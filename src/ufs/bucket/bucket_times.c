@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Completes a page of a listing with HEAD requests, and caches their results (bucket_times.h). */
 #include "ufs/bucket/bucket_times.h"
 
 #include <errno.h>
@@ -19,7 +20,7 @@
 #define WAYS            32u   /* in a table that is half full, one set in 8,000 overflows */
 #define HOST_BYTES_EACH 4096u /* the table takes up to a 128th of the memory, or 32 MiB */
 
-/* What is known of one version of an object. A set of WAYS follows one another; the last goes when another comes. */
+/* The cached metadata of one version of an object. Each set has WAYS adjacent entries, and a new one evicts the oldest. */
 struct bucket_time {
     uint64_t hash; /* 0: free */
     struct ufs_metadata metadata;
@@ -48,14 +49,14 @@ void bucket_times_fini(struct bucket_times *t)
     t->sets = t->count = 0;
 }
 
-/* ---- known ones --------------------------------------------------------------------------------------------------------------- */
+/* ---- the cache ---- */
 
 static uint64_t hash_of(const struct bucket_page_entry *e)
 {
     uint64_t hash = hash_bytes(e->entry.identity.size, e->key, e->key_n);
     hash = hash_bytes(hash, e->entry.identity.etag, strlen(e->entry.identity.etag));
-    hash =
-        hash_bytes(hash, &e->entry.identity.mtime_ns, sizeof(uint64_t)); /* the upload's: an ETag may be without it */
+    hash = hash_bytes(hash, &e->entry.identity.mtime_ns,
+                      sizeof(uint64_t)); /* the upload time, since the ETag may not cover the metadata */
     return hash ? hash : 1;
 }
 
@@ -95,8 +96,8 @@ static void grow(struct bucket_times *t)
     *t = larger;
 }
 
-/* Without memory it is asked for again next time. */
-static void note(struct bucket_job *j, struct bucket_time one)
+/* Without memory, the next listing repeats the HEAD. */
+static void cache_metadata(struct bucket_job *j, struct bucket_time one)
 {
     struct bucket_times *t = &bucket_of(j)->times;
     if (t->count >= t->sets * WAYS / 2)
@@ -113,9 +114,9 @@ static void note(struct bucket_job *j, struct bucket_time one)
             j->op->ufs->uri, (unsigned long long)crowded);
 }
 
-/* ---- questions ---------------------------------------------------------------------------------------------------------------- */
+/* ---- requests ---- */
 
-static void go_on(struct bucket_times_run *run);
+static void continue_run(struct bucket_times_run *run);
 
 static struct text key_of(const struct ufs *u, const struct bucket_page_entry *e)
 {
@@ -129,7 +130,7 @@ static struct bucket_page_entry *entry_of(struct ufs_op *op)
     return &h->run->job->page.entries[h->entry];
 }
 
-static void show(struct bucket_times_run *run, size_t entry, struct ufs_metadata metadata)
+static void apply_metadata(struct bucket_times_run *run, size_t entry, struct ufs_metadata metadata)
 {
     struct bucket_page_entry *e = &run->job->page.entries[entry];
     e->entry.mtime_ns = metadata.mtime_ns;
@@ -158,7 +159,7 @@ static void head_end(struct bucket_times_head *h, int r)
         fail_page(h, r);
     h->busy = false;
     run->running--;
-    go_on(run);
+    continue_run(run);
 }
 
 static int take_target(struct ufs_op *op, const void *p, size_t n)
@@ -190,21 +191,21 @@ static void on_response(struct ufs_op *op)
         e->entry.identity = op->entry.identity;
     if (!bucket_times_are_wanted(h->run->job))
         return head_end(h, 0);
-    show(h->run, h->entry, op->entry.metadata);
+    apply_metadata(h->run, h->entry, op->entry.metadata);
     if (op->entry.target.n && e->entry.type == UFS_FILE) {
         op->result = take_target(op, op->entry.target.p, op->entry.target.n);
         return target_read(op);
     }
-    if (e->entry.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
+    if (e->entry.type == UFS_DIRECTORY && !op->entry.identity.size) /* the directory has a marker */
         memcpy(e->entry.identity.etag, op->entry.identity.etag, sizeof(e->entry.identity.etag));
     if (op->attributes && S_ISLNK(op->entry.metadata.mode) && size && size < PATH_MAX)
         return ufs_get(u, op, key_of(u, e), &e->entry.identity, 0, size, take_target, target_read);
     if (xattrs.n && (r = buf_append(&e->extra, xattrs.p, xattrs.n)) == 0)
         e->entry.xattrs = (struct text){(const char *)e->extra.p, xattrs.n};
-    /* A listing tells neither that a directory's marker has changed, nor a cluster's second chmod within a second. */
+    /* A listing shows neither that a directory's marker has changed, nor a cluster's second chmod within a second. */
     const bool unsettled = ufs_is_cluster(u) && e->entry.identity.mtime_ns + SETTLE_S * NS_PER_S > clock_wall_ns();
     if (!xattrs.n && e->entry.type == UFS_FILE && !unsettled)
-        note(h->run->job, (struct bucket_time){hash_of(e), op->entry.metadata});
+        cache_metadata(h->run->job, (struct bucket_time){hash_of(e), op->entry.metadata});
     head_end(h, r);
 }
 
@@ -244,7 +245,7 @@ static void on_proof_response(struct ufs_op *op)
     head_end(h, 0);
 }
 
-/* Did the prefix have a key at the listing's time? */
+/* Checks whether the prefix had a key at the listing's time. */
 static void request_proof(struct bucket_times_head *h, struct ufs *u)
 {
     const struct ufs_op *listing = h->run->job->op;
@@ -273,8 +274,8 @@ static void request_entry_time(struct bucket_times_run *run, struct ufs *u, size
     e->unproved ? request_proof(h, u) : request_head(h, u);
 }
 
-/* Returns whether somebody was, or is still, asked. */
-static bool query_some(struct bucket_times_run *run)
+/* Starts further requests. Returns whether any is in flight. */
+static bool start_requests(struct bucket_times_run *run)
 {
     struct ufs *u = ufs_newest(run->job->op->ufs);
     for (; run->next < run->count && run->running < HEADS_MAX && !u->closing; run->next++) {
@@ -283,9 +284,9 @@ static bool query_some(struct bucket_times_run *run)
         if (!e->unproved && !needs_head(run->job, e))
             continue;
         if (e->described)
-            show(run, run->next, e->entry.metadata);
+            apply_metadata(run, run->next, e->entry.metadata);
         else if (t && !e->indirect && !e->unproved)
-            show(run, run->next, t->metadata);
+            apply_metadata(run, run->next, t->metadata);
         else if (e->key_n > strlen(u->prefix))
             request_entry_time(run, u, run->next);
     }
@@ -294,11 +295,11 @@ static bool query_some(struct bucket_times_run *run)
     return run->running > 0;
 }
 
-static void go_on(struct bucket_times_run *run)
+static void continue_run(struct bucket_times_run *run)
 {
     struct bucket_job *j = run->job;
     void (*done)(struct bucket_job *) = run->done;
-    if (query_some(run))
+    if (start_requests(run))
         return;
     j->times = NULL;
     free(run);
@@ -310,7 +311,7 @@ bool bucket_times_are_wanted(const struct bucket_job *j)
     return (bucket_of(j)->times.wanted && !j->op->plain) || j->op->attributes;
 }
 
-static bool has_questions(const struct bucket_page *p)
+static bool needs_requests(const struct bucket_page *p)
 {
     for (size_t i = 0; i < p->count; i++)
         if (p->entries[i].indirect || p->entries[i].unproved)
@@ -320,7 +321,7 @@ static bool has_questions(const struct bucket_page *p)
 
 bool bucket_times_request(struct bucket_job *j, void (*done)(struct bucket_job *j))
 {
-    if (!(bucket_times_are_wanted(j) || has_questions(&j->page)) || j->timed)
+    if (!(bucket_times_are_wanted(j) || needs_requests(&j->page)) || j->timed)
         return false;
     struct bucket_times_run *run = calloc(1, sizeof(*run));
     if (!run) {
@@ -333,7 +334,7 @@ bool bucket_times_request(struct bucket_job *j, void (*done)(struct bucket_job *
     run->done = done;
     j->timed = true;
     j->times = run;
-    if (query_some(run))
+    if (start_requests(run))
         return true;
     j->times = NULL;
     free(run);

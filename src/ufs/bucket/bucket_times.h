@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Times of objects as rclone and s3fs keep them (x-amz-meta-mtime). S3's listings lack them, so each object is asked for once by HEAD,
- * some at a time, before its page is given on. An object that did not change since is not asked for again.
- * With op->attributes the responses also give modes, owners and xattrs, and a symlink costs a GET for its target. Owner: the loop of the ufs.
- */
+/* Fetches the object metadata that S3's listings lack, such as the times that rclone and s3fs keep (x-amz-meta-mtime).
+ * Each object gets a HEAD, several at once, before its page goes to the caller. The results are cached until the object
+ * changes. With op->attributes, the responses also give modes, owners and xattrs, and a symlink costs a GET for its
+ * target. Owner: the loop of the ufs. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,15 +13,15 @@
 struct bucket_job;
 
 struct bucket_times {
-    bool wanted;               /* else nobody is asked */
-    struct bucket_time *known; /* it doubles when it is half full */
+    bool wanted;               /* the parameter times=metadata */
+    struct bucket_time *known; /* a hash table that doubles when it is half full */
     uint64_t sets, count;
 };
 
 void bucket_times_fini(struct bucket_times *t);
 
 bool bucket_times_are_wanted(const struct bucket_job *j);
-/* Are times missing for the page of j? Then they are asked for, and done() is called later. */
+/* Returns true if j's page lacks metadata. The requests have then started, and done() runs later. */
 bool bucket_times_request(struct bucket_job *j, void (*done)(struct bucket_job *j));
-/* Ask for no more: j is called soon. */
+/* Cancels the requests. The job's done function runs soon. */
 void bucket_times_cancel(struct bucket_job *j);

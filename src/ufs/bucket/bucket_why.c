@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Why the service refused: its own words, and what to do about it. */
+/* Builds the error message for a refused request: the service's text, and our advice. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +29,8 @@ void bucket_note_denied_action(struct bucket_job *j, struct text document)
         snprintf(j->said + n, sizeof(j->said) - n, " " DENIED_ACTION "%s", action);
 }
 
-/* "kms:Decrypt" of Amazon and Alibaba, or "storage.objects.get" of Google. */
+/* Returns whether the text names the denied action, like "kms:Decrypt" of Amazon and Alibaba, or "storage.objects.get"
+ * of Google. */
 static bool names_action(const char *said)
 {
     static const char *const signs[] = {"not authorized to perform:", "does not have storage.",
@@ -64,7 +65,7 @@ static const char *advice_of(const struct bucket_job *j, char *buffer, size_t si
                : "";
 }
 
-/* The service's words get all the space that the advice leaves. */
+/* The service's text gets all the space that the advice leaves. */
 static void describe(const struct bucket_job *j, char *out, size_t size)
 {
     const struct ufs_http_request *q = &j->http;

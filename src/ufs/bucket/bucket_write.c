@@ -70,12 +70,13 @@ static void release(struct bucket_call *call)
     free(x);
 }
 
-static void end(struct bucket_write *x, int result)
+static void end_write(struct bucket_write *x, int result)
 {
     struct ufs_op *op = x->job->op;
     if (result == 0) {
         op->bytes = x->w->size;
-        if (x->w->kind != UFS_WRITE_ABORT || x->job->http.status != 200) /* else it tells of parts that stay */
+        /* Otherwise the message reports parts that remain. */
+        if (x->w->kind != UFS_WRITE_ABORT || x->job->http.status != 200)
             op->message[0] = '\0';
     }
     if (result == 0 && x->w->ret_hash && ufs_body_is_at_end(&x->body))
@@ -92,7 +93,7 @@ static void call_reset(struct bucket_write *x, struct bucket_kind_row kind, void
     x->call = (struct bucket_call){.kind = kind, .on_response = on_response, .release = release};
 }
 
-static void head(struct bucket_write *x, bool of_source, void (*on_response)(struct bucket_job *))
+static void send_head(struct bucket_write *x, bool of_source, void (*on_response)(struct bucket_job *))
 {
     call_reset(x, (struct bucket_kind_row){"HEAD", UFS_HEAD}, on_response);
     x->call.bucket = of_source ? x->from_bucket : NULL;
@@ -109,7 +110,7 @@ static bool can_send_condition(const struct bucket_write *x)
     return ufs_is_absent(w->expect) ? w->kind != UFS_WRITE_DELETE : *w->expect->etag != '\0';
 }
 
-/* With UFS_ENFORCES_CREATE the dialect has a header of its own. */
+/* With UFS_ENFORCES_CREATE, the dialect guards the write with a special header. */
 static bool lacks_guard(const struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
@@ -117,7 +118,7 @@ static bool lacks_guard(const struct bucket_write *x)
            !(ufs_is_absent(w->expect) && x->job->op->ufs->enforced & UFS_ENFORCES_CREATE);
 }
 
-static void attempt(struct bucket_job *j);
+static void attempt_write(struct bucket_job *j);
 static void on_written(struct bucket_job *j);
 
 static void describe(struct bucket_write *x)
@@ -141,7 +142,7 @@ static void send_write(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
     call_reset(x, (struct bucket_kind_row){"PUT", UFS_PUT}, on_written);
-    c->again = attempt;
+    c->again = attempt_write;
     c->body = x->has & BODY ? &x->body : NULL;
     c->slow = x->has & SLOW;
     if (x->has & METADATA && !x->is_written)
@@ -156,7 +157,7 @@ static void send_write(struct bucket_write *x)
         bucket_job_end_later(x->job, r);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static int result_of(const struct bucket_job *j)
 {
@@ -176,7 +177,7 @@ static int result_of(const struct bucket_job *j)
     }
 }
 
-/* Does the ETag of the last response show other bytes than ours? */
+/* Returns whether the ETag of the last response shows other bytes than those sent. */
 static bool etag_differs(const struct bucket_write *x)
 {
     const struct bucket_job *j = x->job;
@@ -189,23 +190,23 @@ static bool etag_differs(const struct bucket_write *x)
            strcasecmp(etag, md5) != 0;
 }
 
-/* What a HEAD has found. Its response need not tell the size. */
-static struct ufs_entry found(const struct bucket_job *j, uint64_t likely_size)
+/* Returns the object that a HEAD has found. The response may lack the size. */
+static struct ufs_entry found_entry(const struct bucket_job *j, uint64_t likely_size)
 {
     return bucket_job_entry(j, j->http.length < 0 ? (int64_t)likely_size : j->http.length);
 }
 
 static bool found_is(const struct bucket_job *j, const struct ufs_identity *expect)
 {
-    struct ufs_entry e = found(j, expect ? expect->size : 0);
+    struct ufs_entry e = found_entry(j, expect ? expect->size : 0);
     return ufs_expected(expect, j->http.status == 404 ? NULL : &e.identity);
 }
 
-/* After a HEAD of the key: is it as this write leaves it? */
+/* After a HEAD of the key: returns whether the key holds the result of this write. */
 static bool is_done(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
-    struct ufs_entry e = found(j, x->w->size);
+    struct ufs_entry e = found_entry(j, x->w->size);
     if (x->w->kind == UFS_WRITE_DELETE)
         return j->http.status == 404;
     if (j->http.status == 404 || e.tag != x->w->tag || e.identity.size != x->w->size || etag_differs(x))
@@ -220,7 +221,7 @@ static bool head_failed(struct bucket_job *j)
     if (r == 0 || r == -ENOENT)
         return false;
     bucket_explain(j);
-    end(bucket_write_of(j), r);
+    end_write(bucket_write_of(j), r);
     return true;
 }
 
@@ -238,9 +239,9 @@ static void end_as_found(struct bucket_write *x)
     if (x->has & METADATA && !x->description.count)
         describe(x);
     if (!dialect->follows_up || !dialect->follows_up(x))
-        end(x, 0);
+        end_write(x, 0);
     else if (++x->follow_ups > FOLLOW_UPS_MAX)
-        end(x, -CV_UFS_FAILED);
+        end_write(x, -CV_UFS_FAILED);
     else
         send_write(x);
 }
@@ -257,20 +258,21 @@ static void on_stat_after(struct bucket_job *j)
     }
     if (is_done(x))
         return end_as_found(x);
-    if (r == 0 && found(j, 0).tag == x->w->tag) /* with another tag, somebody has replaced ours since */
+    if (r == 0 &&
+        found_entry(j, 0).tag == x->w->tag) /* another tag means that somebody has replaced our object since */
         r = -CV_BAD_CHECKSUM;
     else if (r == -CV_STALE_IDENTITY && x->w->kind == UFS_WRITE_COPY && found_is(j, x->w->expect))
         r = -CV_SOURCE_CHANGED;
-    end(x, r);
+    end_write(x, r);
 }
 
 static void stat_after_write(struct bucket_write *x, int verdict)
 {
     x->verdict = verdict;
-    head(x, false, on_stat_after);
+    send_head(x, false, on_stat_after);
 }
 
-/* What "404" and "412" mean for this kind of write. */
+/* Translates 404 and 412 into the error for this kind of write. */
 static int refusal_of(const struct bucket_write *x, int r)
 {
     enum ufs_write_kind kind = x->w->kind;
@@ -300,23 +302,23 @@ static void send_with_md5(struct bucket_write *x)
     ufs_body_load(&x->body, 0, on_loaded, x);
 }
 
-/* Has the service answered, with a refusal that a retry would get again? */
+/* Returns whether the service has responded, and a retry would get the same response. */
 static bool is_firm(const struct bucket_job *j)
 {
     return j->http.result == 0 && !web_is_passing(&j->http) && !(bucket_code_of(j)->flags & BUCKET_PASSES);
 }
 
-/* A response that repeats a right CRC would prove nothing. If the service is busy or silent, the next upload tests again. */
+/* A response that repeats a correct CRC would prove nothing. If the service is busy or silent, the next upload tests again. */
 static void on_crc_tested(struct bucket_write *x, int r)
 {
     struct bucket_job *j = x->job;
-    if (r == -CV_UPLOAD_GONE) /* the next part will tell */
-        return end(x, 0);
+    if (r == -CV_UPLOAD_GONE) /* the next part will report that */
+        return end_write(x, 0);
     if (r == -CV_BAD_CHECKSUM)
         j->op->ufs->abilities |= UFS_CHECKS_CRC;
     else if (is_firm(j) || bucket_job_is_declined(j))
         j->op->ufs->abilities &= ~(unsigned)UFS_MAY_CHECK_CRC;
-    end(x, 0);
+    end_write(x, 0);
 }
 
 /* A service may check CRCs, and still want an MD5, or refuse parts with a CRC that BEGIN did not announce. */
@@ -346,14 +348,14 @@ static void on_refused(struct bucket_write *x, int r)
         ufs_body_load(&x->body, 0, on_loaded, x);
     } else if (r == -EFBIG && x->origin == BUCKET_OTHER_SERVICE && !x->trims) {
         x->trims = true;
-        attempt(j);
+        attempt_write(j);
     } else if (r == -EOPNOTSUPP && x->sends_condition && !blind && !j->dialect->has_conditions) {
         x->omits_condition = true;
-        x->w->atomic ? end(x, -CV_NO_CONDITIONS) : attempt(j);
+        x->w->atomic ? end_write(x, -CV_NO_CONDITIONS) : attempt_write(j);
     } else if (may_be_done && (x->has & CONDITION) && !blind) {
         stat_after_write(x, r);
     } else {
-        end(x, declined ? -EOPNOTSUPP : r);
+        end_write(x, declined ? -EOPNOTSUPP : r);
     }
 }
 
@@ -361,9 +363,9 @@ static void on_bytes_taken(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
     if (x->has_trailer && strcmp(bucket_headers_value(&j->seen, BUCKET_CHECKSUM "crc32"), x->crc) != 0)
-        return send_with_md5(x); /* another server of the service may have ignored it */
+        return send_with_md5(x); /* another server of the service may have ignored the CRC */
     if (*j->op->entry.identity.etag && !etag_differs(x)) {
-        end(x, 0);
+        end_write(x, 0);
         return;
     }
     snprintf(j->op->message, sizeof(j->op->message),
@@ -382,7 +384,7 @@ static void on_written(struct bucket_job *j)
     if (r < 0)
         bucket_explain(j);
     if (r < 0 && x->body.result == r) /* the source has failed: its ENOENT says nothing of the bucket */
-        return end(x, r);
+        return end_write(x, r);
     if (x->w->check == UFS_PART_WRONG_CRC)
         return on_crc_tested(x, r);
     if (r == 0 && !x->is_written) {
@@ -396,9 +398,9 @@ static void on_written(struct bucket_job *j)
     if (r < 0) {
         on_refused(x, refusal_of(x, r));
     } else if (r == BUCKET_DONE) {
-        x->w->kind == UFS_WRITE_PUT || x->w->kind == UFS_WRITE_PART ? on_bytes_taken(x) : end(x, 0);
+        x->w->kind == UFS_WRITE_PUT || x->w->kind == UFS_WRITE_PART ? on_bytes_taken(x) : end_write(x, 0);
     } else if (j->cancelled) {
-        end(x, -ECANCELED);
+        end_write(x, -ECANCELED);
     } else {
         j->op->message[0] = '\0';
         bucket_job_progress(j);
@@ -419,12 +421,12 @@ static void on_stat_before(struct bucket_job *j)
     else if (is_done(x))
         end_as_found(x);
     else
-        end(x, -CV_STALE_IDENTITY);
+        end_write(x, -CV_STALE_IDENTITY);
 }
 
 /* A server that refuses a condition may hang up while we still send the body, and its response is lost each time. So after a broken
- * connection we look at the object ourselves. */
-static void attempt(struct bucket_job *j)
+ * connection we check the object with a HEAD. */
+static void attempt_write(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
     enum ufs_write_kind kind = x->w->kind;
@@ -438,7 +440,7 @@ static void attempt(struct bucket_job *j)
     if (!x->w->expect || j->op->change->blind || server_decides || x->is_written || x->key_is_checked)
         send_write(x);
     else
-        head(x, false, on_stat_before);
+        send_head(x, false, on_stat_before);
 }
 
 /* ---- what the object inherits ---- */
@@ -452,9 +454,9 @@ static void on_inherited(struct bucket_write *x)
         bucket_job_end_later(j, -EPERM);
     } else if (x->w->kind == UFS_WRITE_DESCRIBE) {
         bucket_meta_describe(&x->inherited, x->w->ret_description);
-        end(x, 0);
+        end_write(x, 0);
     } else {
-        attempt(j);
+        attempt_write(j);
     }
 }
 
@@ -467,8 +469,8 @@ static void get_document(struct bucket_write *x, const char *query, void (*on_re
     bucket_job_send(x->job);
 }
 
-/* A service may lack tags or ACLs, and keys may lack the right to read them. Then the write goes on, unless it is known to need
- * them. False: it has ended. */
+/* A service may lack tags or ACLs, and keys may lack the right to read them. Then the write continues, unless it is
+ * known to need them. Returns false if the write has ended. */
 static bool take_document(struct bucket_write *x, bool needed, bool (*note)(struct bucket_headers *, struct text),
                           bool *unsupported)
 {
@@ -483,7 +485,7 @@ static bool take_document(struct bucket_write *x, bool needed, bool (*note)(stru
         return true;
     }
     bucket_explain(j);
-    end(x, r ? r : -CV_BAD_MESSAGE);
+    end_write(x, r ? r : -CV_BAD_MESSAGE);
     return false;
 }
 
@@ -548,7 +550,7 @@ static void on_previous_stat(struct bucket_job *j)
     if (j->http.status == 404)
         return on_inherited(x);
     if (copies)
-        x->w->size = found(j, x->w->size).identity.size;
+        x->w->size = found_entry(j, x->w->size).identity.size;
     x->origin =
         x->w->from.key.n && strcmp(c->from_root, j->op->ufs->root) != 0 ? BUCKET_SAME_SERVICE : BUCKET_SAME_PLACE;
     if (!(copies || x->w->same_content) || !found_is(j, x->w->from.identity))
@@ -580,9 +582,9 @@ static void inherit(struct bucket_write *x)
     const struct ufs_write *w = x->w;
     const struct text given = w->attributes.description;
     if (!(x->has & METADATA) || x->origin != BUCKET_NEW)
-        return attempt(x->job);
+        return attempt_write(x->job);
     if (!given.n && (w->from.key.n || w->previous.n))
-        return head(x, true, on_previous_stat);
+        return send_head(x, true, on_previous_stat);
     if (given.n && bucket_meta_parse(given, &x->inherited) < 0) {
         snprintf(x->job->op->message, sizeof(x->job->op->message), "'%.200s' has too many headers, or a malformed one",
                  x->job->key);
@@ -590,16 +592,16 @@ static void inherit(struct bucket_write *x)
     }
     x->origin = !given.n ? BUCKET_NEW : w->attributes.foreign ? BUCKET_OTHER_SERVICE : BUCKET_GIVEN;
     if (x->origin == BUCKET_GIVEN && w->previous.n && x->job->dialect->is_of_access)
-        return head(x, !text_equal(w->previous, w->key), on_replaced_stat);
+        return send_head(x, !text_equal(w->previous, w->key), on_replaced_stat);
     on_inherited(x);
 }
 
-/* ---- tags alone ---- */
+/* ---- setting only tags ---- */
 
 static void on_tagged(struct bucket_job *j)
 {
     bucket_explain(j);
-    end(bucket_write_of(j), result_of(j));
+    end_write(bucket_write_of(j), result_of(j));
 }
 
 static void set_tags(struct bucket_write *x)
@@ -633,14 +635,14 @@ static void on_loaded(void *arg, int result)
         EVP_EncodeBlock((unsigned char *)x->crc, (const unsigned char *)&(uint32_t){htobe32(x->body.crc)},
                         sizeof(uint32_t));
     if (j->cancelled || result < 0)
-        end(x, j->cancelled ? -ECANCELED : result);
+        end_write(x, j->cancelled ? -ECANCELED : result);
     else if (x->body.wants_md5 && !x->body.has_md5 && (bucket_of(j)->opaque_etags || bucket_of(j)->needs_md5))
         ufs_body_load(&x->body, x->body.at + x->body.n, on_loaded, x); /* Content-MD5 goes before the bytes */
     else
         inherit(x);
 }
 
-/* The CRC goes before the bytes, so they must fit into the window. */
+/* Returns whether the part carries a CRC. That requires the part to fit into the window. */
 static bool sends_crc(const struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;

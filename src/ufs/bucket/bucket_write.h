@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A write to a bucket, as its dialect sees it. */
+/* The state of a write to a bucket, which bucket_write.c shares with the dialects. */
 #pragma once
 
 #include "ufs/bucket/bucket_job.h"
 
 enum bucket_next {
     BUCKET_DONE,
-    BUCKET_SEND,   /* the call that was filled, or the next one */
+    BUCKET_SEND,   /* send the call that was filled, or the next one */
     BUCKET_VERIFY, /* done, if the key then holds our object */
 };
 
@@ -25,20 +25,20 @@ struct bucket_write {
     enum bucket_origin origin;
     /* The dialect's, from one request to the next. */
     unsigned step;
-    bool is_written; /* the object is there: further requests only follow up */
+    bool is_written; /* the object exists; further requests only follow up */
     struct buf token, names;
 
     /* Private. */
     unsigned has;
     struct ufs_body body;
     struct ufs_memory_source memory;
-    struct bucket_headers replaced; /* the previous object of one that its writer has described */
+    struct bucket_headers replaced; /* the previous object, if the writer has described the new one */
     char start[2];                  /* of the body */
     unsigned damaged, follow_ups;
     bool trims;
     bool key_is_checked;  /* the last request was a HEAD of the key, and found the expected object */
     bool omits_condition; /* after a 501, which may have had another cause */
-    int verdict;          /* the result, unless the last HEAD knows better */
+    int verdict;          /* the result, unless the last HEAD shows otherwise */
 };
 
 static inline struct bucket_write *bucket_write_of(const struct bucket_job *j)
@@ -46,6 +46,6 @@ static inline struct bucket_write *bucket_write_of(const struct bucket_job *j)
     return container_of(j->call, struct bucket_write, call);
 }
 
-bool bucket_write_is_of_upload(const struct bucket_write *x); /* it needs w->upload_id */
-/* Is it a copy of an object onto itself, which changes only its metadata? */
+bool bucket_write_is_of_upload(const struct bucket_write *x); /* the write needs w->upload_id */
+/* Returns whether the write copies an object onto itself, which changes only its metadata. */
 bool bucket_write_sets_only_metadata(const struct bucket_write *x);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the credentials, region and endpoint that a cloud's SDK would take from the environment (host_settings.h). */
 #include "ufs/clouds/host_settings.h"
 
 #include <stdio.h>
@@ -103,7 +104,8 @@ static void find_for_amazon(struct search *s)
     struct aws_profile p cleanup(aws_profile_fini) = {0};
     char why[1], variant[200];
     const char *variable, *named = value_of(s, "profile"), *source = value_of(s, "credentials");
-    (void)aws_profile_read(*named ? named : aws_profile_usual(), &p, why, sizeof(why)); /* a bad one stays empty */
+    /* An unreadable profile stays empty. */
+    (void)aws_profile_read(*named ? named : aws_profile_usual(), &p, why, sizeof(why));
     const bool uses_host = !s->has_credentials || (*source && strcmp(source, "none") != 0);
     if (!*value_of(s, "endpoint")) {
         add(s, "region", aws_profile_region(&p));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The tables of the object stores, and which API a bucket is reached by.
+ * The ops tables of the object stores, and the choice of a bucket's API.
  *
  * Largest objects and parts: Azure 190 TiB, 50,000 of 4000 MiB; Google 5 TiB, 32 in a compose; Alibaba 48.8 TB, 10,000 of 5 GB. Sources:
  * "Scalability and performance targets for Blob storage", "Quotas & limits", "Limits". The statuses to retry are those of their SDKs for
@@ -20,7 +20,7 @@ const char *ufs_google_api(const char *credentials, const char *credentials_json
     return is_of_host(credentials) || *credentials_json ? "native" : "s3";
 }
 
-/* Attachments with a pair of keys have always spoken S3. */
+/* Attachments with a pair of keys have always used the S3 API, so that stays their default. */
 static const char *usual_api(const struct ufs *u)
 {
     const char *source = ufs_param(u, "credentials");

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Caches and renews the credentials of a store, and queues the requests that wait for them (keyring.h). */
 #include "ufs/keys/keyring.h"
 
 #include <errno.h>
@@ -10,12 +11,12 @@
 #include "base/log.h"
 #include "ufs/ufs_impl.h"
 
-#define EARLY_MAX_S  300u              /* before they expire; of short-lived ones a quarter of their time */
-#define AGAIN_NS     (2 * NS_PER_S)    /* after a question that failed, and after the first one in vain; then doubled */
+#define EARLY_MAX_S  300u              /* keys are renewed so early, or with a quarter of a short life left */
+#define AGAIN_NS     (2 * NS_PER_S)    /* the pause after a failed fetch; doubled while fetches bring the same keys */
 #define FAULT_NS     (100 * NS_PER_MS) /* doubled for each transient failure in a row */
 #define FAULTS_MAX   4u
 #define VAIN_MAX     4u
-#define REFUSALS_MAX 4u /* of one request: a token service gives another token each time, also a useless one */
+#define REFUSALS_MAX 4u /* of one request: a token service returns a new token each time, even a useless one */
 
 static void renew(struct loop_timer *timer);
 
@@ -50,7 +51,7 @@ void keyring_fini(struct keyring *k)
     keys_share_unref(take(k->source));
 }
 
-/* ---- questions ----------------------------------------------------------------------------------------------------------------- */
+/* ---- fetching ---- */
 
 static int64_t left_s(const struct keyring *k)
 {
@@ -69,7 +70,7 @@ static bool is_transient(int error)
     return error == -CV_UNREACHABLE || error == -ETIMEDOUT || error == -EMFILE || error == -ENFILE || error == -EAGAIN;
 }
 
-/* After a failure, the source is left alone until then. */
+/* Returns the earliest time for the next fetch after a failure. */
 static uint64_t next_fetch_ns(const struct keyring *k, bool is_urgent)
 {
     return k->requested_ns + (k->faults && is_urgent ? FAULT_NS << k->faults : AGAIN_NS);
@@ -100,7 +101,7 @@ static void refuse(struct keyring_waiter *w)
         fail(w, !failed || is_transient(failed) ? -CV_UNREACHABLE : -EACCES);
 }
 
-/* All who waited continue with what there is, or end. */
+/* All waiters continue with the current keys, or fail. */
 static void notify_waiters(struct keyring *k)
 {
     struct list waiting = LIST_INIT(waiting);
@@ -183,7 +184,7 @@ static void refuse_later(struct keyring *k, struct keyring_waiter *w)
     loop_post(k->u->loop, &w->refusal);
 }
 
-static void queue(struct keyring *k, struct keyring_waiter *w)
+static void enqueue_waiter(struct keyring *k, struct keyring_waiter *w)
 {
     w->keys = k;
     w->waits = true;
@@ -198,27 +199,27 @@ bool keyring_wait(struct keyring *k, struct keyring_waiter *w)
     if (!k->source)
         return false;
     int64_t left = ufs_keys_exist(&k->now) ? left_s(k) : 0;
-    bool soon = k->failed && clock_ns() < next_fetch_ns(k, left <= 0); /* it has just said no */
+    bool soon = k->failed && clock_ns() < next_fetch_ns(k, left <= 0); /* the source has just failed */
     if (left <= (int64_t)k->early_s && !soon)
         fetch_keys(k);
     k->used |= left > 0;
     if (left > 0)
         return false;
     if (k->requesting)
-        queue(k, w);
+        enqueue_waiter(k, w);
     else
         refuse_later(k, w);
     return true;
 }
 
-/* Given keys are replaced by whoever gave them. */
+/* Requests newer parameters from the owner of the ufs, which alone can replace given keys. */
 static bool request_newer_keys(struct keyring *k, struct keyring_waiter *w)
 {
     bool first = list_empty(&k->waiting);
     if (!k->u->doubted)
         return false;
     w->requested = first;
-    queue(k, w);
+    enqueue_waiter(k, w);
     if (first)
         k->u->doubted(k->u->doubted_arg);
     return true;
@@ -232,11 +233,11 @@ void keyring_news(struct keyring *k)
     list_append_all(&waiting, &k->waiting);
     while (!list_empty(&waiting)) {
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
-        bool late = !k->u->next && !w->requested; /* what came may be older than its refusal */
+        bool late = !k->u->next && !w->requested; /* the parameters may be older than this waiter's refusal */
         keyring_leave(w);
         w->transient = false;
         if (late)
-            queue(k, w);
+            enqueue_waiter(k, w);
         else
             w->done(w, k->u->next ? 0 : -EACCES, "");
     }
@@ -271,7 +272,7 @@ bool keyring_refused(struct keyring *k, struct keyring_waiter *w)
     if (!others)
         fetch_keys(k);
     if (k->requesting)
-        queue(k, w);
+        enqueue_waiter(k, w);
     else
         w->done(w, 0, "");
     return true;

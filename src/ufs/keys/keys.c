@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses credentials from the JSON and XML of token services (keys.h). */
 #include "ufs/keys/keys.h"
 
 #include <errno.h>
@@ -20,7 +21,7 @@ bool ufs_keys_equal(const struct ufs_keys *a, const struct ufs_keys *b)
            strcmp(a->session_token, b->session_token) == 0;
 }
 
-static int check(struct ufs_keys *k, const char *expires, char *why, size_t size)
+static int check_keys(struct ufs_keys *k, const char *expires, char *why, size_t size)
 {
     if (!*k->access_key || !*k->secret_key)
         snprintf(why, size, "the answer has no %s", *k->access_key ? "SecretAccessKey" : "AccessKeyId");
@@ -68,7 +69,7 @@ int ufs_keys_of_json(struct text document, struct ufs_keys *ret, char *why, size
     fits &= take_member(keys, "SecurityToken", ret->session_token, sizeof(ret->session_token));
     take_member(keys, "Expiration", expires, sizeof(expires));
     if (fits)
-        return check(ret, expires, why, size);
+        return check_keys(ret, expires, why, size);
     snprintf(why, size, "a key or the token in the answer is too long");
     ufs_keys_fini(ret);
     return -EINVAL;
@@ -87,5 +88,5 @@ int ufs_keys_of_xml(struct text document, struct ufs_keys *ret, char *why, size_
     xml_element(document, "SecretAccessKey", ret->secret_key, sizeof(ret->secret_key));
     xml_element(document, "SessionToken", ret->session_token, sizeof(ret->session_token));
     xml_element(document, "Expiration", expires, sizeof(expires));
-    return check(ret, expires, why, size);
+    return check_keys(ret, expires, why, size);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A pair of keys, a token or both, and until when they hold; and the documents in which services give them. */
+/* Credentials for a store (a pair of keys, a token or both, and their expiry), and parsers for the documents that
+ * deliver them. */
 #pragma once
 
 #include <stdint.h>
@@ -19,7 +20,7 @@ static inline bool ufs_keys_exist(const struct ufs_keys *k)
     return *k->access_key || *k->session_token;
 }
 
-/* Wipe. */
+/* Wipes the keys. */
 void ufs_keys_fini(struct ufs_keys *k);
 
 bool ufs_keys_equal(const struct ufs_keys *a, const struct ufs_keys *b);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers for the credential providers: files, token services, JSON Web Tokens and instance roles (keys_fetch.h). */
 #include "ufs/keys/keys_fetch.h"
 
 #include <openssl/pem.h>
@@ -15,7 +16,7 @@
 #define SECRET_FILE_MAX 20002u /* the longest token of a web identity, and CR LF */
 #define JSON_FILE_MAX   (1u << 20)
 #define SAID_MAX        1024
-#define USUAL_LIFE_S    600 /* of a token whose service does not say */
+#define USUAL_LIFE_S    600 /* of a token whose service reports no lifetime */
 #define LIFE_MAX_S      86400
 #define SIGNATURE_MAX   1024
 
@@ -249,7 +250,7 @@ int keys_sign_jwt(json_t *header, json_t *claims, const char *pem, struct buf *o
 {
     unsigned char signature[SIGNATURE_MAX];
     size_t n = sizeof(signature);
-    char no_password[] = ""; /* else OpenSSL would ask at the terminal */
+    char no_password[] = ""; /* otherwise OpenSSL would prompt at the terminal */
     print_json(out, header);
     ufs_print(out, ".");
     print_json(out, claims);
@@ -282,7 +283,7 @@ int keys_metadata_address(struct keys_fetch *f, const char *variable, struct buf
     return 0;
 }
 
-/* A token for the questions that follow; older services know none (404, 405), and then need none. */
+/* Fetches a session token for the following requests. Older services have no tokens (404, 405), and need none. */
 static int begin_session(const struct keys_instance *in, struct buf *header, char *why, size_t size)
 {
     struct buf response cleanup(ufs_wipe) = {0};

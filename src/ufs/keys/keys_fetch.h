@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the sources of keys share: files, token services and the roles of instances. All of it blocks: for file threads. */
+/* Helpers for the credential providers: token files, token services and the roles of instances. All of them block, so
+ * they run on file threads. */
 #pragma once
 
 #include <jansson.h>
@@ -11,9 +12,9 @@
 struct ufs;
 
 struct keys_fetch {
-    const struct ufs *u; /* read only what stays as it was opened */
+    const struct ufs *u; /* read only the fields that never change after opening */
     _Atomic bool stop;
-    char why[360]; /* after an error: who was asked, and what to do */
+    char why[360]; /* after an error: the provider, the reason and the remedy */
 };
 
 typedef int keys_fetch_fn(struct keys_fetch *f, struct ufs_keys *ret);
@@ -26,26 +27,27 @@ int keys_refuse(struct keys_fetch *f, const char *format, ...) __attribute__((fo
 /* If r is an error, put "who: " before the reason. Returns r. */
 int keys_of_whom(int r, const char *who, char *why, size_t size);
 
-/* A file with one token in it. A zero follows it. */
+/* Reads a file that holds one token, and terminates the token with a zero. */
 int keys_read_token(const char *file, struct buf *ret, char *why, size_t size);
-/* A file or a text with a JSON object, as an editor may have saved it. why never quotes it. Errors: -EINVAL; those of open. */
+/* Parse a file or a text with a JSON object, in any encoding that an editor may have saved. `why` never quotes the
+ * content. Errors: -EINVAL; those of open(). */
 int keys_read_json(const char *file, json_t **ret, char *why, size_t size);
 int keys_parse_json(struct text text, json_t **ret, char *why, size_t size);
-const char *keys_member(const json_t *object, const char *name); /* "": it is no string */
+const char *keys_member(const json_t *object, const char *name); /* "": the member is no string */
 
-/* Whoever reads a bearer token or a password can use it. So they travel only with TLS, or within this host. */
+/* Anybody who reads a bearer token or a password can use it. So they are sent only with TLS, or within this host. */
 bool keys_is_private(const char *url);
 
 /* keys_request() with the store's proxy and ca_file. */
 int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status, struct buf *ret);
-/* What a response that is no success means. why gets the service's words.
- * Returns -CV_UNREACHABLE if the fault may pass, else -EACCES. */
+/* Interprets an unsuccessful response, and copies the service's message to `why`. Returns -CV_UNREACHABLE for a
+ * transient fault, else -EACCES. */
 int keys_of_failure(int status, struct text document, char *why, size_t size);
 /* The keys in a response, which parse reads. Errors: those of keys_of_failure(); a success without keys is -CV_UNREACHABLE. */
 typedef int keys_parse_fn(struct text document, struct ufs_keys *ret, char *why, size_t size);
 int keys_of_response(int status, struct text document, keys_parse_fn *parse, struct ufs_keys *ret, char *why,
                      size_t size);
-/* Ask for a token of OAuth 2.0 (RFC 6749, sections 5.1 and 5.2). */
+/* Requests a token of OAuth 2.0 (RFC 6749, sections 5.1 and 5.2). */
 int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret);
 int keys_of_token_response(int status, struct text document, struct ufs_keys *ret, char *why, size_t size);
 
@@ -61,8 +63,8 @@ struct keys_instance {
 };
 int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char *why, size_t size);
 
-/* Append the parameter metadata_endpoint, or else the variable, without a final '/'. Nobody is asked whose address was not given: it
- * would be whoever answers there. variable may be NULL. Errors: -EINVAL. */
+/* Appends the parameter metadata_endpoint, or else the variable, without a final '/'. There is no default address,
+ * because anybody might respond there. `variable` may be NULL. Errors: -EINVAL. */
 int keys_metadata_address(struct keys_fetch *f, const char *variable, struct buf *url);
 /* Append a URL without its final '/'. One without a scheme gets this one. */
 void keys_print_base(struct buf *url, const char *scheme, const char *given);

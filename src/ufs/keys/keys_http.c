@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A small, blocking HTTP request to a credential provider, with libcurl (keys_http.h). */
 #include "ufs/keys/keys_http.h"
 
 #include <curl/curl.h>

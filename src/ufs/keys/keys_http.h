@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One small HTTP request that blocks, for what gives credentials. For file threads. */
+/* A small, blocking HTTP request to a credential provider. For file threads. */
 #pragma once
 
 #include <stdatomic.h>
@@ -16,13 +16,13 @@ struct keys_request {
     const char *form;                          /* POST: the body */
     const char *ca_file;                       /* NULL, "": the system's */
     struct ufs_proxy proxy;
-    bool direct;              /* never by a proxy: what answers is on this host or its next neighbour */
+    bool direct;              /* no proxy, since the server is on this host or its link */
     bool insecure;            /* do not verify the server's certificate */
-    bool negotiates;          /* prove who we are by SPNEGO, with this process's Kerberos credentials */
-    int busy_status;          /* for keys_fetch_token(): this service also means a transient fault by it */
-    const _Atomic bool *stop; /* may be NULL: ends it early */
+    bool negotiates;          /* authenticate by SPNEGO, with this process's Kerberos credentials */
+    int busy_status;          /* for keys_fetch_token(): a further status that means a transient fault */
+    const _Atomic bool *stop; /* cancels the request; may be NULL */
 };
 
-/* Answers of any status are a success. Errors: -CV_UNREACHABLE, -CV_UFS_FAILED a bad certificate or URL,
+/* A response of any status is a success. Errors: -CV_UNREACHABLE, -CV_UFS_FAILED a bad certificate or URL,
  * -ENOKEY of Kerberos, -EINVAL, -ECANCELED, -ENOMEM, with the reason in why. */
 int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, char *why, size_t size);

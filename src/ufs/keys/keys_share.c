@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Shares fetched credentials among the loops that have opened one store (keys_share.h). */
 #include "ufs/keys/keys_share.h"
 
 #include <errno.h>
@@ -7,14 +8,14 @@
 
 #include "ufs/ufs_impl.h"
 
-#define POLL_US 5000 /* how often a thread looks whether another one has fetched, or it is to stop */
+#define POLL_US 5000 /* how often a thread checks whether another's fetch has ended, or it must stop */
 
 struct keys_share {
     struct list link; /* shares_mutex guards these two */
     unsigned refs;
     struct buf name;
     keys_fetch_fn *fetch;
-    _Atomic bool taken; /* by the thread that may use the rest */
+    _Atomic bool taken; /* a lock that guards the fields below */
     struct ufs_keys keys;
     int64_t fresh_until_s;
 };

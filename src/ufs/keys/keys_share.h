@@ -6,9 +6,9 @@
 
 struct keys_share;
 
-/* The share of all stores with the URI and the parameters of u. Errors: -ENOMEM. */
+/* Returns the share of all stores that have u's URI and parameters. Errors: -ENOMEM. */
 int keys_share_ref(const struct ufs *u, keys_fetch_fn *fetch, struct keys_share **ret);
 void keys_share_unref(struct keys_share *s);
 
-/* Keys to use in place of `old`. Blocks. Errors: those of the fetch function; -ECANCELED. */
+/* Returns keys to use in place of `old`. Blocks. Errors: those of the fetch function; -ECANCELED. */
 int keys_share_fetch(struct keys_share *s, struct keys_fetch *f, const struct ufs_keys *old, struct ufs_keys *ret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the credential_process of an AWS profile (aws_process.h). */
 #include "ufs/s3/aws_process.h"
 
 #include <errno.h>
@@ -24,7 +25,8 @@ struct output {
     struct buf text;
 };
 
-/* A group of its own, so that all of it can be ended; signals as a shell expects them. posix_spawn() cannot set a limit. */
+/* The child gets its own process group, so that we can kill its children too, and default signal handling. The shell
+ * restores the limit of open files, because posix_spawn() cannot set one. */
 static int spawn(const char *command, int out, int err, pid_t *ret)
 {
     char script[80];
@@ -63,7 +65,7 @@ static int take_output(struct output *o)
     return o->text.n > OUTPUT_MAX ? -EFBIG : 0;
 }
 
-static int follow(struct output *o, uint64_t until_ns, const _Atomic bool *stop)
+static int read_outputs(struct output *o, uint64_t until_ns, const _Atomic bool *stop)
 {
     int r = 0;
     while (r == 0 && (o[0].fd >= 0 || o[1].fd >= 0)) {
@@ -81,12 +83,12 @@ static int follow(struct output *o, uint64_t until_ns, const _Atomic bool *stop)
     return r;
 }
 
-/* Wait for it; one that is late is killed, with all it has started. */
-static int end_of(pid_t pid, struct output *o, uint64_t until_ns, const _Atomic bool *stop, int *ret_status)
+/* Waits for the process. A late one is killed with its children. */
+static int wait_for_exit(pid_t pid, struct output *o, uint64_t until_ns, const _Atomic bool *stop, int *ret_status)
 {
-    int r = follow(o, until_ns, stop);
+    int r = read_outputs(o, until_ns, stop);
     pid_t ended = 0;
-    while (r == 0 && ended == 0) { /* its output has ended: it is about to */
+    while (r == 0 && ended == 0) { /* the output has ended, so the process is about to exit */
         ended = waitpid(pid, ret_status, WNOHANG);
         if (ended == 0)
             poll(NULL, 0, 2);
@@ -116,7 +118,7 @@ static struct text last_line(const struct buf *b)
     return (struct text){p + start, (uint32_t)min(end - start, (size_t)160)};
 }
 
-static int judge(int r, int status, const struct buf *errors, char *why, size_t size)
+static int explain_exit(int r, int status, const struct buf *errors, char *why, size_t size)
 {
     struct text said = errors->n ? last_line(errors) : TEXT("");
     if (r == 0 && WIFEXITED(status) && WEXITSTATUS(status) == 0)
@@ -139,22 +141,22 @@ int aws_process_run(const char *command, uint32_t timeout_ms, const _Atomic bool
     int out[2], err[2], status = 0;
     pid_t pid;
     if (pipe2(out, O_CLOEXEC) < 0)
-        return judge(-errno, 0, &(struct buf){0}, why, size);
+        return explain_exit(-errno, 0, &(struct buf){0}, why, size);
     if (pipe2(err, O_CLOEXEC) < 0) {
         int r = -errno;
         close(out[0]);
         close(out[1]);
-        return judge(r, 0, &(struct buf){0}, why, size);
+        return explain_exit(r, 0, &(struct buf){0}, why, size);
     }
     int r = spawn(command, out[1], err[1], &pid);
     close(out[1]);
     close(err[1]);
     struct output o[2] = {{.fd = out[0]}, {.fd = err[0]}};
     if (r == 0)
-        r = end_of(pid, o, clock_ns() + timeout_ms * NS_PER_MS, stop, &status);
+        r = wait_for_exit(pid, o, clock_ns() + timeout_ms * NS_PER_MS, stop, &status);
     close_fd(o[0].fd);
     close_fd(o[1].fd);
-    r = judge(r, status, &o[1].text, why, size);
+    r = explain_exit(r, status, &o[1].text, why, size);
     buf_fini(&o[1].text);
     if (r < 0 && o[0].text.p)
         explicit_bzero(o[0].text.p, o[0].text.n);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Run a command of a person's configuration and take what it prints: credential_process. Blocks: for file threads. */
+/* Runs the credential_process of an AWS profile, and captures its output. It blocks, so call it on a file thread. */
 #pragma once
 
 #include <stdatomic.h>
@@ -7,7 +7,8 @@
 
 #include "base/text.h"
 
-/* By the shell, without input. Ends it, and what it has started, after timeout_ms or when *stop becomes true (may be NULL). Errors:
- * -ETIMEDOUT, -ECANCELED, -EIO: it failed, -EFBIG: more than 64 KiB; why has the reason, with the last line it wrote to standard error. */
+/* Runs the command with the shell, without input. Kills it and its children after timeout_ms, or when *stop becomes
+ * true. `stop` may be NULL. `why` receives the reason of a failure, with the last line of the command's standard error.
+ * Errors: -ETIMEDOUT; -ECANCELED; -EIO the command failed; -EFBIG it printed more than 64 KiB. */
 int aws_process_run(const char *command, uint32_t timeout_ms, const _Atomic bool *stop, struct buf *ret, char *why,
                     size_t size);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the AWS configuration files, and interprets a profile as the AWS command does (aws_profile.h). */
 #include "ufs/s3/aws_profile.h"
 
 #include <errno.h>
@@ -94,7 +95,7 @@ static struct text section_of(struct text line)
     return trim(line.p + 1, close ? close : line.p + line.n);
 }
 
-/* "[KIND 'a b']" of config, "[a b]" of credentials (kind NULL); "default" is written without "profile", too. */
+/* Matches "[KIND 'a b']" in config, or "[a b]" in credentials (kind NULL). "default" may lack the word "profile". */
 static bool is_section(struct text t, const char *kind, const char *name)
 {
     size_t n = kind ? strlen(kind) : 0;
@@ -107,7 +108,7 @@ static bool is_section(struct text t, const char *kind, const char *name)
     return text_equal(t, text_of(name));
 }
 
-/* A comment may follow a value after a blank; a command may have a '#' of its own. */
+/* A comment may follow a value after a blank. A command is exempt, since it may contain a '#'. */
 static struct text without_comment(struct text value, int setting)
 {
     for (uint32_t i = 1; setting != AWS_SETTING_PROCESS && i < value.n; i++)
@@ -119,12 +120,12 @@ static struct text without_comment(struct text value, int setting)
 struct parser {
     struct aws_profile *p;
     bool services;       /* the wanted section is one of services */
-    bool inside, common; /* that section; [DEFAULT], whose settings all sections have */
+    bool inside, common; /* the parser is in the wanted section; in [DEFAULT], which all sections inherit */
     struct text parent;  /* the last setting, if it had no value: indented lines are its own settings */
     uint32_t seen;       /* a bit for each setting of this section */
 };
 
-/* Names count in any case, and ':' is as good as '='. */
+/* Names are case-insensitive, and ':' may stand for '='. */
 static int take_setting(struct parser *s, struct text line, bool indented)
 {
     char name[64];
@@ -155,11 +156,12 @@ static int take_setting(struct parser *s, struct text line, bool indented)
     return 0;
 }
 
-/* One pass takes the wanted section, or with `common` [DEFAULT]. Of two such sections the later one counts alone. */
+/* Reads the wanted section, or [DEFAULT] if `common` is set. If the wanted section occurs twice, only the later one
+ * counts. */
 static int parse_section(const char *text, const char *kind, bool common, struct aws_profile *p)
 {
     struct parser s = {.p = p, .services = kind && strcmp(kind, "services") == 0, .parent = TEXT("")};
-    size_t indent = SIZE_MAX; /* of the last setting: what is further in belongs to it */
+    size_t indent = SIZE_MAX; /* of the last setting; deeper lines belong to that setting */
     bool met = false;
     int r = 0;
     for (const char *end; r == 0 && *text; text = end + (*end != '\0')) {
@@ -222,7 +224,7 @@ static int read_all(const char *file, struct buf *ret)
     if (fd < 0 || fstat(fd, &st) < 0)
         return -errno;
     if (!S_ISREG(st.st_mode))
-        return 0; /* /dev/null is how people say "none" */
+        return 0; /* users name /dev/null to mean "no file" */
     return file_read_fd(fd, FILE_MAX, ret);
 }
 
@@ -253,8 +255,8 @@ static int read_file(const char *file, const char *kind, struct aws_profile *p, 
     return r;
 }
 
-/* What only the other one has; a pair of keys with its token is never put together from both. */
-static void fill(struct aws_profile *p, struct aws_profile *other)
+/* Fills the settings that p lacks from `other`. A pair of keys and its token never come from two files. */
+static void merge_profile(struct aws_profile *p, struct aws_profile *other)
 {
     bool keys = p->value[AWS_SETTING_ACCESS_KEY] || p->value[AWS_SETTING_SECRET_KEY];
     for (int i = 0; i < AWS_SETTINGS; i++) {
@@ -299,7 +301,7 @@ int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_
         r = read_file(config_file, "profile", &config, why, size);
     bool first = ret->value[AWS_SETTING_ACCESS_KEY] || ret->value[AWS_SETTING_SECRET_KEY];
     if (r == 0)
-        fill(ret, &config);
+        merge_profile(ret, &config);
     if (r == 0 && ret->value[AWS_SETTING_SERVICES])
         r = read_services(config_file, ret, why, size);
     if (ret->value[AWS_SETTING_OLD_TOKEN]) {
@@ -320,7 +322,7 @@ int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_
     return r;
 }
 
-/* ---- what it means ---------------------------------------------------------------------------------------------------------- */
+/* ---- interpreting a profile ---- */
 
 #define BY_THE_TOOL                                                                                                    \
     "make another profile with credential_process = aws configure export-credentials --profile NAME --format process"

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A profile of the files that the usual tools of S3 share: ~/.aws/credentials and ~/.aws/config, or what
- * AWS_SHARED_CREDENTIALS_FILE and AWS_CONFIG_FILE name. Whoever reads them reads his own: cv those of who types, a daemon those
- * of its user.
- */
+/* Reads a profile from the files that S3 tools share: ~/.aws/credentials and ~/.aws/config, or the files that
+ * AWS_SHARED_CREDENTIALS_FILE and AWS_CONFIG_FILE name. Each process reads the files of the user who runs it, be it cv
+ * or a daemon. */
 #pragma once
 
 #include <stdbool.h>
@@ -48,7 +46,7 @@ struct aws_profile {
     char *value[AWS_SETTINGS];       /* NULL: not set */
     char name[128], keys_file[4096]; /* keys_file: which of the two files the keys are from; "": there are none */
     bool found, keys_in_config;
-    char mistake[80]; /* what aws_profile_parse() has refused */
+    char mistake[80]; /* why aws_profile_parse() has failed */
 };
 
 /* How a profile gets its keys, in the AWS command's order of preference. */
@@ -62,19 +60,21 @@ enum aws_way {
 
 void aws_profile_fini(struct aws_profile *p);
 
-/* The profile that is meant when none is named: AWS_PROFILE, AWS_DEFAULT_PROFILE, else "default". */
+/* Returns the name of the default profile: AWS_PROFILE, AWS_DEFAULT_PROFILE, else "default". */
 const char *aws_profile_usual(void);
 
-/* Read it from both files; what both have comes from credentials, a pair of keys and its token from one of them. A file that is not
- * there is empty, a profile that is in neither is not an error: found is false. Errors: -EINVAL, -EACCES ..., with why. */
+/* Reads a profile from both files. The credentials file takes precedence, and a pair of keys and its token always come
+ * from one file. A missing file counts as empty. A missing profile is no error, but leaves `found` false.
+ * Errors: -EINVAL, -EACCES and others, with the reason in `why`. */
 int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_t size);
 
-/* Returns an enum aws_way. as_source: it is the source_profile of a role, where its own keys come before its own role.
- * Errors: -EINVAL we cannot do what the AWS command would do, or that would refuse it, too; *ret_why says what to do. */
+/* Returns an enum aws_way. as_source: the profile is the source_profile of a role, so its keys come before its own
+ * role.
+ * Errors: -EINVAL we do not support the profile, or the AWS command would refuse it too. *ret_why gives the remedy. */
 int aws_profile_way(const struct aws_profile *p, bool as_source, const char **ret_why);
 
-/* Where a service is, by the environment and then by the profile (may be NULL). service: AWS_SETTING_S3_ENDPOINT or _STS_ENDPOINT.
- * *ret_variable: the one that says so, or NULL. Returns NULL if nobody does. */
+/* Returns the endpoint of a service from the environment or else the profile (may be NULL), or NULL if neither has one.
+ * `service` is AWS_SETTING_S3_ENDPOINT or _STS_ENDPOINT. *ret_variable names the variable that was used, or is NULL. */
 const char *aws_profile_endpoint(const struct aws_profile *p, enum aws_setting service, const char **ret_variable);
 
 /* The region of the environment, else that of the profile (may be NULL). Returns NULL if neither has one. */
@@ -86,6 +86,6 @@ bool aws_profile_url(const struct aws_profile *p, const char *service, const cha
 
 bool aws_is_true(const char *value); /* may be NULL */
 
-/* Add what a file's text (zero-terminated) says of the profile p->name. config: sections are "[profile NAME]".
+/* Adds the settings of the profile p->name from a file's zero-terminated text. config: sections are "[profile NAME]".
  * Errors: -EINVAL with p->mistake; -ENOMEM. */
 int aws_profile_parse(const char *text, bool config, struct aws_profile *p);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches AWS credentials from STS, a container, an instance or a chain of profiles (aws_source.h). */
 #include "ufs/s3/aws_source.h"
 
 #include <errno.h>
@@ -26,7 +27,7 @@ static const char *token_region(const struct aws_source *s, const struct aws_pro
     return own && is_amazon && bucket_aws_same_partition(own, s->region) ? own : s->region;
 }
 
-/* Services other than AWS serve roles at the address of their objects. */
+/* Services other than AWS serve STS at the endpoint of their objects. */
 static void token_service(const struct aws_source *s, const struct aws_profile *p, char *out, size_t size)
 {
     const char *variable, *given = aws_profile_endpoint(p, AWS_SETTING_STS_ENDPOINT, &variable);
@@ -61,9 +62,9 @@ static int sign(const char *region, const struct ufs_keys *keys, struct keys_req
 
 struct role {
     const char *arn, *session, *external_id, *seconds;
-    const char *token_file;          /* proves who asks; or */
-    const struct ufs_keys *keys;     /* these do */
-    const struct aws_profile *first; /* the profile that was asked for, which may name the service; may be NULL */
+    const char *token_file;          /* authenticates the request */
+    const struct ufs_keys *keys;     /* or else these keys do */
+    const struct aws_profile *first; /* the selected profile, which may name the service; may be NULL */
 };
 
 static void build_form(const struct role *role, const char *token, struct buf *form)
@@ -126,7 +127,7 @@ static int get(const struct aws_source *s, const char *url, const char *header, 
     return keys_http(&q, ret_status, ret, why, size);
 }
 
-/* Over http only to where no network is between: whoever changes the variable must not get the token sent elsewhere. */
+/* Plain http is allowed only for local addresses, so that a changed variable cannot send the token elsewhere in clear. */
 static bool is_near(const char *url)
 {
     static const char *const near[] = {"http://169.254.170.2", "http://169.254.170.23", "http://[fd00:ec2::23]",
@@ -166,7 +167,7 @@ static int fetch_from_container(const struct aws_source *s, const char *url, str
     return r;
 }
 
-/* Nobody is asked whose address was not given: it would be whoever answers there. */
+/* The metadata service has no default address, because anybody might respond there. */
 static int fetch_from_host(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
     const char *address = *s->metadata ? s->metadata : keys_environment("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
@@ -226,7 +227,7 @@ static int fetch_from_credential_source(const struct aws_source *s, const char *
     return -EINVAL;
 }
 
-/* The profiles from the one that was asked for to the one that has keys without a role. */
+/* The chain of profiles, from the selected one to the one that has keys without a role. */
 struct chain {
     struct aws_profile profiles[CHAIN_MAX];
     int ways[CHAIN_MAX];
@@ -258,7 +259,7 @@ static int chain_read(struct chain *c, const char *name, char *why, size_t size)
     return 0;
 }
 
-/* *keys: those of the next profile in the chain before, those of this one after. */
+/* On entry, *keys are those of the next profile in the chain. On return, they are those of this one. */
 static int chain_step(const struct aws_source *s, const struct chain *c, unsigned at, struct ufs_keys *keys, char *why,
                       size_t size)
 {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where a host gets keys that are not stored with an attachment: a profile of its own, its identity in Kubernetes or another provider of
- * web identities, the role of its instance or container. All of it is read where it is used, by the user who runs the program: an
- * attachment only says which of these is meant, never a command or a file.
+ * The AWS credential providers, for keys that are not stored with an attachment: the host's profile, a web identity
+ * such as that of Kubernetes, or the role of the instance or container. Each host reads them itself, as the user who
+ * runs the program. An attachment only selects the provider, and never names a command or a file.
  *
- * Asking blocks (a process, other services): for file threads. keyring.h keeps what comes and asks again in time.
+ * A fetch blocks on a process or a service, so it runs on a file thread. keyring.h caches the keys and renews them in
+ * time.
  */
 #pragma once
 
@@ -21,14 +22,14 @@ enum aws_source_kind {
 
 struct aws_source {
     enum aws_source_kind kind;
-    const char *profile;  /* "": the usual one */
-    const char *metadata; /* URL of what answers for the instance; "": the environment says */
+    const char *profile;  /* "": the default profile */
+    const char *metadata; /* URL of the metadata service; "": from the environment */
     const char *region;   /* of the bucket */
     const char *endpoint; /* of the store; "": AWS */
     struct ufs_proxy proxy;
     const char *ca_file;      /* "": the system's */
-    const _Atomic bool *stop; /* ends it early; may be NULL */
+    const _Atomic bool *stop; /* cancels the fetch; may be NULL */
 };
 
-/* Errors: -EINVAL, -CV_UNREACHABLE, -EACCES, -ETIMEDOUT, -ECANCELED ...; why says who was asked and what to do. */
+/* Errors: -EINVAL, -CV_UNREACHABLE, -EACCES, -ETIMEDOUT, -ECANCELED and others. `why` names the provider and the remedy. */
 int aws_source_fetch(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens an S3 bucket, chooses its credentials, and interprets the errors and redirects of the service (s3.h). */
 #include "ufs/s3/s3.h"
 
 #include <stdio.h>
@@ -9,7 +10,7 @@
 
 #define TOKEN_EXPIRED "the session_token has expired: cv mount update, or give credentials=profile"
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 const struct bucket_code s3_codes[] = {
     {"RequestTimeout", 0, BUCKET_PASSES},
@@ -60,7 +61,7 @@ const struct bucket_code s3_codes[] = {
     {0},
 };
 
-/* Which permission is missing, for who wrote the policy. */
+/* Returns advice that names the missing permission, for the author of the policy. */
 static const char *permission(const struct bucket_job *j)
 {
     if (!*bucket_of(j)->keys.now.access_key)
@@ -81,7 +82,7 @@ static const char *permission(const struct bucket_job *j)
     }
 }
 
-/* The service says that the bucket is in another region. Only the region is taken from its response, never an address. */
+/* Follows a redirect to the bucket's region. Only the region is taken from the response, never an address. */
 static bool go_to_region(struct bucket_job *j, const char *region)
 {
     struct ufs *u = j->op->ufs;
@@ -103,7 +104,7 @@ static bool go_to_region(struct bucket_job *j, const char *region)
     j->redirected = true;
     if (j->probes_reason)
         j->kind = BUCKET_STAT;
-    if (strcmp(region, s->region) != 0) { /* else another request has just found out */
+    if (strcmp(region, s->region) != 0) { /* otherwise another request has just corrected the region */
         if (s->bucket.place.aws && bucket_place_move(&s->bucket.place, region, s->bucket.name,
                                                      s->addressing == S3_BY_HOST, why, sizeof(why)) < 0)
             return false;
@@ -189,7 +190,7 @@ int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *messag
                    ? 0
                    : ufs_refuse(message, size, "credentials '%s': expected profile, web-identity, instance or none",
                                 source);
-    if (!*access && !*secret) { /* a token belongs to its pair: never one of the environment to a pair that is given */
+    if (!*access && !*secret) { /* a token belongs to its pair, so given keys never get the environment's */
         access = ufs_take_variable(u, "AWS_ACCESS_KEY_ID");
         secret = keys_environment("AWS_SECRET_ACCESS_KEY");
         token = *token ? token : keys_environment("AWS_SESSION_TOKEN");
@@ -204,7 +205,7 @@ int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *messag
 
 /* ---- opening ---- */
 
-static int take_habits(struct ufs *u, struct s3 *s, char *message, size_t size)
+static int apply_service_quirks(struct ufs *u, struct s3 *s, char *message, size_t size)
 {
     const char *etags = ufs_param(u, "etags");
     struct bucket *b = &s->bucket;
@@ -247,7 +248,7 @@ int s3_open_place(struct ufs *u, struct s3 *s, char *message, size_t size)
         return ufs_refuse(message, size, "region '%s...' is too long to be one", s->region);
     r = bucket_place_set(&s->bucket.place, ufs_param(u, "endpoint"), s->region,
                          s->addressing == S3_BY_DOMAIN ? "" : name, s->addressing == S3_BY_HOST, message, size);
-    return r < 0 ? r : take_habits(u, s, message, size);
+    return r < 0 ? r : apply_service_quirks(u, s, message, size);
 }
 
 static int s3_open(struct ufs *u, struct bucket *b, char *message, size_t size)

@@ -2,10 +2,10 @@
 /*
  * The dialect of Amazon S3 and of the services that speak its protocol.
  *
- *      s3.c          opens a bucket; its keys; what answers and errors mean
+ *      s3.c          opens a bucket; its keys; responses and errors
  *      s3_write.c    the requests of writes; s3_parts.c: the documents of uploads in parts
  *      s3_build.c    a request: URL, headers, signature
- *      s3_list.c     listings; s3_versions.c: those of versions; s3_page.c: what they share
+ *      s3_list.c     listings; s3_versions.c: those of versions; s3_page.c: their common code
  *      s3_service.h, s3_sign.h, aws_source.h
  */
 #pragma once
@@ -28,7 +28,7 @@ static inline struct s3 *s3_of(const struct bucket_job *j)
 
 extern const struct bucket_dialect s3_dialect;
 
-/* The parts of it that OSS shares. */
+/* OSS shares these parts of the dialect. */
 extern const struct bucket_code s3_codes[];
 int s3_open_place(struct ufs *u, struct s3 *s, char *message, size_t size);
 /* Take the given keys, or use fetch. */
@@ -38,7 +38,7 @@ int s3_request(struct bucket_write *x);
 int s3_written(struct bucket_write *x, int result);
 void s3_list_query(const struct bucket_job *j, struct buf *query);
 int s3_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
-/* What both kinds of listing share. */
+/* Listings of objects and of versions share these. */
 void s3_take_property(struct ufs_entry *e, bool *indirect, const char *name, const char *value);
 void s3_decode_keys(struct bucket_page *p);
 void s3_versions_query(const struct bucket_job *j, struct buf *query);

@@ -34,12 +34,12 @@ static void sign_for_amazon(struct bucket_job *j, const char *host, const char *
     bucket_headers_add(&j->headers, "authorization: %s", authorization);
 }
 
-/* Proxies rewrite these. */
+/* These headers stay unsigned, because proxies rewrite them. */
 static void add_unsigned_headers(struct bucket_job *j)
 {
     const struct s3 *s = s3_of(j);
     if (!*bucket_request_key(j) || (j->call && (j->call->last_tag || j->call->kind.verb == UFS_GET)))
-        return; /* it is not about an object's content */
+        return; /* the request is not about an object's content */
     if (s->service->unsigned_header)
         bucket_headers_add(&j->headers, "%s", s->service->unsigned_header);
     if (j->accepts_gzip || s->bucket.unpacks)

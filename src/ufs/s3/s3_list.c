@@ -4,7 +4,7 @@
 
 #include "ufs/s3/s3.h"
 
-/* Parameters in ascending order of name, as signing wants them. */
+/* Signing needs the parameters in ascending order of name. */
 void s3_list_query(const struct bucket_job *j, struct buf *query)
 {
     if (j->op->as_of_ns)
@@ -26,8 +26,8 @@ struct reader {
     struct ufs_entry entry;
     struct buf key;
     bool url_encoded, indirect;
-    bool truncated, whole;      /* more keys follow this page, or it says that none do */
-    bool has_marker, has_count; /* elements of the first, and of the second version only */
+    bool truncated, whole;      /* IsTruncated is true; it is false */
+    bool has_marker, has_count; /* the page has an element that only version 1 has; only version 2 */
 };
 
 static void take_property(struct reader *rd, const char *name, const char *value)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the listings of objects and of versions share. */
+/* Parsing that the listings of objects and of versions share. */
 #include <stdio.h>
 
 #include "ufs/s3/s3.h"

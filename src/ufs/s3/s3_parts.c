@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and builds the XML documents of multipart uploads (s3_parts.h). */
 #include "ufs/s3/s3_parts.h"
 
 #include <stdio.h>

@@ -13,7 +13,7 @@ struct s3_marker {
 };
 
 /* Give a page of ListParts or ListMultipartUploads to the callback of op's write. Returns 1 when another page follows.
- * Errors: -CV_BAD_MESSAGE the pages do not get on; those of the callback. */
+ * Errors: -CV_BAD_MESSAGE the pages make no progress; those of the callback. */
 int s3_parts_take_page(struct ufs_op *op, struct text page, struct s3_marker *marker);
 
 /* The body of CompleteMultipartUpload. Errors: -ENOMEM. */

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where a vendor's pages leave doubt, nothing relies on the feature. The forbid-overwrite headers are only a second guard, after a look at the key.
+ * The table of S3-compatible services, and the sources of its facts.
+ *
+ * Where a vendor's pages leave doubt, nothing relies on the feature. The forbid-overwrite headers are only a second
+ * guard, after a check of the key.
  *
  * OSS     "Compatibility with Amazon S3", "Accessing OSS with the AWS SDK", "UploadPartCopy": the endpoint, virtual hosts only, the supported
  *         calls, whole copies up to 1 GB. Assumed: ETags in capitals (we ignore their case); that S3 requests heed its header;
@@ -12,12 +15,12 @@
  * R2      "S3 API compatibility", "Conditional operations": the endpoint, the region, all conditions. Assumed: that it sends no
  *         100 Continue.
  *
- * Habits of any service:
+ * Quirks that any service may have:
  *
- *  - It unpacks objects that are stored with gzip: we ask again for the stored bytes. A response without the object's size is an error.
+ *  - It unpacks objects that are stored with gzip: we request the stored bytes again. A response without the object's size is an error.
  *  - It wants If-Match without quotes (Ceph): we send it so, after the first refusal of a condition that holds.
- *  - It answers 409 at the end of an upload in parts: we begin a new upload.
- *  - It declines a CRC, a copy or a listing of parts, or answers one without a result: we send the bytes, with an MD5.
+ *  - It returns 409 at the end of an upload in parts: we begin a new upload.
+ *  - It declines a CRC, a copy or a listing of parts, or responds to one without a result: we send the bytes, with an MD5.
  *  - It demands Content-MD5 (object lock): after the first refusal, we read parts above 16 MiB twice.
  *
  * Requests to a directory bucket (S3 Express One Zone) are signed with the user's own credentials, not with those of a
@@ -73,7 +76,7 @@ static const struct s3_service services[] = {
         .no_part_source_condition = true,
         .no_if_match = 1u << UFS_WRITE_DELETE,
         .copy_conditions = "cf-copy-destination-",
-        .unsigned_header = "expect:", /* none: it never says "100 Continue" */
+        .unsigned_header = "expect:", /* no Expect, since R2 never sends "100 Continue" */
     },
 };
 
@@ -93,7 +96,7 @@ static int preset_endpoint(struct ufs *u, const struct s3_service *s, char *mess
     return r < 0 ? r : ufs_param_preset(u, "endpoint", endpoint);
 }
 
-/* Its name is BASE--ZONE--x-s3, and only the endpoint of that zone serves it. */
+/* The name of a directory bucket is BASE--ZONE--x-s3, and only the endpoint of that zone serves it. */
 static int preset_directory_bucket(struct ufs *u, const char *bucket)
 {
     char endpoint[3 * LABEL_MAX];
@@ -121,7 +124,7 @@ int s3_service_preset(struct ufs *u, const char *bucket, const struct s3_service
         r = ufs_param_preset(u, s->presets[i].name, s->presets[i].value);
     if (r == 0 && s == services && bucket_is_directory_bucket(bucket))
         r = preset_directory_bucket(u, bucket);
-    /* The keys of a host's environment are Amazon's. */
+    /* The keys in a host's environment are for Amazon, so other services must not get them. */
     if (r == 0 && s != services && !*ufs_param(u, "access_key") && !*ufs_param(u, "secret_key"))
         r = ufs_param_preset(u, "credentials", "none");
     *ret = s;

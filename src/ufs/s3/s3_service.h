@@ -10,14 +10,14 @@ struct s3_service {
     const char *example;                               /* of that value */
     struct ufs_param presets[3];
     bool bucket_has_appid;
-    bool unpacks; /* objects that are stored with gzip, unless a request accepts it; and a HEAD need not show that */
-    bool canned_acls;   /* and no others; an object without one has its bucket's */
+    bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */
+    bool canned_acls;   /* only canned ACLs exist; an object without one has its bucket's */
     bool has_checksums; /* x-amz-checksum-* */
     bool no_part_copies;
     bool no_part_source_condition;
     unsigned no_if_match;        /* a bit for each enum ufs_write_kind that takes no If-Match and If-None-Match */
-    const char *no_overwrite;    /* its header in place of "If-None-Match: *" */
-    const char *copy_conditions; /* a copy's conditions have this before their names */
+    const char *no_overwrite;    /* the service's header in place of "If-None-Match: *" */
+    const char *copy_conditions; /* the prefix of a copy's condition headers */
     const char *unsigned_header; /* goes with requests for the content of an object */
 };
 

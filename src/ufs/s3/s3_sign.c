@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Signs requests with AWS Signature Version 4 (s3_sign.h). */
 #include "ufs/s3/s3_sign.h"
 
 #include <assert.h>

@@ -27,12 +27,12 @@ struct s3_to_sign {
 #define S3_AUTHORIZATION_MAX 8192
 #define S3_SIGNED_MAX        150 /* further headers */
 
-/* The values of the headers Authorization and x-amz-date. Signed are host, x-amz-content-sha256, x-amz-date, with a token
- * x-amz-security-token, and the given headers. */
+/* Computes the values of the headers Authorization and x-amz-date. The signature covers host, x-amz-content-sha256,
+ * x-amz-date, x-amz-security-token if there is a token, and the given headers. */
 void s3_sign(const struct s3_credentials *c, const struct s3_to_sign *q, char authorization[S3_AUTHORIZATION_MAX],
              char date[17]);
 
-/* Its steps, for who checks signatures. day: "20240131". */
+/* The steps of signing, for code that verifies signatures. day: "20240131". */
 void s3_signing_key(const struct s3_credentials *c, const char *day, uint8_t out[32]);
 void s3_hmac(const void *key, size_t key_n, const char *text, uint8_t out[32]);
 

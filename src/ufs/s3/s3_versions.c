@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ListObjectVersions: of each key, the version that was the newest at op->as_of_ns.
+ * ListObjectVersions: lists for each key the version that was the newest at op->as_of_ns.
  *
- * A key's versions come newest first, and may go on in the next page. There they are passed over, since their key is the last one of
- * the page before. So a deleted key is an entry, too, without a type.
+ * A key's versions come newest first, and may continue in the next page. There they are skipped, since their key is the
+ * last one of the previous page. That is why a deleted key is an entry too, without a type.
  */
 #include <stdio.h>
 

@@ -127,7 +127,7 @@ static void fill_trailer(struct ufs_body *body)
     memcpy(x->call.after.p + strlen(BEFORE_CRC), x->crc, n);
 }
 
-/* The part is one chunk of aws-chunked, and its CRC follows. So its bytes can leave while they are read. */
+/* The part is one chunk of aws-chunked, and its CRC follows. So its bytes can be sent while they are read. */
 static void add_trailer(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -138,7 +138,7 @@ static void add_trailer(struct bucket_write *x)
     ufs_print(&c->before, "%" PRIx64 "\r\n", x->body.size);
     ufs_print(&c->after, BEFORE_CRC "AAAAAA==\r\n\r\n");
     x->body.summed = fill_trailer;
-    fill_trailer(&x->body); /* the window may have all of it already */
+    fill_trailer(&x->body); /* the window may hold the whole part already */
 }
 
 /* A request may have only one x-amz-checksum-*. */
