@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Azure credentials: connection strings, account keys, SAS, and tokens of Microsoft Entra ID (azure.h). */
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/pem.h>
@@ -17,7 +18,7 @@
 
 struct principal {
     const char *authority, *tenant, *client;
-    const char *secret, *certificate_file, *token_file; /* the first that is given proves it */
+    const char *secret, *certificate_file, *token_file; /* the first one that is set authenticates */
 };
 
 static int assert_by_certificate(struct keys_fetch *f, const struct principal *p, const char *url, struct buf *ret)
@@ -84,7 +85,7 @@ static const char *parameter_or(const struct keys_fetch *f, const char *name, co
     return *ufs_param(f->u, name) ? ufs_param(f->u, name) : keys_environment(variable);
 }
 
-/* A host's own secret goes only where that host says. */
+/* A host's secret goes only to the authority in that host's environment, never to one from the parameters. */
 static int fetch_by_environment(struct keys_fetch *f, struct ufs_keys *ret)
 {
     const char *source = ufs_param(f->u, "credentials");
@@ -122,7 +123,7 @@ static int fetch_managed_identity(struct keys_fetch *f, struct ufs_keys *ret)
     ufs_print_field(&url, "resource", RESOURCE);
     ufs_print_field(&url, "client_id", parameter_or(f, "client_id", "AZURE_CLIENT_ID"));
     struct keys_request q = {"GET", ufs_string(&url), {"Metadata: true", (char *)header.p}, .direct = true};
-    q.busy_status = header.n ? 0 : 404; /* an instance's metadata service says so while it is being updated */
+    q.busy_status = header.n ? 0 : 404; /* the metadata service returns 404 while it is being updated */
     return keys_fetch_token(f, q, ret);
 }
 
@@ -191,7 +192,7 @@ static int take_key(struct ufs *u, struct azure *a, const char *key, char *messa
     return 0;
 }
 
-/* People paste the token, the token after a '?', or the whole URL. */
+/* Users paste the token, the token after a '?', or the whole URL. */
 static int take_sas(struct azure *a, const char *sas, char *message, size_t size)
 {
     sas = strchr(sas, '?') ? strchr(sas, '?') + 1 : sas;

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "ufs/azure/azure.h"
 
-/* Parameters in ascending order of name, as signing wants them. Only metadata tells a folder from an empty blob. */
+/* Signing needs the parameters in ascending order of name. Only metadata distinguishes a folder from an empty blob. */
 void azure_list_query(const struct bucket_job *j, struct buf *query)
 {
     ufs_print(query, "comp=list");
@@ -107,7 +107,7 @@ static int take_element(void *arg, const struct xml_end *e)
     return 0;
 }
 
-/* A folder with content is also a prefix. */
+/* A folder with content is listed twice, as a blob and as a prefix. This drops the duplicate. */
 static void drop_folders(struct bucket_page *p)
 {
     size_t n = 0;

@@ -11,7 +11,7 @@
 #define DEFAULT   "default:"
 #define USUAL_ACL "user::rwx,group::r-x,other::---" /* of a folder: 0777 with the umask 0027 */
 
-/* In the order in which we give them up. */
+/* After refusals, the rights are given up in this order. */
 static const char *const rights[] = {AZURE_OWNER, AZURE_GROUP, AZURE_ACL};
 
 void azure_rights_record(struct bucket_write *x)
@@ -21,7 +21,7 @@ void azure_rights_record(struct bucket_write *x)
         return;
     bucket_headers_add(&x->call.headers, AZURE_META AZURE_RIGHTS ": %s;%s;%s", bucket_headers_value(d, AZURE_OWNER),
                        bucket_headers_value(d, AZURE_GROUP), bucket_headers_value(d, AZURE_ACL));
-    if (!*bucket_headers_value(d, BUCKET_META "cv-write")) /* room was short, but the record needs its tag */
+    if (!*bucket_headers_value(d, BUCKET_META "cv-write")) /* the metadata was full, but the record needs its tag */
         bucket_headers_add(&x->call.headers, AZURE_META "cv_write: %016llx", (unsigned long long)x->w->tag);
 }
 
@@ -66,7 +66,8 @@ void azure_rights_request(struct bucket_write *x)
             bucket_headers_add(&c->headers, "%s", line);
 }
 
-/* Only a superuser gives a file away, and an owner names only his own groups. So after a refusal we ask for less, but always for the ACL. */
+/* Only a superuser can change the owner, and an owner can choose only among their own groups. So after a refusal we
+ * request less, but always the ACL. */
 int azure_rights_written(struct bucket_write *x, int result)
 {
     const struct bucket_job *j = x->job;

@@ -3,7 +3,7 @@
  * The requests of writes to Azure.
  *
  * An upload in parts is a set of uncommitted blocks whose ids begin with its own: "HEX:SCOPE", since each block must name the encryption
- * scope. Nothing begins it. The service drops such blocks at the blob's next write or delete, or after a week.
+ * scope. No request begins it. The service drops such blocks at the blob's next write or delete, or after a week.
  * Until then it refuses blocks whose ids have another length, and each tool has its own.
  * It lists only the ids and sizes of blocks. So an id also has the block's MD5, which serves as the part's ETag, and its number.
  *
@@ -69,7 +69,7 @@ static bool add_tags(struct bucket_write *x, const char *tags)
     return true;
 }
 
-/* false: a blob cannot hold it. */
+/* Returns false if a blob cannot hold the line. */
 static bool add_line(struct bucket_write *x, const char *line, bool only_metadata)
 {
     struct bucket_headers *h = &x->call.headers;
@@ -96,7 +96,7 @@ static void add_description(struct bucket_write *x, bool only_metadata)
     for (const char *line = NULL; (line = bucket_headers_next(&x->description, line));)
         if (!add_line(x, line, only_metadata))
             ufs_change_drop(x->job->op->change, line);
-    if (!only_metadata) /* the service computes none for a list of blocks */
+    if (!only_metadata) /* the service computes no MD5 for a list of blocks */
         bucket_headers_set(&x->call.headers, "x-ms-blob-content-md5", bucket_headers_value(&x->inherited, BUCKET_MD5));
 }
 
@@ -107,14 +107,14 @@ static bool is_upload_id(const char *id)
     return strspn(id, "0123456789abcdef") == ID_DIGITS && id[ID_DIGITS] == ':' && ufs_is_word(id);
 }
 
-/* 64 letters and digits are Base64 as they stand. */
+/* 64 letters and digits are valid Base64, so the id needs no encoding. */
 static void block_id(const struct ufs_write *w, const char *etag, uint32_t number, char out[BLOCK_ID_BYTES])
 {
     snprintf(out, BLOCK_ID_BYTES, "%.*s%.*s%0*u", ID_DIGITS, w->upload_id.p, UFS_MD5_DIGITS, etag, NUMBER_DIGITS,
              number);
 }
 
-/* That of a copied block is zero. */
+/* The ETag of a block is its MD5, or zeros for a copied block. */
 static void block_etag(const struct bucket_write *x, char out[UFS_MD5_DIGITS + 1])
 {
     static const uint8_t unknown[UFS_MD5_BYTES];
@@ -148,16 +148,17 @@ static void request_block_list(struct bucket_write *x)
     }
     ufs_print(&x->call.before, "</BlockList>");
     bucket_headers_add(&x->call.headers, "content-type: application/xml");
-    bucket_headers_set(&x->description, BUCKET_KMS_KEY, x->w->upload_id.p + ID_DIGITS + 1); /* that of its blocks */
+    /* The scope of its blocks. */
+    bucket_headers_set(&x->description, BUCKET_KMS_KEY, x->w->upload_id.p + ID_DIGITS + 1);
     add_description(x, false);
     azure_rights_record(x);
 }
 
 struct blocks {
     const struct ufs_write *w;
-    struct ufs_part *read;                    /* the block that is being read; NULL: it is not ours */
+    struct ufs_part *read;                    /* the block that is being parsed; NULL: it belongs to another upload */
     struct ufs_part parts[UFS_PARTS_MAX + 1]; /* by number */
-    bool repeated[UFS_PARTS_MAX + 1];         /* it was sent with different bytes, and nothing tells which came last */
+    bool repeated[UFS_PARTS_MAX + 1];         /* the block was sent with different bytes, in an unknown order */
 };
 
 static int take_block(void *arg, const struct xml_end *e)
@@ -178,7 +179,7 @@ static int take_block(void *arg, const struct xml_end *e)
     return ours && strcmp(e->path, "CommittedBlocks/Block/Name") == 0 ? -CV_UPLOAD_GONE : 0;
 }
 
-static int give_blocks(struct bucket_write *x)
+static int emit_blocks(struct bucket_write *x)
 {
     struct blocks *b cleanup(freep) = calloc(1, sizeof(*b));
     if (!b)
@@ -223,7 +224,7 @@ static int refuse_foreign_block(void *arg, const struct xml_end *e)
 
 struct leftovers {
     const char *upload_id;
-    bool is_ours; /* the block that is being read */
+    bool is_ours; /* the block that is being parsed belongs to this upload */
     uint64_t bytes;
 };
 
@@ -354,7 +355,7 @@ static void request_blob(struct bucket_write *x)
         bucket_headers_add(&c->headers, "x-ms-copy-source-blob-properties: false");
 }
 
-/* The blob gets its rights, and then its metadata without their record. */
+/* Sets the blob's rights, and then rewrites its metadata without their record. */
 static void request_finish(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -382,7 +383,7 @@ static void add_guards(struct bucket_write *x)
         bucket_headers_add(h, "content-md5: %s", x->md5);
 }
 
-/* The service would write to another name. */
+/* Returns whether the service would normalize the key, and so write to another name. */
 static bool is_rewritten(const struct bucket_job *j)
 {
     return strchr(j->key, '\\') || strstr(j->key, "./") || j->key[j->key_n - 1] == '.';
@@ -477,7 +478,7 @@ int azure_written(struct bucket_write *x, int result)
         return BUCKET_SEND;
     }
     if (x->w->kind == UFS_WRITE_LIST_PARTS)
-        return result == 0 ? give_blocks(x) : result == -ENOENT ? BUCKET_DONE : result;
+        return result == 0 ? emit_blocks(x) : result == -ENOENT ? BUCKET_DONE : result;
     if (result == 0 && (x->w->kind == UFS_WRITE_PART || x->w->kind == UFS_WRITE_PART_COPY))
         block_etag(x, j->op->entry.identity.etag);
     return result < 0 ? result : after_success(x);

@@ -19,7 +19,7 @@ static int add_xattr(void *list, const char *name, struct text value)
     return 0;
 }
 
-/* A file that we may not read shows none. */
+/* A file that we may not read shows no xattrs. */
 static void read_xattrs(int dir_fd, const char *name, struct buf *list)
 {
     int fd cleanup(closep) = file_beneath(dir_fd, name, O_RDONLY | O_NONBLOCK | O_NOFOLLOW, 0);
@@ -105,7 +105,7 @@ static void get_next(struct file_job *j);
 
 static int get_open(struct file_job *j)
 {
-    j->fd = file_beneath(j->root, j->key, O_RDONLY | O_NONBLOCK, 0); /* of a pipe: do not wait for its writer */
+    j->fd = file_beneath(j->root, j->key, O_RDONLY | O_NONBLOCK, 0); /* a pipe must not block until it has a writer */
     if (j->fd < 0)
         return j->fd;
     if (fstat(j->fd, &j->st) < 0)
@@ -119,7 +119,8 @@ static int get_check_work(void *arg)
     return fstat(j->fd, &j->st) < 0 ? -errno : 0;
 }
 
-/* Whatever is read is one state of the file: what it was at open (want), and at the end still is. */
+/* Returns whether the file is still as it was at open (j->want). A get checks that again at its end, so it returns one
+ * state of the file. */
 static bool same_file(struct file_job *j)
 {
     struct ufs_identity now;
@@ -141,12 +142,13 @@ static int get_read_work(void *arg)
     return n < 0 ? -errno : (int)n;
 }
 
-/* Returns the bytes of a request that one read has served whole and checked: a small file costs one trip to a file thread. */
+/* Opens the file. A small request is also read and checked here, so it costs one trip to a file thread. Returns its
+ * bytes then, else 0. */
 static int get_open_work(void *arg)
 {
     struct file_job *j = arg;
     int r = get_open(j);
-    if (j->has_want && (r == -EISDIR || r == -ENOTDIR)) /* it has moved, and something else has its place */
+    if (j->has_want && (r == -EISDIR || r == -ENOTDIR)) /* the file has moved, and something else has its name */
         return -CV_STALE_IDENTITY;
     if (r < 0 || (j->has_want && !same_file(j)))
         return r < 0 ? r : -CV_STALE_IDENTITY;
@@ -157,7 +159,7 @@ static int get_open_work(void *arg)
     return r < 0 ? r : same_file(j) ? (int)j->left : -CV_STALE_IDENTITY;
 }
 
-static int get_give(struct file_job *j, uint64_t n)
+static int get_deliver(struct file_job *j, uint64_t n)
 {
     struct ufs_op *op = j->op;
     op->ufs->counters.bytes_in += n;
@@ -183,9 +185,9 @@ static void get_read_done(struct io_op *io, int result)
     struct file_job *j = container_of(io, struct file_job, io);
     int r = j->cancelled ? -ECANCELED : result;
     if (r > 0)
-        r = get_give(j, (uint64_t)r);
+        r = get_deliver(j, (uint64_t)r);
     else if (r == 0)
-        j->left = 0; /* the end of the file; the check tells if it was cut */
+        j->left = 0; /* end of file; the final check detects a truncation */
     if (r < 0)
         file_job_end(j, "read", r);
     else
@@ -220,7 +222,7 @@ static void get_opened(struct io_op *io, int result)
     }
     file_entry_of(&j->st, &j->op->entry);
     if (result > 0)
-        file_job_end(j, "read", get_give(j, (uint64_t)result));
+        file_job_end(j, "read", get_deliver(j, (uint64_t)result));
     else
         get_next(j);
 }
@@ -253,7 +255,8 @@ static int add_name(struct file_job *j, int dir_fd, const char *name)
     if (S_ISLNK(st.st_mode)) {
         snprintf(key, sizeof(key), "%s%s", j->key, name);
         int r = file_read_target(j->root, key, dir_fd, name, &target);
-        if (r < 0 && r != -ENOENT && r != -EINVAL) /* gone, or another thing meanwhile: as one that leads out */
+        /* Deleted or replaced meanwhile: treat it as a link that leads out. */
+        if (r < 0 && r != -ENOENT && r != -EINVAL)
             return r;
     }
     file_entry_of(&st, &e);
@@ -294,7 +297,7 @@ static void file_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *
     file_job_work(j, level_work, check_done);
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------------- */
+/* ---- opening and closing ---- */
 
 static char *const *allowed;
 static uint32_t allowed_count;
@@ -310,7 +313,7 @@ bool ufs_files_are_confined(void)
     return allowed_count;
 }
 
-/* By what was opened, so that no link leads out. */
+/* Checks the opened descriptor instead of the path, so that no symlink can lead out. */
 static bool is_allowed(int dir_fd)
 {
     char link[32], opened[PATH_MAX], top[PATH_MAX];

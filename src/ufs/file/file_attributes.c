@@ -20,7 +20,7 @@ void file_times_of(const struct ufs_attributes *a, struct timespec ret[2])
         ret[1] = (struct timespec){ns / second - (ns % second < 0), rest};
 }
 
-/* Only "user.": the others would grant rights on the store's host. */
+/* Sets only "user." attributes, because the others would grant rights on the store's host. */
 static void set_xattrs(struct file_write *x, bool has_previous)
 {
     const struct ufs_attributes *a = &x->w->attributes;
@@ -34,8 +34,8 @@ static void set_xattrs(struct file_write *x, bool has_previous)
     }
 }
 
-/* No file becomes set-user-ID on the store's host: of these bits it keeps only those in `had`. Unless we are root, we keep our own
- * access. Only root can give a file away, so a refused owner is no error. */
+/* No file may become set-ID on the store's host, so a file keeps only those of these bits that are in `had`. Unless we
+ * are root, we keep our own access. Only root can change the owner, so a refused owner is no error. */
 static int set_mode_and_owners(int fd, const struct ufs_attributes *a, unsigned unchanged, mode_t had)
 {
     bool directory = S_ISDIR(a->mode), ours = geteuid() != 0;
@@ -69,7 +69,7 @@ static int inherit_acl(void *arg, const char *name, struct text value)
     return fsetxattr(x->fd, name, value.p, value.n, 0) < 0 && acl ? -errno : 0;
 }
 
-/* Returns a descriptor; -ENOENT: there is none of the new file's type. */
+/* Opens the previous file, and returns its descriptor. Errors: -ENOENT none of the new file's type exists. */
 static int open_previous(struct file_write *x)
 {
     struct stat st;
@@ -101,7 +101,7 @@ int file_finish(struct file_write *x)
     if (x->w->kind != UFS_WRITE_MKDIR)
         file_set_tag(x->fd, x->w->tag);
     if (r == 0 && previous >= 0) {
-        fremovexattr(x->fd, ACCESS_ACL); /* what its directory has handed down */
+        fremovexattr(x->fd, ACCESS_ACL); /* the file has inherited these from its directory */
         fremovexattr(x->fd, DEFAULT_ACL);
         r = file_each_xattr(previous, inherit_acl, x);
     }

@@ -8,13 +8,13 @@
 
 #include "ufs/file/file_job.h"
 
-#define LINKS_MAX 40 /* as the kernel has it */
+#define LINKS_MAX 40 /* as in the kernel */
 
 /* The directories on the way stay open, so ".." leads back even if one is moved meanwhile. */
 struct walk {
     int fds[PATH_MAX / 2]; /* the first is the caller's */
     unsigned depth, links;
-    char text[2 * PATH_MAX], *rest; /* what is left of the path lies at the end, so a link's target fits before it */
+    char text[2 * PATH_MAX], *rest; /* the rest of the path lies at the end, so a link's target fits before it */
 };
 
 static void walk_fini(struct walk *w)
@@ -73,7 +73,7 @@ int file_walk_beneath(int dir_fd, const char *path, int flags, mode_t mode)
     return r;
 }
 
-/* A filter may give any error. A kernel that has the call refuses this size with E2BIG. */
+/* A seccomp filter may return any error. A kernel that has the call refuses this size with E2BIG. */
 static bool has_openat2(void)
 {
     return syscall(SYS_openat2, -1, "", &(struct open_how[2]){[1] = {~0ull, ~0ull, ~0ull}},

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers of the file:// driver: jobs on file threads, identities, symlinks and tags (file_job.h). */
 #include "ufs/file/file_job.h"
 
 #include <inttypes.h>
@@ -86,7 +87,8 @@ void file_entry_of(const struct stat *st, struct ufs_entry *ret)
                 : S_ISLNK(st->st_mode) ? UFS_SYMLINK
                 : is_known(st)         ? UFS_FILE
                                        : UFS_OTHER,
-        .mode = st->st_mode & (st->st_mode & ALLPERMS ? ALLPERMS : S_IFMT), /* 0 would mean that the store has none */
+        .mode =
+            st->st_mode & (st->st_mode & ALLPERMS ? ALLPERMS : S_IFMT), /* 0 would mean that the store has no modes */
         .uid = st->st_uid,
         .gid = st->st_gid,
     };
@@ -97,7 +99,8 @@ void file_entry_of(const struct stat *st, struct ufs_entry *ret)
         ret->mtime_ns = STORE_TIME_1970;
 }
 
-/* What the symlink at/name says; key: its path below root. One that leads out of the store says nothing: it would lead elsewhere here. */
+/* Reads the target of the symlink at/name, whose path below root is `key`. A link that leads out of the store gets an
+ * empty target, because it would lead elsewhere in our namespace. */
 int file_read_target(int root, const char *key, int at, const char *name, char **ret)
 {
     char text[PATH_MAX];

@@ -6,7 +6,7 @@
  *
  *      file.c         the store, stat, get and directories
  *      file_write.c   writes; its header lists the files below it
- *      file_job.c     what they share
+ *      file_job.c     their common code
  */
 #pragma once
 
@@ -40,7 +40,7 @@ struct file_job {
     struct stat st;
     uint64_t tag;
     char *target;      /* stat: of a symlink */
-    struct buf xattrs; /* stat: of the others */
+    struct buf xattrs; /* stat: of a file or directory */
     struct ufs_level *level;
 };
 
@@ -58,14 +58,14 @@ void file_request_end(const struct ufs *u, struct ufs_metered *request, int resu
 int file_open_root(struct ufs_op *op, const char *path);
 /* Returns a descriptor, or -errno. */
 int file_beneath(int dir_fd, const char *path, uint64_t flags, uint64_t mode);
-/* The same name by name, for kernels before 5.6. */
+/* The same, component by component, for kernels before 5.6. */
 int file_walk_beneath(int dir_fd, const char *path, int flags, mode_t mode);
 void file_identity_of(const struct stat *st, struct ufs_identity *ret);
 void file_version_of(const struct stat *st, char ret[UFS_VERSION_SIZE]); /* attachment/change_stamp.h */
 void file_entry_of(const struct stat *st, struct ufs_entry *ret);
 int file_read_target(int root, const char *key, int at, const char *name, char **ret);
 
-/* A write's tag is an extended attribute, where the file system has them. It counts until the file's mtime changes. */
+/* A write's tag is an extended attribute, where the file system has them. It is valid until the file's mtime changes. */
 void file_set_tag(int fd, uint64_t tag);
 uint64_t file_tag(int dir_fd, const char *path, const struct stat *st);
 

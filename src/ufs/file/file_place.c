@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Brings a file into its place: parents, the condition, the rename. */
+/* Moves a new file to its key: creates the parents, checks the condition, and renames. */
 #include <inttypes.h>
 #include <limits.h>
 #include <fcntl.h>
@@ -9,7 +9,7 @@
 #include "base/random.h"
 #include "ufs/file/file_write.h"
 
-#define COPY_BYTES (64ull << 20) /* between two looks at the cancellation */
+#define COPY_BYTES (64ull << 20) /* between two checks for cancellation */
 
 static int open_directory(int root, char *path, size_t n)
 {
@@ -78,7 +78,7 @@ void file_name_aside(struct file_write *x)
     snprintf(x->aside, sizeof(x->aside), UFS_HIDDEN "%016" PRIx64 ".new", random_u64());
 }
 
-/* A file without a name leaves nothing behind when we are killed. NFS has no such files. */
+/* An O_TMPFILE leaves nothing behind if the process is killed. NFS does not support it. */
 int file_open_aside(struct file_write *x)
 {
     mode_t mode = x->w->attributes.mode ? 0600 : 0666;
@@ -135,7 +135,7 @@ static bool is_linked(const struct file_write *x)
            st.st_ino == x->st.st_ino;
 }
 
-/* NFS knows no flags of a rename, but its links are exclusive. */
+/* NFS has no RENAME_NOREPLACE, but link() fails if the name exists. */
 static int move_by_link(struct file_write *x, int dir, const char *name)
 {
     int r = linkat(dir, name, x->parent, x->name, 0) < 0 ? -errno : 0;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The steps of each kind of write to a file:// store (file_write.h). */
 #include "ufs/file/file_write.h"
 
 #include <fcntl.h>
@@ -52,7 +53,7 @@ static bool has_identity(const struct stat *st, const struct ufs_identity *ident
     return ufs_expected(identity, &now);
 }
 
-/* A whole copy inherits what the attributes do not say. */
+/* A whole copy takes from its source the attributes that the write does not set. */
 static void inherit(struct ufs_write *w, const struct ufs_entry *from)
 {
     struct ufs_attributes *a = &w->attributes;
@@ -202,8 +203,8 @@ static void close_all(struct file_write *x)
     x->root = close_fd(x->root);
 }
 
-/* All that can be done with the body's window. Returns 0 when it needs the next one. */
-static int work(void *arg)
+/* Does all the work that the body's current window allows. Returns 0 if it needs the next window. */
+static int run_steps(void *arg)
 {
     struct file_write *x = arg;
     const struct row *row = &rows[x->w->kind];
@@ -223,7 +224,7 @@ static int work(void *arg)
 
 /* ---- on the loop ---- */
 
-static int give_found(struct file_write *x, int r)
+static int deliver_found(struct file_write *x, int r)
 {
     const struct ufs_write *w = x->w;
     const struct ufs_part *parts = (void *)x->found.p;
@@ -240,13 +241,13 @@ static int give_found(struct file_write *x, int r)
     return min(r, 0);
 }
 
-static void end(struct file_write *x, int result)
+static void end_write(struct file_write *x, int result)
 {
     struct ufs_op *op = x->op;
     op->ufs->counters.bytes_out += x->request.uploaded;
     x->request.key = x->w->key.p;
     file_request_end(op->ufs, &x->request, result);
-    result = give_found(x, result);
+    result = deliver_found(x, result);
     if (result == 0) {
         file_entry_of(&x->st, &op->entry);
         if (x->foreign_write)
@@ -274,13 +275,13 @@ static void on_worked(struct io_op *io, int result)
     if (result == 0)
         ufs_body_load(&x->body, x->body.at + x->body.n, on_loaded, x);
     else
-        end(x, min(result, 0));
+        end_write(x, min(result, 0));
 }
 
 static void on_loaded(void *arg, int result)
 {
     struct file_write *x = arg;
-    io_work(x->op->ufs->loop, &x->io, work, x, on_worked);
+    io_work(x->op->ufs->loop, &x->io, run_steps, x, on_worked);
 }
 
 static void cancel(struct ufs_op *op)

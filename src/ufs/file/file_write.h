@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes to a directory. A new file is written aside, synced, and renamed into its place. Our check of a condition and the
- * rename are two steps, except where the key must hold nothing.
+ * Writes to a directory. A new file is written to a temporary file, synced, and renamed into its place. Our check of a
+ * condition and the rename are two steps, except where the key must hold nothing.
  *
  *      file_write.c   the steps of each kind of write
  *      file_parts.c   uploads in parts
@@ -30,7 +30,7 @@ struct file_write {
     uint64_t position;           /* of the body in fd */
     char *path;                  /* the key without a final '/' */
     const char *name;            /* its last name */
-    char aside[FILE_NAME_BYTES]; /* in parent, deleted at the end; "": none */
+    char aside[FILE_NAME_BYTES]; /* a temporary name in parent, deleted at the end; "": none */
     bool foreign_write;          /* ATTRIBUTES: the file has other content than expected */
     struct stat st;              /* of the result */
     struct buf found;            /* for the caller: an upload's id, struct ufs_part, or struct file_upload */
@@ -48,29 +48,30 @@ int file_parts_list(struct file_write *x);
 int file_parts_complete(struct file_write *x);
 int file_parts_abort(struct file_write *x);
 int file_parts_list_uploads(struct file_write *x);
-/* Empty a directory that holds only what killed writers have left. Errors: -ENOTEMPTY. */
+/* Empties a directory that holds only the leftovers of killed writers. Errors: -ENOTEMPTY. */
 int file_sweep(int dir);
 
-/* The directory that a path's last name is in, as a descriptor, and that name. */
+/* Returns a descriptor of the path's parent directory, and sets *ret_name to the last component. */
 int file_open_parent(int root, char *path, bool make, const char **ret_name);
 /* Open x->parent and check the condition. FILE_DONE: an earlier run of this write has succeeded. */
 int file_check_key(struct file_write *x);
 void file_name_aside(struct file_write *x);
-/* x->fd becomes a new file that nobody sees. */
+/* Opens x->fd as a new, hidden file. */
 int file_open_aside(struct file_write *x);
 /* Copy a range to the same place in x->fd. */
 int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n);
 /* Rename dir/name to the key, if the condition still holds. */
 int file_move_in(struct file_write *x, int dir, const char *name);
-/* file_finish() and that, for the file of file_open_aside(). */
+/* Runs file_finish() and file_move_in() for the file of file_open_aside(). */
 int file_publish(struct file_write *x);
 int file_write_all(int fd, const void *p, size_t n, uint64_t offset);
 
 void file_times_of(const struct ufs_attributes *a, struct timespec ret[2]);
 /* Give the new file x->fd its attributes and what it inherits, and sync it. */
 int file_finish(struct file_write *x);
-/* Set only the attributes of x->fd that have changed, and sync it. */
-int file_reset_directory(struct file_write *x); /* for ufs_write.replaces */
+/* For ufs_write.replaces: removes the "user." attributes of x->fd, and resets its ACLs to those of a new directory. */
+int file_reset_directory(struct file_write *x);
+/* Sets only the attributes of x->fd that have changed, and syncs it. */
 int file_set_changed(struct file_write *x);
 /* UFS_WRITE_ATTRIBUTES, with x->parent open. */
 int file_set_attributes(struct file_write *x);

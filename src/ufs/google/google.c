@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens a bucket of Google Cloud Storage, builds its requests and interprets their responses (google.h). */
 #include "ufs/google/google.h"
 
 #include <stdio.h>
@@ -25,7 +26,8 @@ static void list_query(const struct bucket_job *j, struct buf *query)
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));
 }
 
-/* "Quotas & limits": one write a second to each name. Only the message tells it from the limits of a bucket. */
+/* Google allows one write a second to each name ("Quotas & limits"). Only the message distinguishes that from a
+ * bucket's limits. */
 static bool limits_one_name(struct text refusal)
 {
     return xml_has(refusal, "object mutation") || xml_has(refusal, "change requests to the object");
@@ -52,7 +54,7 @@ static int build(struct bucket_job *j)
     } else if (j->kind == BUCKET_GET) {
         ufs_print_field(&query, "alt", "media");
         ufs_print_field(&query, "ifGenerationMatch", google_generation(j->if_match));
-        bucket_headers_add(&j->headers, "accept-encoding: gzip"); /* as it is stored */
+        bucket_headers_add(&j->headers, "accept-encoding: gzip"); /* so that the service does not unpack the object */
     } else if (j->kind == BUCKET_VERSIONING) {
         ufs_print_field(&query, "fields", "versioning");
     } else {
@@ -68,7 +70,7 @@ static int build(struct bucket_job *j)
     return 0;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static const struct bucket_code codes[] = {
     {"authError", 0, BUCKET_BAD_KEYS, "check the credentials"},
@@ -87,7 +89,7 @@ static const struct bucket_code codes[] = {
     {0},
 };
 
-/* For these, only the message tells the cause. */
+/* For these errors, only the message shows the cause. */
 static const struct {
     int status;
     const char *words, *code;
@@ -115,7 +117,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
         snprintf(j->generation, sizeof(j->generation), TEXT_FMT, TEXT_ARG(value));
 }
 
-/* A download is refused in plain text. */
+/* Errors are JSON, except that a download is refused in plain text. */
 static void read_error(struct bucket_job *j)
 {
     const struct text text = ufs_text(&j->http.text);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The dialect of Google Cloud Storage's JSON API. An object's generation stands in the place of its ETag.
+ * The dialect of Google Cloud Storage's JSON API. An object's generation replaces its ETag.
  *
- *      google.c          opens a bucket; builds requests; what answers and errors mean
+ *      google.c          opens a bucket; builds requests; responses and errors
  *      google_write.c    the requests of writes
  *      google_object.c   an object's resource, to and from its description; listings
  *      google_keys.c     credential files and tokens
@@ -21,14 +21,14 @@ int google_written(struct bucket_write *x, int result);
 
 /* Append "/b/BUCKET/o/KEY". */
 void google_print_object(struct buf *path, const char *bucket, const char *key);
-/* A generation for a condition. No object has the one that stands for an ETag of another form. */
+/* Returns the generation for a condition. An ETag of another form gives a generation that no object has. */
 const char *google_generation(const char *etag);
 
 struct ufs_entry google_entry(const json_t *object);
 void google_describe(const json_t *object, struct bucket_headers *ret);
-/* The resource of a new object. c learns what it cannot hold. */
+/* Builds the JSON resource of a new object. c records the lines that the resource cannot hold. */
 json_t *google_resource(const struct bucket_headers *description, struct ufs_change *c);
-/* NULL: it is no listing. */
+/* Returns NULL if the document is no listing. */
 json_t *google_parse_listing(struct text document);
 int google_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
 

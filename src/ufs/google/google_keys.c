@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches Google's access tokens, with credential files or from the metadata service (google_keys.h). */
 #include "ufs/google/google_keys.h"
 
 #include <errno.h>
@@ -99,8 +100,8 @@ static const struct type {
     {0},
 };
 
-/* Those that sign in, before they act as another account. */
-static const json_t *first_of(const json_t *c)
+/* Returns the credentials that sign in, before any impersonation. */
+static const json_t *source_credentials_of(const json_t *c)
 {
     return strcmp(keys_member(c, "type"), "impersonated_service_account") == 0
                ? json_object_get(c, "source_credentials")
@@ -110,7 +111,7 @@ static const json_t *first_of(const json_t *c)
 static const struct type *type_of(const json_t *c)
 {
     const struct type *t = types;
-    while (t->name && strcmp(t->name, keys_member(first_of(c), "type")) != 0)
+    while (t->name && strcmp(t->name, keys_member(source_credentials_of(c), "type")) != 0)
         t++;
     return t;
 }
@@ -128,7 +129,7 @@ int google_check_credentials(const json_t *credentials, char *why, size_t size)
             why, size,
             "expected the type service_account, authorized_user, external_account or impersonated_service_account");
     for (size_t i = 0; i < array_size(t->needs) && t->needs[i]; i++)
-        if (!*keys_member(first_of(credentials), t->needs[i]))
+        if (!*keys_member(source_credentials_of(credentials), t->needs[i]))
             return ufs_refuse(why, size, "this %s has no %s", t->name, t->needs[i]);
     return 0;
 }
@@ -177,7 +178,7 @@ static int fetch_by_file(struct keys_fetch *f, struct ufs_keys *ret)
         (r = keys_of_whom(google_check_credentials(c, f->why, sizeof(f->why)), file, f->why, sizeof(f->why))) < 0)
         return r;
     const char *other = keys_member(c, "service_account_impersonation_url");
-    r = type_of(c)->fetch(f, first_of(c), *other ? IAM_SCOPE : STORAGE_SCOPE, ret);
+    r = type_of(c)->fetch(f, source_credentials_of(c), *other ? IAM_SCOPE : STORAGE_SCOPE, ret);
     return r == 0 && *other ? impersonate(f, c, other, ret) : r;
 }
 
@@ -192,7 +193,7 @@ static int fetch_of_instance(struct keys_fetch *f, struct ufs_keys *ret)
                        ret);
 }
 
-/* Whoever attaches a bucket must not make the daemons read a file of his choice and send it away. */
+/* A user who attaches a bucket must not be able to make the daemons read an arbitrary file and send it away. */
 static int check_given(const char *given, char *message, size_t size)
 {
     json_t *c cleanup(json_decrefp) = NULL;

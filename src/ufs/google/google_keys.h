@@ -7,7 +7,7 @@
 /* The file of this user's application default credentials. Returns whether GOOGLE_APPLICATION_CREDENTIALS names it. */
 bool google_default_file(char *out, size_t size);
 
-/* Do these credentials work on any host? Others name files or services of the host that has them. */
+/* Returns whether these credentials work on any host. Others name files or services of the host that has them. */
 bool google_is_portable(const json_t *credentials);
 
 /* Errors: -EINVAL, with the reason in why. */

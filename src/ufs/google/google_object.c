@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between Google's JSON resource of an object and its description, and parses listings (google.h). */
 #include <stdio.h>
 
 #include "base/error.h"
@@ -110,7 +111,7 @@ static int read_versioning(struct text document)
     return json_is_true(json_object_get(json_object_get(bucket, "versioning"), "enabled")) ? 0 : -EOPNOTSUPP;
 }
 
-/* Each generation tells from when and until when it was the live one. */
+/* Each generation records from when until when it was the live one. */
 static bool was_live(const json_t *object, struct ufs_op *op)
 {
     const uint64_t created_ns = ufs_time_ns(keys_member(object, "timeCreated"));
@@ -169,7 +170,7 @@ static bool set_role(json_t *object, const char *role, const char *entities)
     return ok;
 }
 
-/* false: an object cannot hold it. Encryption and a canned ACL go into the query. */
+/* Returns false if an object cannot hold the line. Encryption and a canned ACL go into the query instead. */
 static bool set_line(json_t *object, const char *line)
 {
     json_t *metadata = json_object_get(object, "metadata");

@@ -24,7 +24,7 @@
 #define NUMBER_DIGITS 5
 #define COMPOSE_MAX   32u
 
-/* Lower steps count the Composes or pages that are done. */
+/* The values of x->step. Lower values count the Composes or pages that are done. */
 enum { MUST_REWRITE = 1 << 19, FIND_LEFTOVERS = 1 << 20, DELETE_LEFTOVER };
 
 struct protection {
@@ -62,7 +62,7 @@ static const char *generation_of(const struct ufs_part *part)
     return *digits && google_generation(digits) == digits ? digits : NULL;
 }
 
-/* Of the parts that one joined object holds. */
+/* Hashes the versions of the parts that one joined object holds. */
 static uint64_t hash_of_parts(const struct ufs_write *w, unsigned level, uint64_t number)
 {
     uint64_t span = 1, hash = 0;
@@ -75,7 +75,8 @@ static uint64_t hash_of_parts(const struct ufs_write *w, unsigned level, uint64_
     return hash;
 }
 
-/* Level 0 has the parts. Above it, a name also tells which parts were joined: an earlier attempt may have had others. */
+/* Level 0 has the parts. Above it, a name also identifies the joined parts, because an earlier attempt may have had
+ * others. */
 static void print_part(const struct bucket_write *x, unsigned level, uint32_t number, struct buf *out)
 {
     print_parts_prefix(x, out);
@@ -86,7 +87,7 @@ static void print_part(const struct bucket_write *x, unsigned level, uint32_t nu
 
 /* ---- requests ---- */
 
-/* Takes json. */
+/* Takes ownership of json. */
 static void print_json(struct buf *out, json_t *json)
 {
     char *text cleanup(freep) = json_dumps(json, JSON_COMPACT);
@@ -164,7 +165,7 @@ static int insert_part(struct bucket_write *x, uint32_t number)
     return insert(x, ufs_string(&name), object);
 }
 
-static int begin(struct bucket_write *x)
+static int begin_upload(struct bucket_write *x)
 {
     const struct bucket_headers *d = &x->description;
     const bool has_acl = *bucket_headers_value(d, BUCKET_GRANT "full-control") ||
@@ -193,7 +194,8 @@ static bool patches(const struct bucket_write *x)
     return bucket_write_sets_only_metadata(x) && x->step != MUST_REWRITE;
 }
 
-/* A rewrite would make a new generation, and the old one is billed on: by soft delete, and in the cold classes. */
+/* Changes only the metadata. A rewrite would make a new generation, and Google keeps billing the old one under soft
+ * delete and in the cold classes. */
 static void patch(struct bucket_write *x)
 {
     json_t *old cleanup(json_decrefp) = google_resource(&x->inherited, &(struct ufs_change){0});
@@ -281,7 +283,8 @@ static void list_parts(struct bucket_write *x)
     ufs_print_field(&x->call.query, "pageToken", ufs_string(&x->token));
 }
 
-/* Each name in x->names follows a zero. They go from the last to the first, so the upload is listed until all its parts are gone. */
+/* Each name in x->names follows a zero. They are deleted from last to first, so the upload stays listed until all its
+ * parts are gone. */
 static const char *last_leftover(const struct bucket_write *x)
 {
     return (const char *)memrchr(x->names.p, '\0', x->names.n) + 1;
@@ -307,16 +310,16 @@ int google_request(struct bucket_write *x)
     } else if (kind == UFS_WRITE_COMPLETE) {
         compose(x);
     } else if (kind == UFS_WRITE_BEGIN || kind == UFS_WRITE_PART) {
-        return kind == UFS_WRITE_BEGIN ? begin(x) : insert_part(x, x->w->number);
+        return kind == UFS_WRITE_BEGIN ? begin_upload(x) : insert_part(x, x->w->number);
     } else {
         return insert(x, x->job->key, new_object(x, "kmsKeyName", "predefinedAcl"));
     }
     return BUCKET_SEND;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* rest: of its name, after the prefix that was listed. */
+/* `rest` is the item's name after the listed prefix. */
 static int take_item(struct bucket_write *x, const json_t *item, const char *rest)
 {
     const struct ufs_write *w = x->w;
@@ -347,7 +350,7 @@ static int take_item(struct bucket_write *x, const json_t *item, const char *res
     return part.number && x->step ? w->each_part(x->job->op, &part) : 0;
 }
 
-/* BUCKET_SEND: another request follows. */
+/* Stores the token. Returns BUCKET_SEND if another request follows. */
 static int take_token(struct bucket_write *x, const char *token)
 {
     if (*token && strcmp(token, ufs_string(&x->token)) == 0 && x->w->kind != UFS_WRITE_COPY)
@@ -423,7 +426,7 @@ int google_written(struct bucket_write *x, int result)
         return clean_up(x, result);
     if (x->w->kind == UFS_WRITE_COMPLETE)
         return composed(x, result);
-    if (result == -EACCES && patches(x)) { /* it needs storage.objects.update, and a wider scope */
+    if (result == -EACCES && patches(x)) { /* PATCH needs storage.objects.update, and a wider scope */
         x->step = MUST_REWRITE;
         return BUCKET_SEND;
     }

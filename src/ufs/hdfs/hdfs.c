@@ -21,7 +21,7 @@ static void on_tag(struct hdfs_job *j, int r)
     struct buf texts = {0};
     op->entry.tag = hdfs_tag(j->json, &j->entry.identity);
     r = r == 0 && op->attributes ? hdfs_describe(j->json, &op->entry, &texts)
-                                 : j->web.http.result; /* a refusal means none */
+                                 : j->web.http.result; /* a refusal means no xattrs */
     op->target = (char *)texts.p;
     end(j, r);
 }
@@ -48,8 +48,8 @@ static void hdfs_stat(struct ufs *u, struct ufs_op *op, struct text key)
 struct hdfs_get {
     struct hdfs_job job;
     struct ufs_identity identity;
-    uint64_t began_at; /* the last OPEN */
-    int result;        /* of it, with */
+    uint64_t began_at; /* the offset of the last OPEN */
+    int result;        /* of that OPEN; `message` explains it */
     char message[sizeof(((struct ufs_op *)0)->message)];
 };
 
@@ -64,7 +64,7 @@ static int on_piece(struct web_job *web, const void *p, size_t n)
     return web->op->piece(web->op, p, n);
 }
 
-static void read_on(struct hdfs_get *g);
+static void continue_read(struct hdfs_get *g);
 
 /* HttpFS sends no length, so a broken read may look like the end of the file. */
 static void on_read_checked(struct hdfs_job *j, int r)
@@ -78,7 +78,7 @@ static void on_read_checked(struct hdfs_job *j, int r)
         memcpy(j->web.op->message, g->message, sizeof(g->message));
         end(j, g->result);
     } else if (r == 0 && j->left && j->offset > g->began_at) {
-        read_on(g);
+        continue_read(g);
     } else {
         end(j, r == 0 && j->left ? -CV_UFS_FAILED : r);
     }
@@ -95,7 +95,7 @@ static void on_read(struct hdfs_job *j, int r)
         hdfs_call(j, "GETFILESTATUS", j->key, on_read_checked);
 }
 
-static void read_on(struct hdfs_get *g)
+static void continue_read(struct hdfs_get *g)
 {
     struct hdfs_job *j = &g->job;
     g->began_at = j->offset;
@@ -113,7 +113,7 @@ static void on_identified(struct hdfs_job *j, int r)
     if (r < 0)
         end(j, r);
     else
-        read_on(g);
+        continue_read(g);
 }
 
 static void hdfs_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
@@ -124,7 +124,7 @@ static void hdfs_get(struct ufs *u, struct ufs_op *op, struct text key, const st
     g->job.left = n;
     g->identity = id ? *id : ufs_absent;
     if (id)
-        read_on(g);
+        continue_read(g);
     else
         hdfs_call(&g->job, "GETFILESTATUS", g->job.key, on_identified);
 }
@@ -170,7 +170,7 @@ static void hdfs_check(struct ufs *u, struct ufs_op *op)
     hdfs_read_level(u, op, NULL);
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 /* The port of an hdfs:// URI is that of Hadoop's RPC, which we do not speak. */
 static bool add_node(struct hdfs *h, char *node, bool tls, bool rpc_port)

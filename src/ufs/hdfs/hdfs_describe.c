@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a FileStatus lacks: extended attributes, and whether a file stands for a symlink. Each name costs a GETXATTRS. */
+/* Fetches the properties that a FileStatus lacks: extended attributes, and whether a file emulates a symlink. Each name
+ * costs a GETXATTRS. */
 #include "base/error.h"
 #include "base/xattr_list.h"
 #include "ufs/hdfs/hdfs_job.h"
@@ -58,7 +59,7 @@ struct survey {
 
 static void request_next(struct fetcher *a);
 
-/* As in a bucket: what may not be read shows without its attributes. */
+/* As in a bucket, an entry that we may not read is listed without its attributes. */
 static void on_response(struct hdfs_job *j, int r)
 {
     const struct fetcher *a = container_of(j->web.op, struct fetcher, op);
@@ -113,7 +114,7 @@ void hdfs_describe_level(struct hdfs_job *listing)
         return web_job_end(&listing->web, -ENOMEM);
     s->listing = listing;
     s->running = FETCHERS;
-    for (unsigned i = 0; i < FETCHERS; i++) { /* s may be gone after the last */
+    for (unsigned i = 0; i < FETCHERS; i++) { /* s may be freed after the last call */
         s->requesters[i].survey = s;
         request_next(&s->requesters[i]);
     }

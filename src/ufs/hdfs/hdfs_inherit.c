@@ -5,7 +5,7 @@
 #include "base/error.h"
 #include "ufs/hdfs/hdfs_write.h"
 
-/* ---- looking ---- */
+/* ---- reading the previous file ---- */
 
 /* A cluster may have extended attributes switched off. */
 static void on_xattrs(struct hdfs_job *j, int r)
@@ -58,10 +58,10 @@ void hdfs_stat_previous(struct hdfs_write *x)
     hdfs_call(&x->job, "GETFILESTATUS", hdfs_path(&x->other, TEXT_FMT, TEXT_ARG(key)), on_previous);
 }
 
-/* ---- passing on ---- */
+/* ---- applying to the new file ---- */
 
-/* Without the names that a user has removed, only a file that we wrote loses any. */
-static bool keeps(const struct hdfs_write *x, const char *name)
+/* Returns whether an xattr stays. Without the list of changed names, only a file that we wrote loses any. */
+static bool keeps_xattr(const struct hdfs_write *x, const char *name)
 {
     char tag[HDFS_NAME_BYTES];
     hdfs_xattr(x->xattrs, UFS_TAG_XATTR, tag, sizeof(tag));
@@ -76,7 +76,7 @@ static void on_xattr(struct hdfs_job *j, int r)
     while (j->web.http.result == 0 && x->at < json_array_size(list)) {
         const json_t *one = json_array_get(list, x->at++);
         const char *name = hdfs_text(one, "name"), *value = hdfs_text(one, "value");
-        if (!ufs_is_user_xattr(text_of(name)) || keeps(x, name) == x->in_place)
+        if (!ufs_is_user_xattr(text_of(name)) || keeps_xattr(x, name) == x->in_place)
             continue;
         if (!x->in_place && strlen(value) / 2 > HDFS_XATTR_BYTES + 1) {
             x->op->change->xattrs_left_out++;
@@ -97,7 +97,8 @@ void hdfs_inherit_xattrs(struct hdfs_write *x)
     on_xattr(&x->job, 0);
 }
 
-/* The entries leave out what the mode says. The mode follows, and corrects those that we make up here. */
+/* The entries of an ACL omit the permissions that the mode holds. We make those up here, and the mode that is set next
+ * corrects them. */
 void hdfs_inherit_acl(struct hdfs_write *x)
 {
     struct buf entries cleanup(buf_fini) = {0};

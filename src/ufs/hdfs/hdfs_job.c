@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Makes one call to WebHDFS: finds the active NameNode, retries, and maps exceptions to errors (hdfs_job.h). */
 #include "ufs/hdfs/hdfs_job.h"
 
 #include <inttypes.h>
@@ -17,7 +18,7 @@ static const struct {
     {"", "PUT", UFS_PUT},
 };
 
-/* By a word in the exception's name. -EAGAIN: ask again, perhaps another NameNode. */
+/* A row matches by a word in the exception's name. -EAGAIN means to retry, perhaps at another NameNode. */
 static const struct exception {
     const char *word;
     int result;
@@ -73,7 +74,7 @@ static struct ufs_http *build(struct web_job *web)
     return h->pool;
 }
 
-/* Bytes go only to where the NameNode has sent us. */
+/* The body goes only to the address to which the NameNode has redirected us. */
 static void redirected(struct web_job *web)
 {
     web->http.body = job_of(web)->body;
@@ -86,7 +87,7 @@ static struct exception meaning_of(const struct ufs_http_request *q, const char 
         return (struct exception){.result = q->result,
                                   .advice = q->connected ? "" : "it must be the HTTP port: 9870, or 14000 of HttpFS"};
     if (strcmp(name, "SecurityException") == 0 && (strstr(text, "StandbyException") || strstr(text, "InvalidToken")))
-        name = text; /* it wraps them */
+        name = text; /* SecurityException wraps these */
     if (strstr(text, "is not a directory"))
         name = "ParentNotDirectory";
     for (size_t i = 0; i < array_size(exceptions); i++)
@@ -100,7 +101,7 @@ static struct exception meaning_of(const struct ufs_http_request *q, const char 
                                   *name || q->status >= 500 ? "" : "this is no answer of WebHDFS: check the port"};
 }
 
-/* Each NameNode is asked once before the first pause. An append that may have begun is never repeated. */
+/* Each NameNode is tried once before the first pause. An append that may have begun is never repeated. */
 static bool try_again(struct hdfs_job *j)
 {
     struct hdfs *h = hdfs_of(j);
@@ -147,7 +148,8 @@ static void on_parsed(struct io_op *io, int result)
         call_end(j, result);
 }
 
-/* A DataNode checks the token before it takes a byte, but it may ask the NameNode again later. So an append is not repeated. */
+/* A DataNode checks the token before it takes a byte, but it may query the NameNode again later. So an append is not
+ * repeated. */
 static bool has_bad_token(const struct hdfs_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
@@ -168,7 +170,7 @@ static void on_response(struct web_job *web)
     }
     j->json = json_loads((char *)web->response.p, 0, NULL);
     if (!j->json && web->response.p[0] == '{' && (ok || web->response.n < HTTP_ERROR_TEXT_MAX) && q->result == 0) {
-        q->result = -CV_UNREACHABLE; /* cut short */
+        q->result = -CV_UNREACHABLE; /* the JSON is truncated */
         ok = false;
     }
     if (ok) {
@@ -180,7 +182,7 @@ static void on_response(struct web_job *web)
                        : web->response.p[0] == '{' ? (char *)web->response.p
                                                    : "";
     struct exception e = meaning_of(q, name, hdfs_text(remote, "message"));
-    bool unexplained = q->result < 0 || !*name; /* HttpFS says 500 for every exception */
+    bool unexplained = q->result < 0 || !*name; /* HttpFS returns 500 for every exception */
     if ((e.result == -EAGAIN || (unexplained && web_is_passing(q))) && try_again(j))
         return;
     web_job_explain(web, hdfs_text(remote, "message"), e.advice);

@@ -5,8 +5,8 @@
  *
  *      hdfs.c          the store, stat, get and directories
  *      hdfs_write.c    writes; its header lists the files below it
- *      hdfs_describe.c extended attributes and symlinks, for who asks for them
- *      hdfs_job.c      one call: the active NameNode, retries, what an exception means
+ *      hdfs_describe.c extended attributes and symlinks, on request
+ *      hdfs_job.c      one call: the active NameNode, retries, the meaning of exceptions
  *      hdfs_kerberos.c signs in, and fetches delegation tokens
  *      hdfs_status.c   FileStatus, owners and extended attributes
  *
@@ -28,10 +28,10 @@ struct hdfs {
     struct keyring keys; /* session_token: the delegation token */
     char nodes[HDFS_NODES_MAX][HDFS_URL_BYTES];
     unsigned node_count, active;
-    bool no_owners; /* learned: we may not give files away */
+    bool no_owners; /* learned: we may not change the owners of files */
 };
 
-/* The first member of what an operation allocates. */
+/* One operation on HDFS. It is the first member of the operation's state. */
 struct hdfs_job {
     struct web_job web;
     char *key;                        /* without a final '/' */
@@ -66,26 +66,26 @@ int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts
 /* The same for each entry of the listing's level. Then the listing ends. */
 void hdfs_describe_level(struct hdfs_job *listing);
 
-/* size: of what embeds it. */
+/* `size` is that of the struct that embeds the job. */
 void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size);
 /* Add "&name=value" to the next call. */
 void hdfs_argument(struct hdfs_job *j, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Call an operation on a path below the prefix; path stays until then() runs. A failure is in the operation's message. */
 void hdfs_call(struct hdfs_job *j, const char *operation, const char *path, void (*then)(struct hdfs_job *, int));
-/* For a call that follows a look at the key: in place of a retry, then() gets -EAGAIN after the pause, and looks again. */
+/* For a call that follows a check of the key. Instead of a retry, then() gets -EAGAIN after the pause, and checks again. */
 void hdfs_call_guarded(struct hdfs_job *j, const char *operation, const char *path,
                        void (*then)(struct hdfs_job *, int));
 
-/* The array of FileStatus in a listing; NULL: the response is none. */
+/* Returns the array of FileStatus in a listing, or NULL if the response is no listing. */
 json_t *hdfs_statuses(const json_t *response);
-/* "" and 0: there is no such member. */
+/* These return "" and 0 for a missing member. */
 const char *hdfs_text(const json_t *object, const char *name);
 uint64_t hdfs_number(const json_t *object, const char *name);
 /* Take j->json into j->entry and j->level. Blocks. Errors: -CV_BAD_MESSAGE, -ENOMEM. */
 int hdfs_take_statuses(struct hdfs_job *j);
 /* This host's names of the owners, or their numbers. Blocks. */
 void hdfs_owner_names(const struct ufs_attributes *a, char user[HDFS_NAME_BYTES], char group[HDFS_NAME_BYTES]);
-/* From the response to GETXATTRS; "": it is not there. */
+/* Copies one attribute from the response to GETXATTRS, or "" if it is missing. */
 void hdfs_xattr(const json_t *response, const char *name, char *out, size_t size);
-/* From the same. A tag counts as long as the file has the identity that its write left. */
+/* Returns the write's tag from that response. A tag is valid while the file has the identity that its write left. */
 uint64_t hdfs_tag(const json_t *response, const struct ufs_identity *identity);

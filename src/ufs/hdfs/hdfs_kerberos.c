@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Kerberos. libcurl's SPNEGO blocks while it talks to the KDC, and DataNodes take only tokens. So a file thread signs in, and fetches a
- * delegation token, which holds on all NameNodes. The Kerberos library renews its ticket from the keytab of KRB5_CLIENT_KTNAME.
+ * delegation token, which is valid on all NameNodes. The Kerberos library renews its ticket from the keytab of
+ * KRB5_CLIENT_KTNAME.
  */
 #include "base/error.h"
 #include "ufs/hdfs/hdfs_job.h"
 
-#define USUAL_LIFE_S 3600 /* if the NameNode does not say. One that ends earlier is replaced when it is refused */
+#define USUAL_LIFE_S 3600 /* if the NameNode reports none. A token that expires earlier is replaced when refused */
 #define ROUNDS       20   /* over all NameNodes, while none is active */
 #define ROUND_US     500000
 
@@ -39,7 +40,7 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
                                                                                                           : -EACCES;
 }
 
-/* Only a renewal tells how long a token holds. */
+/* Only a renewal reports when a token expires. */
 static int64_t expiry_of(struct keys_fetch *f, const char *node, const char *token)
 {
     struct buf url cleanup(ufs_wipe) = {0};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * An upload in parts is a hidden directory at the top of the store, with its key in an extended attribute and a file for each
- * part. CONCAT joins them onto the first without moving a byte. The first one's length tells how far that has come.
+ * part. CONCAT joins them onto the first without moving a byte. The first one's length shows the progress of that.
  */
 #include <inttypes.h>
 #include <limits.h>
@@ -81,7 +81,7 @@ void hdfs_parts_list(struct hdfs_write *x)
 
 static void on_joined(struct hdfs_job *j, int r)
 {
-    hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED); /* counts if the file has not grown */
+    hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED); /* the result, if the file has not grown */
     hdfs_parts_join(hdfs_write_of(j));
 }
 

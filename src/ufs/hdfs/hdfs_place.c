@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Brings a file into its place in HDFS: content, attributes, the condition, the rename. */
+/* The stages that write a file to HDFS and move it to its key: content, attributes, the condition, the rename. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <sys/stat.h>
@@ -278,7 +278,7 @@ static void delete_key(struct hdfs_job *j, int r)
         hdfs_call(j, "DELETE", j->key, on_key_deleted);
 }
 
-/* The rename has failed, or its response was lost. HttpFS replaces nothing: there the old file goes first. */
+/* The rename has failed, or its response was lost. HttpFS cannot overwrite, so there the old file is deleted first. */
 static void on_key_after(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A directory stays in HDFS while a new one takes its name. It then gets what MKDIRS would have given to a new one. */
+/* Resets a directory that stays in HDFS while a new one takes its name. It gets the xattrs and the ACL that MKDIRS
+ * would give to a new one. */
 #include <errno.h>
 
 #include "ufs/hdfs/hdfs_write.h"
@@ -22,7 +23,7 @@ static void remove_next(struct hdfs_job *j, int r)
     hdfs_next(j, r);
 }
 
-/* A cluster may have them switched off. */
+/* A cluster may have extended attributes switched off. */
 static void on_xattrs(struct hdfs_job *j, int r)
 {
     hdfs_write_of(j)->listing = r == 0 ? json_incref(j->json) : NULL;
@@ -44,7 +45,8 @@ static bool has_acl(const struct hdfs_job *j)
     return json_is_true(json_object_get(json_object_get(j->json, "FileStatus"), "aclBit"));
 }
 
-/* hdfs_inherit_acl() sets these. As in the responses of HDFS, the access entries leave out what the mode says. */
+/* hdfs_inherit_acl() sets these entries. As in the responses of HDFS, the access entries omit the permissions that the
+ * mode holds. */
 static void on_parents_acl(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
@@ -75,7 +77,7 @@ static void on_acl_removed(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     const char *slash = strrchr(x->file, '/');
-    if (r < 0 || x->previous) /* a renamed directory brings its own */
+    if (r < 0 || x->previous) /* a renamed directory brings its own ACL */
         return hdfs_next(j, r);
     hdfs_call(j, "GETFILESTATUS", hdfs_path(&x->other, "%.*s", slash ? (int)(slash - x->file) : 0, x->file), on_parent);
 }

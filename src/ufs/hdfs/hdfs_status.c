@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the JSON of HDFS says of files. HDFS names owners; they get the numbers that this host has for those names. */
+/* Parses FileStatus and xattrs from the JSON of HDFS. HDFS has names for owners, which become the ids that this host
+ * has for them. */
 #include <grp.h>
 #include <inttypes.h>
 #include <pwd.h>
@@ -73,7 +74,7 @@ static struct ufs_entry entry_of(const json_t *status, struct owner last[2])
                                                  : UFS_OTHER,
         .identity = {.mtime_ns = mtime_ms * NS_PER_MS, .size = hdfs_number(status, "length")},
         .mtime_ns = mtime_ms ? 0 : STORE_TIME_1970,
-        .mode = mode ? mode : S_IRUSR, /* 0 would mean that the store has none, and let everybody read */
+        .mode = mode ? mode : S_IRUSR, /* 0 would mean that the store has no modes, and let everybody read */
         .has_acl = json_is_true(json_object_get(status, "aclBit")),
         .uid = id_of(&last[0], hdfs_text(status, "owner"), false),
         .gid = id_of(&last[1], hdfs_text(status, "group"), true),

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The stages of each kind of write to HDFS, with delete, mkdir, append and rename (hdfs_write.h). */
 #include <inttypes.h>
 
 #include "base/error.h"
@@ -7,7 +8,8 @@
 
 #define STAGES_MAX 16
 
-/* Beside the key, so that the file inherits the group and the ACL of its directory. A symlink becomes a file with its target, which UFS_SYMLINK_XATTR repeats. */
+/* The temporary file lies beside the key, so that it inherits the group and the ACL of its directory. A symlink becomes
+ * a file that holds its target, which UFS_SYMLINK_XATTR repeats. */
 static void name_aside(struct hdfs_write *x)
 {
     const char *key = x->job.key, *slash = strrchr(key, '/');
@@ -46,7 +48,7 @@ static void on_swept(struct hdfs_job *j, int r)
         delete_key(hdfs_write_of(j));
 }
 
-/* What killed writers have left must not keep a directory. */
+/* The leftovers of killed writers must not prevent the deletion of a directory. */
 static void on_content(struct hdfs_job *j, int r)
 {
     const json_t *list = hdfs_statuses(j->json);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes to HDFS. A new file is written aside, gets its attributes, and is renamed into its place. HDFS has no conditions, but
- * a plain rename replaces nothing; before any other change we look at the key.
+ * Writes to HDFS. A new file is written under a temporary name, gets its attributes, and is renamed into its place.
+ * HDFS has no conditions, but a plain rename replaces nothing; before any other change we check the key.
  *
  *      hdfs_write.c   the stages of each kind of write; delete, mkdir, append
  *      hdfs_parts.c   uploads in parts
@@ -23,22 +23,22 @@ struct hdfs_write {
     struct ufs_op *op;
     struct ufs_write *w;
     void (*const *stage)(struct hdfs_write *x); /* the next one; NULL ends them */
-    char *file;                                 /* what is written or moved */
+    char *file;                                 /* the path that is written or moved */
     char *other;                                /* the path of the running call, if it is neither key nor file */
     char *upload;                               /* the upload's directory */
     const char *litter;                         /* is deleted at the end */
     struct ufs_body body;
     struct ufs_memory_source memory;
-    struct ufs_entry made; /* file as we last saw it */
+    struct ufs_entry made; /* the last status of `file` */
     json_t *previous, *acl,
         *xattrs;        /* of the previous file: FileStatus, entries, the response to GETXATTRS; NULL: none */
     bool in_place;      /* that file is the one that gets the attributes */
     bool foreign_write; /* and it has other content than expected */
     bool key_exists;
-    size_t at; /* how far a stage is; 0 at its start */
+    size_t at; /* the progress of a stage; 0 at its start */
     json_t *listing;
     char user[HDFS_NAME_BYTES], group[HDFS_NAME_BYTES];
-    int result; /* a failure that is kept while we look further, with */
+    int result; /* a failure that is saved, with its message, during further checks */
     char message[sizeof(((struct ufs_op *)0)->message)];
 };
 
@@ -56,7 +56,7 @@ void hdfs_parts_abort(struct hdfs_write *x);
 void hdfs_parts_list_uploads(struct hdfs_write *x);
 
 void hdfs_stat_previous(struct hdfs_write *x);
-/* In place, this removes those that do not stay. */
+/* For a change in place, this removes the xattrs that do not stay. */
 void hdfs_inherit_xattrs(struct hdfs_write *x);
 void hdfs_inherit_acl(struct hdfs_write *x);
 void hdfs_inherit_replication(struct hdfs_write *x);
@@ -75,9 +75,9 @@ void hdfs_check_key(struct hdfs_write *x);
 void hdfs_make_parent(struct hdfs_write *x);
 void hdfs_move_in(struct hdfs_write *x);
 
-/* result 0: the next stage; otherwise the end. */
+/* Runs the next stage if the result is 0, and otherwise ends the write. */
 void hdfs_next(struct hdfs_job *j, int result);
-/* Keep a call's result and message; and bring them back. */
+/* Save a call's result and message, and restore them. */
 void hdfs_keep(struct hdfs_write *x, int result);
 int hdfs_restore(struct hdfs_write *x);
 /* Replace *path. Returns it. */

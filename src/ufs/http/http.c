@@ -34,7 +34,7 @@ struct http_job {
     bool identified, checked;
     struct web_range range;
     /* a directory */
-    struct ufs_level *level; /* NULL: only whether it is there */
+    struct ufs_level *level; /* NULL: only check that the directory exists */
     size_t names, next;
     struct http_head *heads;
     unsigned running;
@@ -137,7 +137,7 @@ static void send_request(struct http_job *j, enum ufs_verb verb, void (*then)(st
     web_job_send(&j->web);
 }
 
-static int complain(struct http_job *j, int result, const char *why)
+static int explain_failure(struct http_job *j, int result, const char *why)
 {
     web_job_explain(&j->web, "", why);
     return result;
@@ -145,7 +145,7 @@ static int complain(struct http_job *j, int result, const char *why)
 
 /* ---- files ---- */
 
-/* The size is UINT64_MAX when the response does not tell it. */
+/* The size is UINT64_MAX if the response lacks it. */
 static struct ufs_identity identity_of(const struct ufs_http_request *q)
 {
     struct ufs_identity id = {.mtime_ns = q->mtime_ns,
@@ -179,7 +179,7 @@ static int on_piece(struct web_job *web, const void *p, size_t n)
 static void on_got(struct http_job *j, int r)
 {
     if ((r == 0 && j->range.left) || (r == -ENOENT && j->identified))
-        r = complain(j, -CV_STALE_IDENTITY, "the file is gone, or ends before what was asked for");
+        r = explain_failure(j, -CV_STALE_IDENTITY, "the file is gone, or ends before what was asked for");
     web_job_end(&j->web, r);
 }
 
@@ -195,13 +195,13 @@ static void http_get(struct ufs *u, struct ufs_op *op, struct text key, const st
 
 static void on_index(struct http_job *j, int r);
 
-/* Some servers refuse HEAD, or tell no size there: then the first byte does. */
+/* Some servers refuse HEAD, or omit the size from its response. Then a GET of the first byte shows the size. */
 static void on_stat(struct http_job *j, int r)
 {
     const struct ufs_http_request *q = &j->web.http;
     struct ufs_entry *e = &j->web.op->entry;
     *e = (struct ufs_entry){.type = UFS_FILE, .identity = identity_of(q)};
-    if (q->status == 416) { /* it has no first byte */
+    if (q->status == 416) { /* the file is empty */
         e->identity.size = 0;
         r = 0;
     }
@@ -213,7 +213,8 @@ static void on_stat(struct http_job *j, int r)
     } else if (j->web.verb == UFS_HEAD && (sizeless || q->status == 403 || q->status == 405 || q->status == 501)) {
         send_request(j, UFS_GET, on_stat);
     } else {
-        web_job_end(&j->web, sizeless ? complain(j, -ENODATA, "the server does not say how long the file is") : r);
+        web_job_end(&j->web,
+                    sizeless ? explain_failure(j, -ENODATA, "the server does not say how long the file is") : r);
     }
 }
 
@@ -287,15 +288,15 @@ static int read_names(struct http_job *j)
         return http_index_names(document, j->web.http.url, &out);
     int r = http_manifest_names(document, j->key, &out);
     if (r == -EILSEQ)
-        return complain(j, r, "save the manifest as UTF-8");
+        return explain_failure(j, r, "save the manifest as UTF-8");
     if (r == -ENAMETOOLONG)
-        return complain(j, r, "the manifest has a line of more than 16 KiB: expected one path a line");
+        return explain_failure(j, r, "the manifest has a line of more than 16 KiB: expected one path a line");
     return r == 0 && !j->names && *j->key ? -ENOENT : r;
 }
 
 static void on_index(struct http_job *j, int r)
 {
-    if (r == -ENOENT && *manifest_of(j)) /* that says nothing of the files */
+    if (r == -ENOENT && *manifest_of(j)) /* a missing manifest says nothing about the files */
         r = -CV_UFS_FAILED;
     r = r ? r : read_names(j);
     j->web.op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
@@ -320,10 +321,10 @@ static void on_checked(struct http_job *j, int r)
 {
     r = r ? r : read_names(j);
     if (r == 0 && !j->names)
-        r = complain(j, -ENOENT,
-                     *manifest_of(j)
-                         ? "the manifest names no files: expected one path below the URL a line, and no whole URLs"
-                         : "it names no files: give the URL of an index page, or manifest=FILE");
+        r = explain_failure(
+            j, -ENOENT,
+            *manifest_of(j) ? "the manifest names no files: expected one path below the URL a line, and no whole URLs"
+                            : "it names no files: give the URL of an index page, or manifest=FILE");
     web_job_end(&j->web, r);
 }
 
@@ -332,7 +333,7 @@ static void http_check(struct ufs *u, struct ufs_op *op)
     send_request(job_new(op, TEXT("")), UFS_LIST, on_checked);
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static void http_cancel(struct ufs_op *op)
 {

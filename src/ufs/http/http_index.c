@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* In a manifest, lines that are whole URLs are skipped, and blanks around a path are ignored. */
+/* Parses index pages and manifests (http_index.h). In a manifest, lines that are whole URLs are skipped, and blanks
+ * around a path are ignored. */
 #include "ufs/http/http_index.h"
 
 #include <errno.h>
@@ -18,7 +19,7 @@ static bool skip(char **p, const char *prefix)
     return has;
 }
 
-static int give_first_name(const char *path, const struct http_names *out)
+static int emit_first_name(const char *path, const struct http_names *out)
 {
     size_t n = strcspn(path, "/");
     if (n <= 2 && strspn(path, ".") == n)
@@ -41,8 +42,8 @@ static void resolve_references(char *s)
     *to = '\0';
 }
 
-/* url is decoded. Links with a query sort the page. */
-static int give_link(char *link, const char *url, const struct http_names *out)
+/* `url` is decoded. Links with a query are skipped, since they only sort the page. */
+static int emit_link(char *link, const char *url, const struct http_names *out)
 {
     resolve_references(link);
     link[strcspn(link, "#")] = '\0';
@@ -57,7 +58,7 @@ static int give_link(char *link, const char *url, const struct http_names *out)
         return 0;
     skip(&link, "./");
     const char *slash = strchr(link, '/');
-    return slash && slash[1] ? 0 : give_first_name(link, out);
+    return slash && slash[1] ? 0 : emit_first_name(link, out);
 }
 
 /* The value of href in the text of a tag, or NULL. */
@@ -83,7 +84,7 @@ int http_index_names(char *page, const char *url, const struct http_names *out)
     strsep(&page, "<");
     while (r >= 0 && page) {
         char *link = link_of(strsep(&page, "<"));
-        r = link ? give_link(link, plain, out) : 0;
+        r = link ? emit_link(link, plain, out) : 0;
     }
     return r;
 }
@@ -111,19 +112,20 @@ static char *path_of(char *line)
     return line;
 }
 
-/* Blanks around a line may be an editor's, or belong to a file's name. Both names are given, and the server tells. */
-static int give_line(char *line, const char *directory, const struct http_names *out)
+/* Blanks around a line may come from an editor, or belong to a file's name. Both names are emitted, and a HEAD shows
+ * which exists. */
+static int emit_line(char *line, const char *directory, const struct http_names *out)
 {
     char *exact = path_of(line), *start = line + strspn(line, BLANKS), *end = start + strlen(start);
     while (end > start && strchr(BLANKS, end[-1]))
         end--;
     const bool padded = end > start && (start > line || *end);
-    int r = padded && skip(&exact, directory) && !strchr(exact, '/') ? give_first_name(exact, out) : 0;
+    int r = padded && skip(&exact, directory) && !strchr(exact, '/') ? emit_first_name(exact, out) : 0;
     *end = '\0';
     start = path_of(untag(start));
-    if (skip(&start, "http://") || skip(&start, "https://")) /* it may lead anywhere */
+    if (skip(&start, "http://") || skip(&start, "https://")) /* a whole URL may lead anywhere */
         return r;
-    return r >= 0 && skip(&start, directory) ? give_first_name(start, out) : r;
+    return r >= 0 && skip(&start, directory) ? emit_first_name(start, out) : r;
 }
 
 int http_manifest_names(char *manifest, const char *directory, const struct http_names *out)
@@ -134,7 +136,7 @@ int http_manifest_names(char *manifest, const char *directory, const struct http
     int r = 0;
     while (r >= 0 && manifest) {
         char *line = strsep(&manifest, "\r\n");
-        r = strlen(line) > LINE_BYTES_MAX ? -ENAMETOOLONG : give_line(line, directory, out);
+        r = strlen(line) > LINE_BYTES_MAX ? -ENAMETOOLONG : emit_line(line, directory, out);
     }
     return r;
 }

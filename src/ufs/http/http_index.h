@@ -4,14 +4,15 @@
 
 #include "base/text.h"
 
-/* A negative result ends the search with it. A name may come more than once. */
+/* The receiver of names. A negative result ends the search with that code. A name may come more than once. */
 struct http_names {
     int (*each)(void *arg, struct text name, bool directory);
     void *arg;
 };
 
-/* The links of an HTML page that lead one step down from url, which ends with '/'. */
+/* Emits the links of an HTML page that lead one level down from `url`, which ends with '/'. */
 int http_index_names(char *page, const char *url, const struct http_names *out);
 
-/* What a list of paths, one a line, has in a directory ("" or with a final '/'). Lines may be those of sha256sum. */
+/* Emits the names that a manifest, with one path a line, has in a directory ("" or with a final '/'). Lines may have
+ * the format of sha256sum. */
 int http_manifest_names(char *manifest, const char *directory, const struct http_names *out);

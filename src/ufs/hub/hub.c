@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Opens an hf:// store (hub.h).
+ *
  * A commit costs up to four requests to the Hub's API, and one more for each 1,000 files. A file costs one request to
  * /resolve/ for each worker that fetches it.
  *
@@ -35,7 +37,7 @@ static int take_endpoint(struct ufs *u, struct hub *h, char *message, size_t siz
     return 0;
 }
 
-/* [datasets/]ORG/NAME[@REVISION], or nothing. */
+/* Parses [datasets/]ORG/NAME[@REVISION], which may be empty. */
 static int take_repository(struct ufs *u, struct hub *h, char *message, size_t size)
 {
     const struct text all = {u->root, (uint32_t)strlen(u->root) - 1};

@@ -4,12 +4,12 @@
  * hf://ORG/NAME@REVISION has the content of one commit. Only for this folder. Its files, from the top down:
  *
  *      hub.c         the URI, the parameters and the table of operations
- *      hub_get.c     content, by links that are remembered
+ *      hub_get.c     content, through cached links
  *      hub_names.c   revisions and directories
- *      hub_records.c answers of the API, as files
- *      hub_trees.c   what is remembered of commits
+ *      hub_records.c responses of the API, as files
+ *      hub_trees.c   the cached listings of commits
  *      hub_job.c     requests: the token, rate limits, errors
- *      hub_key.c     what a key stands for
+ *      hub_key.c     the meaning of keys
  */
 #pragma once
 
@@ -26,15 +26,15 @@ struct hub {
     size_t origin_n;          /* of base, with the '/' after the host */
     struct buf authorization; /* the header; empty: none */
     /* With one repository. */
-    struct hub_repository repository;   /* name "": it has all */
+    struct hub_repository repository;   /* name "": the store has all repositories */
     struct buf revision;                /* as the URI has it */
     char commit[HUB_COMMIT_DIGITS + 1]; /* of the URI or the parameter; "": neither has one */
 
     uint64_t paused_until_ns[HUB_LIMITS];
-    struct list resolving; /* gets that ask the Hub for a link */
+    struct list resolving; /* gets that request a link from the Hub */
     struct list links;     /* the least recently used first */
     uint32_t link_count;
-    struct list listing; /* jobs that ask for a page of a recursive listing */
+    struct list listing; /* jobs that request a page of a recursive listing */
     struct list trees;   /* the least recently used first */
 };
 
@@ -42,28 +42,28 @@ struct hub_job {
     struct web_job web;
     struct hub_key key;                          /* borrows from text */
     void (*step)(struct hub_job *j);             /* prepares and sends a request; runs again for a retry */
-    void (*then)(struct hub_job *j, int result); /* the request has ended for good */
+    void (*then)(struct hub_job *j, int result); /* runs when the request has ended */
     struct buf url;                              /* of the next request */
     enum hub_limit limit;
     /* From the headers of the response. */
     char error_code[32], error_message[200];
     struct buf next_query; /* of the next page; empty: there is none */
-    bool other_content;    /* than the key stands for */
+    bool other_content;    /* the response has another commit or size than the key */
     /* hub_names.c */
-    struct ufs_level *level; /* NULL: it looks for key.path */
+    struct ufs_level *level; /* NULL: the job looks up key.path */
     struct buf query;
     uint32_t pages;
     bool has_begun;      /* to follow the recursive listing */
     uint32_t last_page;  /* of that listing, which the job waits for */
-    uint32_t pages_seen; /* of it, at the job's last look */
+    uint32_t pages_seen; /* of that listing, at the job's last check */
     bool gated;
     char commit[HUB_COMMIT_DIGITS + 1];
     /* hub_get.c */
     struct web_range range;
     uint64_t size; /* UINT64_MAX: not known */
     bool by_link, checked;
-    bool wants_range;                 /* the response began far before it */
-    char etag[HUB_SHA256_DIGITS + 1]; /* hub_records.c: that a get expects; "": any */
+    bool wants_range;                 /* the response began far before the range */
+    char etag[HUB_SHA256_DIGITS + 1]; /* hub_records.c: the ETag that a get expects; "": any */
     struct list link;                 /* in hub.resolving or hub.listing, or among the waiters of a job in it */
     struct list waiters;              /* for its link or page */
     char text[];
@@ -85,11 +85,11 @@ void hub_check(struct ufs *u, struct ufs_op *op);
 void hub_stat(struct ufs *u, struct ufs_op *op, struct text key);
 void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l);
 enum ufs_directory hub_directory(const struct ufs *u, struct text prefix);
-/* Ask for the commit of the key's revision. */
+/* Requests the commit of the key's revision. */
 void hub_resolve_ref(struct hub_job *j, void (*then)(struct hub_job *j, int result));
-/* In then(): put it into j->commit. False: the job retries, or has ended. */
+/* Call it in then(): stores the commit in j->commit. Returns false if the job retries, or has ended. */
 bool hub_take_commit(struct hub_job *j, int result);
-/* Does the URI name a branch, which nobody has fixed to a commit? Then the job has ended. */
+/* Ends the job and returns true if the URI names a branch that is not pinned to a commit. */
 bool hub_job_lacks_commit(struct hub_job *j);
 
 /* --- hub_records.c */
@@ -97,7 +97,7 @@ void hub_stat_record(struct hub_job *j);
 void hub_get_record(struct hub_job *j);
 
 /* --- hub_trees.c */
-/* A commit that the Hub has, and its recursive listing as far as that has come. */
+/* A commit that the Hub has, and the pages of its recursive listing that have arrived. */
 struct hub_tree {
     struct list link;
     struct hub_repository repository;
@@ -105,7 +105,7 @@ struct hub_tree {
     enum { HUB_TREE_PARTIAL, HUB_TREE_WHOLE, HUB_TREE_GIVEN_UP } state;
     struct buf query;    /* of its next page */
     struct buf entries;  /* struct hub_entry *; of a whole tree sorted by directory */
-    uint32_t pages, run; /* how many have come; how many the next job waits for */
+    uint32_t pages, run; /* pages received; pages that the next job waits for */
 };
 
 struct hub_entry {
@@ -117,7 +117,8 @@ struct hub_entry {
 
 /* Valid until the next call that makes or fills a tree. NULL: there is none. */
 struct hub_tree *hub_tree_find(struct hub *h, const struct hub_repository *r, struct text commit);
-struct hub_tree *hub_tree_make(struct hub *h, const struct hub_repository *r, struct text commit); /* or finds */
+/* Or finds the existing tree. */
+struct hub_tree *hub_tree_make(struct hub *h, const struct hub_repository *r, struct text commit);
 /* Errors: -ENOMEM. */
 int hub_tree_add(struct hub_tree *t, struct text path, const struct ufs_entry *e);
 /* A page was added. next_query empty: it was the last. A tree that is too large is given up. */
@@ -134,13 +135,13 @@ struct hub_key hub_key_of(const struct ufs *u, struct text key);
 struct hub_job *hub_job_start(struct ufs_op *op, struct text key, void (*first)(struct hub_job *j));
 /* Begin j->url with the endpoint and the repository: "api/models/ORG/NAME" or "ORG/NAME", as the limit needs it. */
 void hub_job_address(struct hub_job *j, enum hub_limit limit);
-/* Get j->url, as soon as the rate limit allows. */
+/* Requests j->url as soon as the rate limit allows. */
 void hub_job_send(struct hub_job *j, enum ufs_verb verb, void (*then)(struct hub_job *j, int result));
 /* Run j->step again at this time. */
 void hub_job_wake(struct hub_job *j, uint64_t at_ns);
-/* Run j->step again when that job has its link or page, or after a moment. false: j has no time to wait. */
+/* Runs j->step again when `requester` has its link or page, or after a second. Returns false if j has no time to wait. */
 bool hub_job_wait_for(struct hub_job *j, struct hub_job *requester);
-/* Those who wait for it go on. */
+/* Wakes the jobs that wait for j. */
 void hub_job_release_waiters(struct hub_job *j);
-/* End it with a reason in words, after the URL of its request. */
+/* Ends the job with a message: the URL of its request, and the reason. */
 void hub_job_fail(struct hub_job *j, int result, const char *why);

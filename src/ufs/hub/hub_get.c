@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The Hub answers a request for content with a redirect to a signed link, and limits such requests. So one get of a file asks, the
- * others wait for it, and all use that link until its server refuses it. The ETag there is not the file's identity. The commit in the
- * URL stands for it, and a get compares commit and size before the first byte.
- */
+/* Reads the content of files. The Hub redirects such a request to a signed link, and limits the rate of these requests.
+ * So one get of a file requests the link, the others wait for it, and all use it until its server refuses it. The ETag
+ * there is not the file's identity. The commit in the URL is, so a get compares commit and size before the first byte. */
 #include <stdio.h>
 
 #include "base/bound.h"
@@ -11,7 +9,7 @@
 #include "ufs/hub/hub.h"
 #include "ufs/ufs_text.h"
 
-#define SKIP_MAX (1u << 20) /* bytes before its range that a get reads from a server which sends the file itself */
+#define SKIP_MAX (1u << 20) /* if the server sends the file from its start, a get skips up to so many bytes */
 
 struct link {
     struct list link;
@@ -42,7 +40,7 @@ void hub_forget_links(struct hub *h)
         forget_link(h, list_entry(e, struct link, link));
 }
 
-/* Without memory the Hub is asked again. */
+/* Without memory, the next get requests the link again. */
 static void remember_link(struct hub *h, const char *key, const char *url)
 {
     struct link *old = find_link(h, key), *l = malloc(sizeof(*l) + strlen(key) + 1 + strlen(url) + 1);
@@ -80,14 +78,15 @@ static int on_piece(struct web_job *web, const void *p, size_t n)
     return r < 0 ? r : web_range_give(&j->range, web->op, p, n);
 }
 
-/* Servers say in many ways that a link has expired. Returns whether the request had such a link. */
+/* Servers report an expired link in many ways, so any failure but 429 drops the link. Returns whether the request had
+ * such a link. */
 static bool drop_bad_link(struct hub_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
     struct link *l = find_link(hub_of(j), j->text);
     if (!j->by_link || q->status / 100 == 2 || q->status == 429)
         return false;
-    if (l && strcmp(l->url, ufs_string(&j->url)) == 0) /* or another get has a new one already */
+    if (l && strcmp(l->url, ufs_string(&j->url)) == 0) /* otherwise another get has a new link already */
         forget_link(hub_of(j), l);
     return true;
 }
@@ -106,7 +105,7 @@ static void on_got(struct hub_job *j, int r)
     web_job_end(&j->web, r == -ENOENT && j->size != UINT64_MAX ? -CV_UFS_FAILED : r);
 }
 
-/* Returns whether another get asks for the same link. */
+/* Waits and returns true if another get is requesting the same link. */
 static bool wait_for_link(struct hub_job *j)
 {
     list_for_each (e, &hub_of(j)->resolving) {
@@ -143,7 +142,7 @@ static void get_content(struct hub_job *j)
 
 /* ---- refs ---- */
 
-static void give_commit(struct hub_job *j)
+static void deliver_commit(struct hub_job *j)
 {
     const uint64_t at = j->range.offset, n = j->range.left;
     const bool within = at <= HUB_COMMIT_DIGITS && n <= HUB_COMMIT_DIGITS - at;
@@ -153,7 +152,7 @@ static void give_commit(struct hub_job *j)
 static void on_ref(struct hub_job *j, int r)
 {
     if (hub_take_commit(j, r))
-        give_commit(j);
+        deliver_commit(j);
 }
 
 static void get_key(struct hub_job *j)
@@ -163,7 +162,7 @@ static void get_key(struct hub_job *j)
     if (j->key.part == HUB_RECORD)
         hub_get_record(j);
     else if (j->key.part == HUB_REF)
-        *j->commit ? give_commit(j) : hub_resolve_ref(j, on_ref);
+        *j->commit ? deliver_commit(j) : hub_resolve_ref(j, on_ref);
     else if (j->key.part != HUB_CONTENT || !j->key.path.n)
         web_job_end(&j->web, -ENOENT);
     else

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends requests to the Hub, and handles the token, rate limits and errors (hub.h). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
@@ -10,7 +11,7 @@
 #include "ufs/ufs_text.h"
 
 #define PAUSE_MAX_S 3600ul
-#define WAIT_NS     NS_PER_S /* then a job that waits for another looks at its deadline */
+#define WAIT_NS     NS_PER_S /* then a job that waits for another checks its deadline */
 #define BAD_TOKEN   "Invalid credentials"
 
 static struct hub_job *job_of(struct web_job *web)
@@ -85,7 +86,7 @@ static void on_header(struct ufs_http_request *q, struct text name, struct text 
         take_rate_limit(j, copy);
 }
 
-/* Without a token, the Hub says 401 of a repository that does not exist. */
+/* Without a token, the Hub returns 401 for a repository that does not exist. */
 static int result_of(const struct hub_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
@@ -130,7 +131,8 @@ static void on_response(struct web_job *web)
 
 /* ---- the request ---- */
 
-/* Only the attachment's own server gets the token. It may sign a link for the range that it was asked for, so it is asked for none. */
+/* Only the attachment's own server gets the token. That server may sign a link for the requested range only, so we send
+ * it no range. */
 static void set_headers(struct web_job *web)
 {
     struct hub_job *j = job_of(web);
@@ -183,7 +185,7 @@ void hub_job_send(struct hub_job *j, enum ufs_verb verb, void (*then)(struct hub
     web_job_end(&j->web, -CV_UFS_FAILED);
 }
 
-/* ---- life ---- */
+/* ---- starting, waiting and ending ---- */
 
 void hub_job_wake(struct hub_job *j, uint64_t at_ns)
 {
@@ -224,7 +226,7 @@ static void release(struct web_job *web)
 }
 
 /* The parameters may have changed meanwhile, and the job then moves to another struct hub. */
-static void go_on(struct web_job *web)
+static void resume_job(struct web_job *web)
 {
     struct hub_job *j = job_of(web);
     hub_job_release_waiters(j);
@@ -242,7 +244,7 @@ struct hub_job *hub_job_start(struct ufs_op *op, struct text key, void (*first)(
         memcpy(j->text, key.p, key.n);
     web_job_init(&j->web, op, &kind);
     j->web.key = j->text;
-    j->web.again = go_on;
+    j->web.again = resume_job;
     j->key = hub_key_of(op->ufs, (struct text){j->text, key.n});
     if (*hub_of(j)->repository.name) /* the job may outlive that hub */
         j->key.revision = text_of(memcpy(j->commit, hub_of(j)->commit, sizeof(j->commit)));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the keys of hf:// and the names of repositories (hub_key.h). */
 #include "ufs/hub/hub_key.h"
 
 #include <fnmatch.h>
@@ -19,7 +20,7 @@ static bool skip(struct text *t, const char *start)
     return true;
 }
 
-/* Takes what comes before the separator off the text, and the separator. */
+/* Returns the text before the separator, and advances *rest past the separator. */
 static struct text split(struct text *rest, const char *separator)
 {
     const char *at = rest->n ? memmem(rest->p, rest->n, separator, strlen(separator)) : NULL;

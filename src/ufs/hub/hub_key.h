@@ -4,7 +4,7 @@
  *
  *      models--ORG--NAME/refs/main                 a file that holds the commit. It changes when the branch moves
  *      models--ORG--NAME/snapshots/COMMIT/PATH     the content. It never changes
- *      .records/models--ORG--NAME@WHAT             what the Hub's API says, for gateways. WHAT is a commit or one of HUB_RECORD_*
+ *      .records/models--ORG--NAME@WHAT             a response of the Hub's API, for gateways. WHAT is a commit or one of HUB_RECORD_*
  *
  * Data sets begin with "datasets--". In the name of a ref, "%2F" stands for a slash. Any thread.
  */
@@ -43,14 +43,14 @@ struct hub_key {
     struct text path;     /* of content: below the commit, without a final slash. Borrowed */
 };
 
-/* Is it so many lowercase hex digits? */
+/* Returns whether t consists of so many lowercase hex digits. */
 bool hub_is_digest(struct text t, uint32_t digits);
 
 /* "ORG/NAME" or "datasets/ORG/NAME". False: the Hub allows no such name. */
 bool hub_repository_parse(struct text name, struct hub_repository *ret);
 /* Appends its directory: "models--ORG--NAME". Errors: -ENOMEM. */
 int hub_repository_folder(const struct hub_repository *r, struct buf *out);
-/* The other way round. */
+/* The inverse. */
 bool hub_repository_of_folder(struct text folder, struct hub_repository *ret);
 /* patterns: names as above, with commas between, in which * and ? match no slash. "": all are allowed. */
 bool hub_repository_is_allowed(const struct hub_repository *r, const char *patterns);

@@ -8,7 +8,7 @@
 #include "ufs/ufs_text.h"
 #include "attachment/attachment_commit.h"
 
-#define PAGES_MAX 10000 /* of one directory: only a server that goes in circles has more */
+#define PAGES_MAX 10000 /* of one directory; only a server whose pages repeat has more */
 #define RUN_MIN   4u    /* pages of a recursive listing that a job waits for; see follow_tree() */
 #define RUN_MAX   16u
 #define NO_HUB    "the answer is not that of a Hub: check the parameter endpoint"
@@ -39,7 +39,7 @@ static void end_with(struct hub_job *j, const struct ufs_entry *e)
     web_job_end(&j->web, 0);
 }
 
-static void end_in_words(struct hub_job *j, int result, const char *why)
+static void end_with_message(struct hub_job *j, int result, const char *why)
 {
     struct ufs_op *op = j->web.op;
     snprintf(op->message, sizeof(op->message), "%.150s: %s", op->ufs->uri, why);
@@ -50,7 +50,7 @@ bool hub_job_lacks_commit(struct hub_job *j)
 {
     if (j->key.part != HUB_CONTENT || j->key.revision.n)
         return false;
-    end_in_words(j, -EINVAL, "a branch can move meanwhile: name a commit after the @, or attach it first");
+    end_with_message(j, -EINVAL, "a branch can move meanwhile: name a commit after the @, or attach it first");
     return true;
 }
 
@@ -114,7 +114,8 @@ static struct text directory_of(const struct hub_job *j)
     return (struct text){path.p, slash ? (uint32_t)(slash - path.p) : 0};
 }
 
-/* The Hub hides the SHA-256 of a gated file from those who may not read it. False: it is no entry of that directory. */
+/* The Hub hides the SHA-256 of a gated file from those who may not read it. Returns false if the item is no entry of
+ * that directory. */
 static bool parse_entry(const json_t *item, struct text in, struct text *ret_name, struct ufs_entry *ret)
 {
     const struct text path = member(item, "path"), sha256 = member(json_object_get(item, "lfs"), "oid");
@@ -212,7 +213,8 @@ static void on_tree_page(struct hub_job *j, int r)
         t = hub_tree_make(hub_of(j), &j->key.repository, j->key.revision);
     if (!t) {
         j->step = request_page;
-    } else if (t->state == HUB_TREE_PARTIAL && t->pages == j->pages_seen) { /* else it was forgotten meanwhile */
+    } else if (t->state == HUB_TREE_PARTIAL &&
+               t->pages == j->pages_seen) { /* otherwise the tree was evicted meanwhile */
         add_page(t, page) < 0 ? hub_tree_give_up(t) : hub_tree_end_page(hub_of(j), t, ufs_text(&j->next_query));
     }
     hub_job_wake(j, 0);
@@ -252,8 +254,9 @@ static struct hub_job *lister_for(const struct hub_job *j)
     return NULL;
 }
 
-/* Each job that needs a directory brings the recursive listing some pages further. If that does not finish it, the job asks for its
- * own directory. So one file of a huge data set costs few requests, and all its directories cost little more than that listing. */
+/* Each job that needs a directory advances the recursive listing by some pages. If that does not finish the listing,
+ * the job requests its own directory. So one file of a huge data set costs few requests, and all its directories cost
+ * little more than that listing. */
 static void follow_tree(struct hub_job *j)
 {
     struct hub_tree *t = hub_tree_find(hub_of(j), &j->key.repository, j->key.revision);
@@ -326,7 +329,7 @@ static void list_key(struct hub_job *j)
     if (j->key.part == HUB_CONTENT)
         return follow_tree(j);
     if (j->key.part != HUB_REPOSITORY)
-        return end_in_words(j, -EOPNOTSUPP, "only a commit can be listed: name one, as in hf://ORG/NAME@COMMIT");
+        return end_with_message(j, -EOPNOTSUPP, "only a commit can be listed: name one, as in hf://ORG/NAME@COMMIT");
     const int r = ufs_level_add(j->level, TEXT("refs"), &directory);
     web_job_end(&j->web, r ?: ufs_level_add(j->level, TEXT("snapshots"), &directory));
 }
@@ -338,14 +341,14 @@ void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l)
 
 /* ---- the check ---- */
 
-/* A mirror need not know this request. */
+/* A mirror need not support this request. */
 static void on_access(struct hub_job *j, int r)
 {
     if (!retries(j))
         web_job_end(&j->web, r == -ENOENT ? 0 : r);
 }
 
-/* Anybody may list a gated repository. */
+/* Anybody may list a gated repository, so a separate request checks the access to its files. */
 static void request_access(struct hub_job *j)
 {
     hub_job_address(j, HUB_API);
@@ -370,7 +373,7 @@ static void on_whoami(struct hub_job *j, int r)
         web_job_end(&j->web, status == 403 || r == -ENOENT || (status == 401 && !hub_of(j)->authorization.n) ? 0 : r);
 }
 
-static void check(struct hub_job *j)
+static void check_store(struct hub_job *j)
 {
     const struct hub *h = hub_of(j);
     if (j->key.part == HUB_CONTENT)
@@ -382,5 +385,5 @@ static void check(struct hub_job *j)
 
 void hub_check(struct ufs *u, struct ufs_op *op)
 {
-    hub_job_start(op, TEXT(""), check);
+    hub_job_start(op, TEXT(""), check_store);
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The Hub limits requests, and one page of a recursive listing has the entries of many directories. A commit never changes.
- * A look-up waits for 4 to 16 pages at most, and then asks for its own directory alone. With over 500,000 files, every look-up does that.
- */
+/* Caches the recursive listings of commits. The Hub limits requests, one page of such a listing has the entries of many
+ * directories, and a commit never changes. A lookup waits for 4 to 16 pages at most, and then requests only its own
+ * directory. With over 500,000 files, every lookup does that. */
 #include <errno.h>
 
 #include "base/bound.h"
@@ -44,7 +43,7 @@ void hub_forget_trees(struct hub *h)
         forget(list_entry(e, struct hub_tree, link));
 }
 
-/* The newest one stays. */
+/* Evicts the least recently used trees. The newest one stays. */
 static void make_space(struct hub *h)
 {
     size_t trees = 0, entries = 0;

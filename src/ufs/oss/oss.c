@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The dialect of Alibaba OSS: translates S3's headers, and signs requests with its V4 signature (oss.h). */
 #include "ufs/oss/oss.h"
 
 #include <errno.h>
@@ -12,7 +13,7 @@
 #define ALGORITHM "OSS4-HMAC-SHA256"
 #define SCOPE_END "aliyun_v4_request"
 
-/* The beginnings of header lines. The first that fits counts. */
+/* Maps the beginnings of header lines between S3 and OSS. The first match counts. */
 static const struct bucket_name lines[] = {
     {BUCKET_KMS_KEY ":", ALIBABA "server-side-encryption-key-id:"},
     {BUCKET_ENCRYPTION "-data:", ALIBABA "server-side-data-encryption:"},
@@ -117,7 +118,8 @@ static bool can_hold(const char *line)
     return !ufs_begins(line, AMAZON "website-") && !ufs_begins(line, BUCKET_GRANT);
 }
 
-/* An upload in parts takes its ACL at the end. Until then it follows the id, after a colon. x->names gets it. */
+/* An upload in parts takes its ACL at the end. Until then, the ACL follows the upload's id after a colon. This moves it
+ * to x->names. */
 static void split_upload_id(struct bucket_write *x)
 {
     char *colon = strchr(x->w->upload_id.p, ':'); /* in the write's own copy */
@@ -128,7 +130,7 @@ static void split_upload_id(struct bucket_write *x)
     ufs_print(&x->names, "%s", bucket_translate(acls, colon + 1) ?: "private");
 }
 
-/* What OSS has given us, it can hold. */
+/* Drops the lines that OSS cannot hold. A description that came from OSS keeps them all. */
 static int request(struct bucket_write *x)
 {
     const bool own = x->origin == BUCKET_SAME_PLACE || x->origin == BUCKET_SAME_SERVICE;
@@ -160,7 +162,7 @@ static int written(struct bucket_write *x, int result)
     return r;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 /* A refused HEAD has its error document in a header. */
 static void read_error_header(struct bucket_job *j, struct text base64)
@@ -179,7 +181,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     bucket_lower(name, lower, sizeof(lower));
     if (strcmp(lower, ALIBABA "err") == 0)
         return read_error_header(j, value);
-    if (strcmp(lower, ALIBABA "version-id") == 0) { /* such a bucket ignores x-oss-forbid-overwrite */
+    if (strcmp(lower, ALIBABA "version-id") == 0) { /* a versioned bucket ignores x-oss-forbid-overwrite */
         j->op->ufs->enforced = 0;
         j->op->ufs->keeps_versions |= !text_equal(value, TEXT("null"));
     }
@@ -204,7 +206,7 @@ static bool on_response(struct bucket_job *j)
     return !*j->code && s3_read_error(j);
 }
 
-/* Unlike S3, it encodes the token, too. */
+/* Unlike S3, OSS also encodes the continuation token. */
 static int read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
     int r = s3_read_page(j, document, p);

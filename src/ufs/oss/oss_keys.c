@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches Alibaba's temporary keys for the RAM role of an ECS instance or a pod. */
 #include <errno.h>
 #include <stdio.h>
 #include <time.h>

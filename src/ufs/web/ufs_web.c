@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The statuses 408, 429, 500, 502, 503 and 504 are retried until the deadline. */
+/* Connections, retries and jobs for the stores behind HTTP (ufs_web.h). The statuses 429, 500, 502, 503 and 504 are
+ * retried until the deadline. Buckets also retry 408. */
 #include "ufs/web/ufs_web.h"
 
 #include <inttypes.h>
@@ -34,7 +35,7 @@ int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *messa
     return -EINVAL;
 }
 
-/* With a path, libcurl would take it for a unix socket of the daemon's host. */
+/* libcurl would take a proxy URL with a path for a unix socket on the daemon's host. */
 static int check_proxy(struct ufs *u, char *message, size_t size)
 {
     const char *url = ufs_param(u, "proxy"), *usual, *slashes = strstr(url, "://");
@@ -81,7 +82,8 @@ void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct 
             u->uri, &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns, key});
 }
 
-/* HttpFS says 500 for every exception, but then it has finished. */
+/* Returns whether the response leaves open that the store still executes the request. HttpFS returns 500 for every
+ * exception, but has finished by then. */
 static bool is_vague(const struct ufs_http_request *q)
 {
     static const char exception[] = "RemoteException";
@@ -110,7 +112,7 @@ bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, stru
     uint64_t ceiling = min((uint64_t)BACKOFF_MS << min(*attempts, 16u), (uint64_t)BACKOFF_MAX_MS);
     uint64_t at = clock_ns() + max(random_u64() % ceiling + 1, (uint64_t)least_ms) * NS_PER_MS;
     const bool is_awaited = op->watch && op->watch->is_awaited && op->watch->is_awaited(op->watch);
-    if (is_awaited) /* a few attempts remain for the time after that */
+    if (is_awaited) /* a few attempts remain for when the caller stops waiting */
         *attempts = min(*attempts, ATTEMPTS_MAX - 3u);
     if (is_awaited && op->deadline_ns)
         op->deadline_ns = max(op->deadline_ns, at + BACKOFF_MAX_MS * NS_PER_MS);
@@ -224,7 +226,7 @@ static void start(struct web_job *j, struct ufs_http *pool)
     ufs_http_start(pool, &j->http);
 }
 
-/* Never to another protocol, and never out of TLS. */
+/* A redirect may lead neither to another protocol nor out of TLS. */
 static bool may_follow(const struct web_job *j)
 {
     const char *to = j->http.location;
@@ -297,7 +299,7 @@ static void on_timer(struct loop_timer *timer)
         web_job_send(j);
 }
 
-static void keys_came(struct keyring_waiter *w, int result, const char *why)
+static void on_keys(struct keyring_waiter *w, int result, const char *why)
 {
     struct web_job *j = container_of(w, struct web_job, keys);
     const bool refused = j->refused;
@@ -326,7 +328,7 @@ bool web_job_keys_refused(struct web_job *j)
 void web_job_init(struct web_job *j, struct ufs_op *op, const struct web_kind *kind)
 {
     *j = (struct web_job){.op = op, .kind = kind, .patience_ns = op->deadline_ns - min(op->deadline_ns, clock_ns())};
-    j->keys.done = keys_came;
+    j->keys.done = on_keys;
     loop_timer_init(&j->timer, on_timer);
     op->state = j;
 }

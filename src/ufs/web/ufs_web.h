@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What stores behind HTTP share: their connections, when to retry, and a job that retries and follows redirects. Only for src/ufs. */
+/* Common code of the stores behind HTTP: connections, the retry policy, and a job that retries and follows redirects.
+ * Only for src/ufs. */
 #pragma once
 
 #include "ufs/keys/keyring.h"
@@ -7,24 +8,26 @@
 #include "ufs/ufs_impl.h"
 #include "ufs/ufs_url.h"
 
-/* From the parameters connections, ca_file and insecure. Errors: -EINVAL with a message; -ENOMEM. */
+/* Opens the pool of connections, with the parameters connections, ca_file, insecure and proxy. Errors: -EINVAL with a
+ * message; -ENOMEM. */
 int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size);
 
 /* Count a request that has ended. */
 void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct ufs_http_request *q);
 
-/* A request of op has ended. Tell the caller of a write if the store may still execute it (ufs_write.in_doubt). */
+/* Call it when a request of op has ended. Sets ufs_write.in_doubt if the store may still execute the request. */
 void web_note_doubt(const struct ufs_op *op, const struct ufs_http_request *q);
 
-/* Did the request fail in a way that may pass? */
+/* Returns whether the request's failure is transient. */
 bool web_is_passing(const struct ufs_http_request *q);
 
-/* Count an attempt and start the timer for the next one. false: op has used up its attempts or its time, and nobody waits. */
+/* Counts an attempt, and starts the timer for the next one. Returns false if op has run out of attempts or time, and
+ * nobody waits for it. */
 bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, struct loop_timer *timer);
 /* The same for a waiter that got no keys. false: the failure is not transient, or the time is used up. */
 bool web_retry_keys(struct ufs_op *op, struct keyring_waiter *w, struct loop_timer *timer);
 
-/* For moved_before of the next attempt. q: the last one. */
+/* Returns moved_before for the next attempt. q is the last attempt. */
 uint64_t web_moved(const struct ufs_http_request *q, unsigned attempts);
 
 struct web_job;
@@ -38,7 +41,7 @@ struct web_kind {
     void (*release)(struct web_job *j); /* frees what embeds j */
 };
 
-/* An operation that is one request after the other. op->state points to it. */
+/* An operation that is a series of requests. op->state points to it. */
 struct web_job {
     struct ufs_op *op;
     const struct web_kind *kind;
@@ -52,25 +55,27 @@ struct web_job {
     uint64_t patience_ns; /* from its start to its deadline */
     bool cancelled, in_flight;
     struct keyring_waiter keys;
-    bool refused; /* it waits for other keys than those that it has sent */
+    bool refused; /* the job waits for other keys than those that it has sent */
     struct loop_timer timer;
 };
 
 void web_job_init(struct web_job *j, struct ufs_op *op, const struct web_kind *kind);
 void web_job_send(struct web_job *j);
 bool web_job_retry(struct web_job *j);
-/* The store did not take the keys. true: the job goes on with others, or ends. */
+/* Reports that the store has refused the keys. Returns true if the job will continue with others, or end by itself. */
 bool web_job_keys_refused(struct web_job *j);
-/* A listing gets on: its time begins again, since it gives no name before it has all of a directory. */
+/* Resets the attempts and the deadline after progress. A listing needs that, since it emits no name before it has a
+ * whole directory. */
 void web_job_progress(struct web_job *j);
-/* Append to j->url: plain as it is, then encoded. */
+/* Appends `plain` to j->url as it is, and then `encoded` with percent-encoding. */
 void web_job_url(struct web_job *j, const char *plain, const char *encoded);
-/* Why the last request failed, into the operation's message. The URL's query may hold secrets and is left out. */
+/* Writes the reason of the last request's failure into the operation's message. It omits the URL's query, which may
+ * hold secrets. */
 void web_job_explain(struct web_job *j, const char *said, const char *advice);
 void web_job_end(struct web_job *j, int result);
 void web_job_cancel(struct ufs_op *op);
 
-/* What a get still lacks. It lasts over retries. */
+/* The range that a get still lacks. It survives retries. */
 struct web_range {
     uint64_t offset, left, skip;
     char header[64];
@@ -78,9 +83,10 @@ struct web_range {
 
 /* Before each request: fills header. */
 void web_range_prepare(struct web_range *range);
-/* Before the first piece of a response. Errors: -CV_BAD_MESSAGE it begins too late. */
+/* Call it before the first piece of a response. Errors: -CV_BAD_MESSAGE the response begins after the wanted byte. */
 int web_range_begin(struct web_range *range, const struct ufs_http_request *q);
-/* Give op what it wants of a piece. Errors: those of op->piece; -CV_CANCELLED it has all, and the response goes on. */
+/* Passes the wanted bytes of a piece to op. Errors: those of op->piece; -CV_CANCELLED the range is complete, but the
+ * response continues. */
 int web_range_give(struct web_range *range, struct ufs_op *op, const void *p, size_t n);
 
 /* A parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */
