@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes key files (auth_file.h). */
 #include "auth/auth_file.h"
 
 #include <ctype.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A key file has one key a line (auth_key.h); the first is preferred. Empty lines and lines that begin with '#' say nothing. In the file of
- * a cluster key, a line "closed" or "tls" says that the cluster is so from its first start on.
+ * A key file has one key a line (auth_key.h); the first is preferred. Empty lines and lines that begin with '#' are
+ * ignored. In the file of a cluster key, a line "closed" or "tls" sets the cluster's access mode from its first start
+ * on.
  */
 #pragma once
 
@@ -27,12 +28,13 @@ int auth_file_parse(struct text text, struct auth_file *ret);
 /* Errors: those above; errno. */
 int auth_file_read(const char *path, struct auth_file *ret);
 
-/* Write it whole and durably, with mode 0600; with a group other than -1, 0640. Errors: -EEXIST unless it replaces; errno. */
+/* Writes the file atomically and durably, with mode 0600, or 0640 if group is not -1. Errors: -EEXIST unless `replaces`
+ * is set; errno. */
 int auth_file_write(const char *path, const struct auth_file *f, gid_t group, bool replaces);
-/* The same of any text. */
+/* The same for any text. */
 int auth_file_write_text(const char *path, struct text text, gid_t group, bool replaces);
 
 /* "open", "closed", "tls" */
 const char *access_mode_name(enum access_mode mode);
-/* ACCESS_UNSET: it is none of them. */
+/* Returns ACCESS_UNSET for any other name. */
 enum access_mode access_mode_of(struct text name);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, derives and parses keys, and proves and encrypts with them (auth_key.h). */
 #include "auth/auth_key.h"
 
 #include <assert.h>
@@ -55,7 +56,7 @@ static void mac(const uint8_t key[AUTH_SECRET_SIZE], struct text message, uint8_
 
 /* ---- ids ---- */
 
-/* ten: 'A' or 'a'. -1: it is no such digit. */
+/* Returns the value of a hex digit, or -1. `ten` is 'A' or 'a'. */
 static int digit_of(char c, char ten)
 {
     return c >= '0' && c <= '9' ? c - '0' : c >= ten && c < ten + 6 ? c - ten + 10 : -1;
@@ -162,7 +163,7 @@ bool auth_key_check(const struct auth_key *k, const char *purpose, struct text m
     return proof.n == sizeof(right) && CRYPTO_memcmp(proof.p, right, sizeof(right)) == 0;
 }
 
-/* ---- sealing ---- */
+/* ---- encryption ---- */
 
 /* FIPS modules have the two parts of AES-SIV, CMAC and CTR, but not the whole. So it is put together here, as RFC 5297 says. */
 

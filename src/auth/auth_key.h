@@ -29,7 +29,8 @@ struct auth_key {
 /* For cleanup(). */
 void auth_key_wipe(struct auth_key *k);
 
-/* Call it before anything of OpenSSL: a program may end while our threads still use that. */
+/* Call it before any other use of OpenSSL. It disables OpenSSL's exit handler, because a program may end while our
+ * threads use OpenSSL. */
 void auth_openssl_init(void);
 void auth_random(void *p, size_t n);
 
@@ -44,7 +45,7 @@ uint64_t auth_name_holder(struct text name);
 void auth_id_new(struct text issuer, struct text name, char ret[AUTH_ID_SIZE + 1]);
 
 void auth_key_new_cluster(struct auth_key *ret);
-/* The key with this id, which `cluster` has issued or is. */
+/* Derives the key with this id, which `cluster` has issued. The id may also be that of `cluster` itself. */
 void auth_key_derive(const struct auth_key *cluster, struct text id, struct auth_key *ret);
 
 /* Errors: -CV_KEY_BAD. */
@@ -53,15 +54,16 @@ char *auth_key_format(const struct auth_key *k, char out[AUTH_KEY_TEXT]);
 
 /* HMAC-SHA-256 of a message, under a key that serves this purpose alone. */
 void auth_key_prove(const struct auth_key *k, const char *purpose, struct text message, uint8_t ret[AUTH_PROOF_SIZE]);
-/* In constant time. */
+/* Verifies such a proof in constant time. */
 bool auth_key_check(const struct auth_key *k, const char *purpose, struct text message, struct text proof);
 
-/* Sealed text is "sealed:ISSUER:BASE64", by AES-256-SIV (RFC 5297). Equal texts are sealed alike, so they can be compared. `name` says what
- * the text is, and must be the same to unseal it. Both append to *out. Errors: -ENOMEM; -CV_KEY_WRONG another key sealed it, or it was
- * changed; -ENOTSUP this OpenSSL lacks the cipher. */
+/* Encrypted text is "sealed:ISSUER:BASE64", by AES-256-SIV (RFC 5297). Equal texts encrypt alike, so they can be
+ * compared. `name` is the associated data, and must be the same for decryption. Both functions append to *out.
+ * Errors: -ENOMEM; -CV_KEY_WRONG another key encrypted the text, or it was changed; -ENOTSUP this OpenSSL lacks the
+ * cipher. */
 int auth_key_encrypt(const struct auth_key *k, struct text name, struct text clear, struct buf *out);
 int auth_key_decrypt(const struct auth_key *k, struct text name, struct text encrypted, struct buf *out);
-/* Empty: the text is not sealed. */
+/* Returns the issuer of the key that encrypted the text, or an empty text if it is not encrypted. */
 struct text auth_encrypted_issuer(struct text text);
 
 /* For cleanup() of a buffer with secrets. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Queues refusals for the audit log, and drops repeated ones (auth_refusal.h). */
 #include "auth/auth_refusal.h"
 
 #include <pthread.h>
@@ -23,8 +24,8 @@ static struct {
     } recent[RECENT];
 } all = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-/* Strangers choose these words. */
-static struct text tame(struct text word, char out[WORD_MAX])
+/* Truncates a text and replaces its unprintable bytes, because unauthenticated clients choose it. */
+static struct text sanitize(struct text word, char out[WORD_MAX])
 {
     uint32_t n = min(word.n, WORD_MAX);
     for (uint32_t i = 0; i < n; i++)
@@ -49,9 +50,9 @@ void auth_refusal_note(const struct rec_refusal *refusal)
 {
     char about[WORD_MAX], host[WORD_MAX], key[WORD_MAX];
     struct rec_refusal r = *refusal;
-    r.about = tame(r.about, about);
-    r.host = tame(r.host, host);
-    r.key = tame(r.key, key);
+    r.about = sanitize(r.about, about);
+    r.host = sanitize(r.host, host);
+    r.key = sanitize(r.key, key);
     pthread_mutex_lock(&all.lock);
     bool fresh = !repeats(&r);
     r.skipped = all.skipped;
@@ -59,7 +60,7 @@ void auth_refusal_note(const struct rec_refusal *refusal)
     all.count += kept;
     all.skipped = kept ? 0 : all.skipped + fresh;
     pthread_mutex_unlock(&all.lock);
-    if (kept || (fresh && (r.skipped & (r.skipped - 1)) == 0)) /* in a flood ever more seldom */
+    if (kept || (fresh && (r.skipped & (r.skipped - 1)) == 0)) /* a flood is logged at powers of two */
         log_warn(-(int)r.error, "refused " TEXT_FMT " (" TEXT_FMT ") of " TEXT_FMT " on " TEXT_FMT, TEXT_ARG(r.op),
                  TEXT_ARG(r.about), TEXT_ARG(r.address), TEXT_ARG(r.host));
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who is at the other end of a connection, and which messages it may send (auth_rights.def). Pure functions. */
+/* The identity of a connection's peer, and the messages that it may send (auth_rights.def). Pure functions. */
 #pragma once
 
 #include "auth/auth_key.h"
 #include "wire/message.h"
 
 enum auth_proof {
-    AUTH_BY_NOTHING, /* by TCP in an open cluster: it may do everything */
+    AUTH_BY_NOTHING, /* by TCP in an open cluster: the peer may do everything */
     AUTH_BY_KERNEL,  /* on a unix socket, without a key */
     AUTH_BY_CLUSTER_KEY,
     AUTH_BY_CLIENT_KEY,
@@ -19,30 +19,33 @@ struct auth_principal {
     char key[AUTH_ID_SIZE + 1], name[AUTH_NAME_MAX + 1];
     uint64_t subtree; /* a directory; 0: the whole namespace */
     enum auth_squash squash;
-    uint32_t uid, gid; /* AUTH_BY_KERNEL: its own; else what the squash makes of users */
+    uint32_t uid, gid; /* AUTH_BY_KERNEL: the peer's; otherwise the ids of squashed users */
     bool encrypted;
-    bool knows_keys; /* its program has this handshake */
+    bool knows_keys; /* the peer's program supports this handshake */
     bool loopback;   /* by TCP, from this host */
 };
 
-/* A user of this host who is neither root nor the daemon's: he speaks for himself alone. */
+/* Returns whether the peer is a user of this host who is neither root nor the daemon's user. Such a peer acts only as
+ * itself. */
 static inline bool auth_is_plain_user(const struct auth_principal *p)
 {
     return p->proof == AUTH_BY_KERNEL && p->role != AUTH_DAEMON;
 }
 
-/* Take over what the record of its key says. wall_ns: now. Errors: -CV_KEY_REVOKED; -CV_KEY_EXPIRED. */
+/* Copies the role and the limits from the record of the principal's key. wall_ns: now. Errors: -CV_KEY_REVOKED;
+ * -CV_KEY_EXPIRED. */
 int auth_principal_settle(struct auth_principal *p, const struct rec_key *record, uint64_t wall_ns);
 
 /* "read-only", "read-write", "admin", "gateway". AUTH_NOBODY: the name is none of them. */
 const char *auth_role_name(enum auth_role role);
 enum auth_role auth_role_of(const char *name);
 
-/* May it send this message? Errors: -CV_KEY_READ_ONLY; -CV_KEY_TOO_WEAK; -CV_OUTSIDE_SUBTREE; -EPERM a plain user; -CV_KEY_NEEDED;
+/* Checks that the principal may send this message. Errors: -CV_KEY_READ_ONLY; -CV_KEY_TOO_WEAK; -CV_OUTSIDE_SUBTREE;
+ * -EPERM a plain user; -CV_KEY_NEEDED;
  * -CV_UNKNOWN_MESSAGE. */
 int auth_permits(const struct auth_principal *p, uint16_t type);
 
-/* What a worker's client needs besides for this message. */
+/* The further right that a worker's client needs for a message. */
 enum auth_need {
     NEED_NOTHING = 0,
     NEED_STAT = FILE_STAT,
@@ -54,5 +57,5 @@ enum auth_need auth_need_of(uint16_t type);
 
 bool auth_has_row(uint16_t type);
 bool auth_has_admin_row(uint16_t type);
-/* Is this error a refusal by keys or rights? */
+/* Returns whether this error is a refusal because of keys or rights. */
 bool auth_is_refusal(int error);

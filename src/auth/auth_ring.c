@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds and reloads the keys and certificates of a program, and tracks the cluster's access mode (auth_ring.h). */
 #include "auth/auth_ring.h"
 
 #include <assert.h>
@@ -27,16 +28,16 @@ struct source {
 };
 
 struct auth_ring {
-    bool named; /* its one source was named */
+    bool named; /* the user has named its only source */
     bool daemon;
-    char *access_path; /* of a daemon; of the thread that obeys */
+    char *access_path; /* of a daemon; only for the thread of auth_ring_obey() */
     _Atomic enum access_mode mode;
-    enum access_mode stored; /* in access_path; of the thread that obeys */
+    enum access_mode stored; /* the mode in access_path; likewise */
     int store_error;
     pthread_mutex_t lock; /* guards what follows */
     bool mode_is_set;     /* the mode no longer follows the key files */
     struct source sources[SOURCES_MAX];
-    struct auth_file *files; /* of the sources: a mapping of its own */
+    struct auth_file *files; /* of the sources, in a mapping that core dumps omit */
     unsigned count;
     uint64_t generation, read_ms;
     struct auth_tls tls;
@@ -97,14 +98,14 @@ uint64_t auth_ring_refresh(struct auth_ring *r, uint32_t age_ms)
     return generation;
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static const char *unless_empty(const char *text)
 {
     return text && *text ? text : NULL;
 }
 
-/* A copy that is still right after the program has changed its directory. */
+/* Makes an absolute copy, which stays valid when the program changes its directory. */
 static int copy_path(const char *path, char **ret)
 {
     char here[PATH_MAX] = "";
@@ -184,7 +185,7 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     return 0;
 }
 
-/* Looked for only now: a home directory may hang later. */
+/* Checks for the file only now, because a home directory may hang later. */
 static int add_home(struct auth_ring *r)
 {
     const char *configs = unless_empty(getenv("XDG_CONFIG_HOME")), *home = unless_empty(getenv("HOME"));
@@ -195,7 +196,7 @@ static int add_home(struct auth_ring *r)
     return access(path, F_OK) == 0 ? add_source(r, path) : 0;
 }
 
-static int search(struct auth_ring *r, const struct auth_ring_options *o)
+static int search_key_files(struct auth_ring *r, const struct auth_ring_options *o)
 {
     char path[PATH_MAX];
     int e = 0;
@@ -223,7 +224,7 @@ static int open_client(struct auth_ring *r, const struct auth_ring_options *o)
         return 0;
     r->named = key || file;
     if (!r->named)
-        return search(r, o);
+        return search_key_files(r, o);
     int e = add_source(r, key ? NULL : file);
     if (e == 0)
         e = key ? auth_file_parse(text_of(key), r->files) : read_source(r, r->sources);
@@ -353,8 +354,8 @@ void auth_ring_obey(struct auth_ring *r, enum access_mode mode)
 /* ---- keys ---- */
 
 /* Copy the first key that fits. */
-static bool pick(struct auth_ring *r, bool (*fits)(struct text id, struct text wanted), struct text wanted,
-                 struct auth_key *ret)
+static bool find_key(struct auth_ring *r, bool (*fits)(struct text id, struct text wanted), struct text wanted,
+                     struct auth_key *ret)
 {
     bool found = false;
     if (!r)
@@ -395,12 +396,12 @@ const char *auth_ring_cluster_file(struct auth_ring *r)
 bool auth_ring_has_key(struct auth_ring *r)
 {
     struct auth_key k cleanup(auth_key_wipe);
-    return pick(r, is_any, TEXT(""), &k);
+    return find_key(r, is_any, TEXT(""), &k);
 }
 
 bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret)
 {
-    return pick(r, is_of, issuers, ret) || (r && (r->named || r->daemon) && pick(r, is_any, issuers, ret));
+    return find_key(r, is_of, issuers, ret) || (r && (r->named || r->daemon) && find_key(r, is_any, issuers, ret));
 }
 
 struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE])
@@ -420,8 +421,8 @@ bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret)
     struct auth_key cluster cleanup(auth_key_wipe);
     if (!auth_id_is_valid(id))
         return false;
-    if (!pick(r, is_cluster_key, auth_id_issuer(id), &cluster))
-        return pick(r, text_equal, id, ret);
+    if (!find_key(r, is_cluster_key, auth_id_issuer(id), &cluster))
+        return find_key(r, text_equal, id, ret);
     auth_key_derive(&cluster, id, ret);
     return true;
 }
@@ -429,15 +430,16 @@ bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret)
 int auth_ring_encrypt(struct auth_ring *r, struct text name, struct text clear, struct buf *out)
 {
     struct auth_key k cleanup(auth_key_wipe);
-    return pick(r, is_cluster_key, TEXT(""), &k) ? auth_key_encrypt(&k, name, clear, out) : -CV_NO_CLUSTER_KEY;
+    return find_key(r, is_cluster_key, TEXT(""), &k) ? auth_key_encrypt(&k, name, clear, out) : -CV_NO_CLUSTER_KEY;
 }
 
 int auth_ring_decrypt(struct auth_ring *r, struct text name, struct text encrypted, struct buf *out)
 {
     struct auth_key k cleanup(auth_key_wipe);
     (void)auth_ring_refresh(r, 0);
-    return pick(r, is_cluster_key, auth_encrypted_issuer(encrypted), &k) ? auth_key_decrypt(&k, name, encrypted, out)
-                                                                         : -CV_NO_CLUSTER_KEY;
+    return find_key(r, is_cluster_key, auth_encrypted_issuer(encrypted), &k)
+               ? auth_key_decrypt(&k, name, encrypted, out)
+               : -CV_NO_CLUSTER_KEY;
 }
 
 /* ---- TLS ---- */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What one program goes by when it connects or is connected to: its keys, its certificates, and whether the cluster is closed. A ring
- * reads its files again while it is in use, so new keys and certificates need no restart. A file that is gone or spoiled leaves what it
- * had. The keys lie in memory that core dumps leave out. Any thread. NULL is a ring of an open cluster without keys.
+ * The key ring of one program: its keys, its certificates, and whether the cluster is closed. A ring
+ * reads its files again while it is in use, so new keys and certificates need no restart. If a file is missing or
+ * damaged, the ring keeps its previous content. The keys lie in memory that core dumps leave out. Any thread. NULL is a
+ * ring of an open cluster without keys.
  *
  * A daemon has the cluster key: cluster.key_file, or cluster.key beside its configuration. A client takes the first of these that is named:
  *
@@ -27,7 +28,7 @@ struct auth_ring_options {
     const struct config *config; /* with the section cluster; NULL: all defaults */
     const char *config_path;     /* NULL: where the installed one would be */
     const char *key, *key_file;  /* a client's options; may be NULL */
-    const char *local_dir;       /* of a cluster of cv local up whose key is worth a try; may be NULL */
+    const char *local_dir;       /* of a cluster of cv local up, whose key is tried too; may be NULL */
     const char *data_dir;        /* of a daemon; NULL: this is a client */
 };
 
@@ -36,35 +37,39 @@ int auth_ring_new(const struct auth_ring_options *o, struct auth_ring **ret);
 struct auth_ring *auth_ring_free(struct auth_ring *r);
 DEFINE_CLEANUP(struct auth_ring *, auth_ring_free)
 
-/* The ring of all connections that are given none: a daemon's, or that of cv. Make it before they begin; it stays to the end. */
+/* The ring of all connections that are given none: a daemon's, or that of cv. Open it before the first connection. It
+ * is never freed. */
 int auth_process_open(const struct auth_ring_options *o);
 struct auth_ring *auth_process_ring(void);
 
-/* Where the cluster key of this configuration is, or would be. Errors: -ENAMETOOLONG. */
+/* Writes the path of this configuration's cluster key, which need not exist. Errors: -ENAMETOOLONG. */
 int auth_cluster_key_path(const struct config *config, const char *config_path, char *out, size_t size);
 
 /* Read the files again, unless that was done within age_ms. Returns a number that changes when the keys do. */
 uint64_t auth_ring_refresh(struct auth_ring *r, uint32_t age_ms);
 
 enum access_mode auth_ring_mode(const struct auth_ring *r); /* never ACCESS_UNSET */
-/* A master that is about to serve has found this in its namespace. Any thread; the next auth_ring_obey() stores it. */
+/* Sets the mode that a master has found in its namespace, before it serves. Any thread; the next auth_ring_obey()
+ * stores it. */
 void auth_ring_adopt(struct auth_ring *r, enum access_mode mode);
-/* A server that has proved itself says this. Daemons ignore it. */
+/* Sets the mode that an authenticated server has reported. Daemons ignore it. */
 void auth_ring_receive_mode(struct auth_ring *r, enum access_mode mode);
-/* The leader says this, or ACCESS_UNSET. A daemon stores its mode, so this may wait for the disk. Clients ignore it. */
+/* Sets the mode that the leader has reported, which may be ACCESS_UNSET. A daemon stores its mode, so this may wait for
+ * the disk. Clients ignore it. */
 void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
 
-/* The daemon's data directory is this one now. On the thread that obeys. */
+/* Notes the daemon's new data directory. Call it on the thread that calls auth_ring_obey(). */
 void auth_ring_move(struct auth_ring *r, const char *data_dir);
 
 bool auth_ring_has_key(struct auth_ring *r);
 /* The file from which a daemon has its cluster key; NULL: it has none. */
 const char *auth_ring_cluster_file(struct auth_ring *r);
-/* The key to show to a server with these issuers. One that was named is shown in any case. False: there is none. */
+/* Chooses the key for a server with these issuers. A key that was named is chosen in any case. Returns false if there
+ * is none. */
 bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret);
 /* The issuers of its cluster keys, one after the other; the first issues new keys. The result borrows from out. */
 struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE]);
-/* The key with this id: one that it has, or that one of its cluster keys has issued. */
+/* Finds the key with this id: one that the ring has, or that one of its cluster keys has issued. */
 bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret);
 
 /* auth_key_encrypt() and auth_key_decrypt() with the cluster key. Errors: theirs; -CV_NO_CLUSTER_KEY. */
@@ -73,7 +78,8 @@ int auth_ring_decrypt(struct auth_ring *r, struct text name, struct text encrypt
 
 /* As auth_tls_session(). */
 struct ssl_st *auth_ring_tls(struct auth_ring *r, const char *host);
-/* It has an authority, so it accepts only servers with a certificate of that. */
+/* Returns whether the ring has a certificate authority, and so accepts only servers with a certificate from it. */
 bool auth_ring_needs_tls(const struct auth_ring *r);
-/* When its certificate or its authority ends, in ns since 1970, if that is soon or past; else 0. */
+/* Returns when the ring's certificate or authority expires, in ns since 1970, if that is soon or past. Otherwise
+ * returns 0. */
 uint64_t auth_ring_certificate_due(struct auth_ring *r);

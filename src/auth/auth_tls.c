@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Loads certificates, and creates the contexts and sessions of TLS (auth_tls.h). */
 #include "auth/auth_tls.h"
 
 #include <openssl/err.h>
@@ -90,7 +91,7 @@ static bool use_own_certificate(SSL_CTX *c)
     return good;
 }
 
-/* OpenSSL ends a file as it ends a damaged one: with an error. */
+/* OpenSSL reports the end of a PEM file as an error, so the error's reason must distinguish it from damage. */
 static bool has_read_all(void)
 {
     if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
@@ -189,7 +190,7 @@ static void use_server(struct auth_tls *t, SSL_CTX *c)
     const X509 *x = SSL_CTX_get0_certificate(c);
     if (t->server)
         log_info("new connections get the new certificate in '%s'", t->certificate);
-    SSL_CTX_free(t->server); /* its sessions keep it */
+    SSL_CTX_free(t->server); /* its sessions hold references */
     t->server = c;
     t->ends_ns = ns_of(X509_get0_notAfter(x));
     t->warn_ns = auth_tls_warn_ns(ns_of(X509_get0_notBefore(x)), t->ends_ns);

@@ -15,26 +15,27 @@ struct ssl_ctx_st;
 struct auth_tls {
     char *certificate, *private_key, *authority;   /* files in PEM; NULL: none */
     struct ssl_ctx_st *server, *client;            /* made at the first use */
-    uint64_t stamp;                                /* of the files, when they were last tried */
+    uint64_t stamp;                                /* a hash of the files' status at the last attempt to read them */
     uint64_t warn_ns, ends_ns;                     /* since 1970, of the certificate from a file */
     uint64_t authority_warn_ns, authority_ends_ns; /* of the certificate in that file that ends last */
 };
 
 void auth_tls_fini(struct auth_tls *t);
 
-/* Read the files if they have changed. After an error, which is logged once, those before stay in use. Errors: -CV_TLS_FAILED. */
+/* Read the files if they have changed. After an error, which is logged once, the previous certificates stay in use.
+ * Errors: -CV_TLS_FAILED. */
 int auth_tls_load(struct auth_tls *t);
 
-/* A session of a server, or with a host that of a client. NULL: it failed, which is logged. */
+/* Creates a client's session if `host` is given, else a server's. Returns NULL after a failure, which it logs. */
 struct ssl_st *auth_tls_session(struct auth_tls *t, const char *host);
 
-/* From when on cv health warns of a certificate with this life. */
+/* Returns the time from which cv health warns of a certificate with this lifetime. */
 uint64_t auth_tls_warn_ns(uint64_t begins_ns, uint64_t ends_ns);
 
-/* Why OpenSSL has failed on this thread. Static storage. */
+/* Returns the reason of OpenSSL's last failure on this thread, as a static text. */
 const char *auth_tls_why(void);
 
-/* A session has failed for this reason, which has static storage. One reason is logged once in ten seconds. */
+/* Logs the failure of a session. `why` must be a static text. The same reason is logged at most once in ten seconds. */
 void auth_tls_note_failure(const char *peer, const char *why);
 /* The last such reason in this process; NULL: there was none. */
 const char *auth_tls_last_failure(void);

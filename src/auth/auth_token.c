@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and verifies the bearer tokens of gateways (auth_token.h). */
 #include "auth/auth_token.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and prints the id map of a key (id_map_text.h). */
 #include "auth/id_map_text.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The id map of a key as people write it. */
+/* Parses and prints the id map of a key, in the form that users write. */
 #pragma once
 
 #include "wire/id_map.h"
