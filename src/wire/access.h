@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Whom a cluster lets in by TCP. One byte of it is the value of the record ACCESS_KEY of the kind RECORD_ACCESS. */
+/* The clients that a cluster admits by TCP. The record ACCESS_KEY of the kind RECORD_ACCESS stores the mode as one byte. */
 enum access_mode {
-    ACCESS_UNSET = 0, /* nobody has decided: as each daemon's cluster key says */
+    ACCESS_UNSET = 0, /* not decided: each daemon follows its cluster key file */
     ACCESS_OPEN = 1,
     ACCESS_CLOSED = 2, /* only with a key */
     ACCESS_TLS = 3,    /* only with a key, and encrypted */
@@ -24,10 +24,10 @@ enum auth_role {
     AUTH_DAEMON = 5,
 };
 
-/* Which users of a key act as one. SQUASH_UNMAPPED: those that its id map lacks (wire/id_map.h). */
+/* Which users of a key are mapped to one user. SQUASH_UNMAPPED: those that its id map lacks (wire/id_map.h). */
 enum auth_squash { SQUASH_NONE = 0, SQUASH_ROOT = 1, SQUASH_ALL = 2, SQUASH_UNMAPPED = 3 };
 
-enum file_right { FILE_STAT = 1 /* whether it is cached */, FILE_READ = 2, FILE_WRITE = 4 };
+enum file_right { FILE_STAT = 1 /* may query whether the file is cached */, FILE_READ = 2, FILE_WRITE = 4 };
 
 #define CAPABILITY_INODES_MAX 256u
 #define CAPABILITY_SPAN       65536u /* consecutive ids, from a multiple of this */

@@ -13,8 +13,8 @@
 
 /* catalog_page.flags */
 enum catalog_page_flag {
-    CATALOG_UNCHECKED = 1, /* the asker heeds ATTR_UNCHECKED, so the page may have files that a HEAD alone has found */
-    CATALOG_EXPLAIN = 2,   /* no page and no lease: only say whether pages have this inode */
+    CATALOG_UNCHECKED = 1, /* the client heeds ATTR_UNCHECKED, so the page may have files that only a HEAD has found */
+    CATALOG_EXPLAIN = 2,   /* no page and no lease: only report whether pages have this inode */
 };
 
 /* lookup.single, open.single: which files the client can open without a handle. An older leader ignores it. */
@@ -26,7 +26,7 @@ enum catalog_single_use {
 
 #define CATALOG_RECORD_MAX 1024u /* bytes of catalog_single.record */
 
-#define ATTR_INLINE 4u /* of ATTR_WRITTEN: the master has its content, also after it was saved */
+#define ATTR_INLINE 4u /* a bit of ATTR_WRITTEN: the master has the content, even after it was saved */
 
 /* Inline content comes for the aligned run of so many ids around the wanted one, and for further ones as far as it fits. */
 #define CATALOG_INLINE_INODES 128u
@@ -38,10 +38,10 @@ enum catalog_left_out {
     CATALOG_HAS_IT = 1,
     CATALOG_NO_STORE = 2,
     CATALOG_UNSAVED = 3,
-    CATALOG_IN_USE = 4,     /* open for writing, or in an own directory */
+    CATALOG_IN_USE = 4,     /* open for writing, or in a delegated directory */
     CATALOG_NOT_OBJECT = 5, /* its content is in written blocks, or in an object that grows */
     CATALOG_OTHER_NAME = 6,
-    CATALOG_UNREADABLE = 7, /* its directory */
+    CATALOG_UNREADABLE = 7, /* its directory is unreadable */
     CATALOG_RECALLED = 8,
     CATALOG_NOT_LISTED = 9, /* pages have it, but its name is not fresh */
     CATALOG_LEFT_OUT_COUNT
@@ -58,18 +58,19 @@ static inline uint32_t catalog_group_bit(uint64_t inode)
     return 1u << inode % CATALOG_PAGE_INODES / CATALOG_GROUP_INODES;
 }
 
-/* A client tells the leader of a file that stays open for so long. */
+/* A client registers a file with the leader if the file stays open for so long. */
 #define CATALOG_REGISTER_MS 1000u
-/* op_head.flags of that open: the file is open already, so it may have lost its name. */
+/* op_head.flags of that open: the client has the file open already, so it may have lost its name. */
 #define OP_WAS_OPEN (1u << 13)
 
-/* op_head.flags of a walk: it gets no ordinary lease. If it ends at a store's file, its target is a catalog_state. */
+/* op_head.flags of a walk: the walk gets no ordinary lease. If it ends at a store's file, the response's target is a
+ * catalog_state. */
 #define OP_FOR_TICKET (1u << 22)
 
 /* A ticket is valid for each client that gets the same states. No state comes twice, not even under another leader. */
 struct catalog_state {
-    uint64_t directory_state;  /* changes with any of its files */
-    uint64_t attachment_state; /* changes with that, and with the path; a notice says so. 0: the session has no lease */
+    uint64_t directory_state;  /* changes with any file of the directory */
+    uint64_t attachment_state; /* also changes with the path; a notice reports that. 0: the session has no lease */
     uint64_t now_ns, until_ns; /* by the leader's clock: the path is fresh until then */
     uint64_t directory;        /* 0: an older leader */
     uint32_t renew_ms;         /* as in catalog_directory; not encoded. 0: until_ns leaves that time to walks */

@@ -11,12 +11,12 @@ enum fsck_range {
     FSCK_DIRECTORY, /* the names in one directory, with their inodes */
     FSCK_NAMES,     /* the names of all directories, with only the numbers and types of their inodes */
     FSCK_INODES,    /* all inodes that have reached the database */
-    /* Of these tables only the damaged rows. */
+    /* These ranges return only the damaged rows of their tables. */
     FSCK_EXTENTS,
     FSCK_XATTRS,
     FSCK_INLINE,
     FSCK_ORPHANS,
-    /* The same, and the name of each row is its key. An older master answers -EINVAL. */
+    /* The same, and the name of each row is its key. An older master returns -EINVAL. */
     FSCK_TRASH,
     FSCK_WRITEBACK,
     FSCK_COUNTER_ROWS,
@@ -65,7 +65,7 @@ enum fsck_damage {
     DAMAGE_KINDS
 };
 
-/* block_inspect.flags; without any the worker only looks whether it has what was written. */
+/* block_inspect.flags. Without any, the worker only checks that it has the written data. */
 enum inspect_flag {
     INSPECT_CHECKSUMS = 1, /* read the chunks */
     INSPECT_STORE = 2,     /* fetch the cached chunks again, and compare */

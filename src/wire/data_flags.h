@@ -2,31 +2,31 @@
 /* Bits in the fields of messages_data.def. Values are retired, never reused. */
 #pragma once
 
-/* A later incarnation of the cluster may begin from a state that does not know the last ids, versions and epochs the earlier
- * one gave out. It must not give them out again: incarnation n begins above (n - 1) times this. */
+/* A later incarnation of the cluster may begin from a state that lacks the last ids, versions and epochs that the
+ * earlier one issued. It must not issue them again, so incarnation n begins above (n - 1) times this. */
 #define INCARNATION_STEP (1ull << 36)
 
 /* block_read, block_open, block_fill: flags */
 enum block_request_flag {
-    BLOCK_PIN = 1,       /* fill: keep it until it is unpinned or removed */
-    BLOCK_AHEAD = 2,     /* nobody waits for it yet: fetched after those that somebody waits for */
+    BLOCK_PIN = 1,       /* fill: keep the block until it is unpinned or removed */
+    BLOCK_AHEAD = 2,     /* read-ahead: fetched after the blocks that somebody waits for */
     BLOCK_NO_FILL = 4,   /* read: -ENODATA instead of fetching */
-    BLOCK_VERIFY = 8,    /* read: an earlier answer did not match its checksums: the worker looks at the chunks first */
-    BLOCK_LOAD = 64,     /* fill: cv load asks, not a reader */
+    BLOCK_VERIFY = 8,    /* read: an earlier response failed its checksums, so the worker verifies the chunks first */
+    BLOCK_LOAD = 64,     /* fill: the request is from cv load, not from a reader */
     BLOCK_WATCHES = 128, /* open */
     BLOCK_GENERATIONS_WANTED = 256, /* open */
     BLOCK_GUESS = 1 << 11, /* fill, with BLOCK_AHEAD: -CV_NO_SPACE if the file would displace data that is in use */
-    /* read, fill: the reader has jumped here, and wants little. From a distant store a read gets its bytes ahead of their chunk, and a fill
-     * gives -EAGAIN: send such a read. */
+    /* read, fill: the reader has jumped here, and wants few bytes. From a distant store, a read gets its bytes ahead of
+     * their chunk. A fill then returns -EAGAIN, and the client sends such a read instead. */
     BLOCK_RANDOM = 1 << 9,
-    BLOCK_HOST_COPY = 1 << 12,     /* read, fill: get it through its owner. -CV_NO_SPACE if it cannot be kept */
-    BLOCK_WANTS_SIZE = 1 << 13,    /* open, only from 0.5: the asker heeds the padding in the response */
-    BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the asker looks at the table of generations before each read */
-    BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the asker has the block open, so this is no new use of it */
-    BLOCK_PATIENT = 1 << 24,       /* read, fill: -CV_STORE_WORKS if a long fetch advances: ask again */
+    BLOCK_HOST_COPY = 1 << 12,  /* read, fill: fetch a copy from the block's owner. -CV_NO_SPACE if it cannot be kept */
+    BLOCK_WANTS_SIZE = 1 << 13, /* open, only from 0.5: the client heeds the padding in the response */
+    BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the client checks the table of generations before each read */
+    BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the client has the block open, so this is no new use of it */
+    BLOCK_PATIENT = 1 << 24,       /* read, fill: -CV_STORE_WORKS while a long fetch advances; the client retries */
 };
 
-/* block_fill: flags also has, from this bit on, the set of tiers (attachment/tier.h) that the block is to lie in. */
+/* From this bit on, block_fill.flags has the set of tiers (attachment/tier.h) that should hold the block. */
 #define BLOCK_TIERS_SHIFT 16
 
 /* The table of generations that block_open gives: words of 32 bits in the host's order, none of them 0. */
@@ -38,32 +38,34 @@ enum block_space { BLOCK_ALLOCATE = 1, BLOCK_PUNCH = 2, BLOCK_ZERO = 3 };
 
 /* block_release: flags */
 enum block_release_flag {
-    BLOCK_RELEASE_OTHERS = 1, /* whatever is not in held: answers were lost that may have given it */
+    BLOCK_RELEASE_OTHERS = 1, /* also release every file that is not in `held`, since responses were lost */
 };
 
-/* answers: flags */
+/* The flags of responses. */
 enum block_response_flag {
     BLOCK_CRC_UNITS = 1, /* read: crcs of units instead of one of the data */
-    BLOCK_SEGMENT = 2,   /* open: of a file many blocks share */
+    BLOCK_SEGMENT = 2,   /* open: many blocks share the file */
     BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
-    BLOCK_CROWDED = 8,   /* read: no data. Many hosts read this: ask the worker `home`, with BLOCK_HOST_COPY */
-    BLOCK_AT_HAND = 16,  /* read: the worker did not wait for a store or another worker, so the time is its own */
+    /* read: no data. Many hosts read this block, so request it from the worker `home`, with BLOCK_HOST_COPY. */
+    BLOCK_CROWDED = 8,
+    BLOCK_AT_HAND = 16, /* read: the worker did not wait for a store or another worker, so the time is its own */
 };
 
 /* block_keep: verdict */
 enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
-/* So many others are asked for a clean block before its under file system: the first ones in its order. */
+/* A worker queries so many peers for a clean block, the first in the block's order, before it fetches from the store. */
 #define BLOCK_PEERS_QUERIED 3u
 
 #define TWINS_MAX 4u /* in an origin_response */
 
-/* blocks_check: verdicts. GIVEN_UP: written under a grant of an earlier incarnation that the master's state knows nothing of
- * (cv-journal force-new-cluster lost it): kept, but it answers that it is damaged. SAVED: the file was uploaded since: it may be evicted. */
+/* The verdicts of blocks_check. GIVEN_UP: the block was written under a grant of an earlier incarnation, which
+ * cv-journal force-new-cluster has lost. The worker keeps the block, but reports it as damaged. SAVED: the file was
+ * uploaded since, so the block may be evicted. */
 enum block_verdict { BLOCK_KEEP = 0, BLOCK_DROP = 1, BLOCK_GIVEN_UP = 2, BLOCK_SAVED = 3 };
 
-/* presence, block_state: flags. OPEN: chunks without checksums yet, they get them when writing has paused. DAMAGED: written
- * data that does not match its checksums any more. */
+/* The flags of presence and block_state. OPEN: some chunks have no checksums yet, and get them when writing pauses.
+ * DAMAGED: written data no longer matches its checksums. */
 enum block_state_flag {
     BLOCK_DIRTY = 1,
     BLOCK_PACKED = 2,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader and a mount must compute alike in own directories: messages_delegation.def. */
+/* The rules that the leader and a mount must compute alike in delegated directories (messages_delegation.def). */
 #pragma once
 
 #include "base/cleanup.h"
@@ -7,10 +7,10 @@
 
 #define CHANGES_MAX 512u
 
-/* The kernel keeps what a mount has answered from an own directory for this long at most. */
+/* The kernel caches a mount's responses about a delegated directory for this long at most. */
 #define DELEGATION_SHOWN_MS 1000u
 
-/* A mount numbers the handles of an own file itself, from 0. Number 0 comes with the create. */
+/* A mount numbers the handles of a delegated file itself, from 0. The create returns number 0. */
 #define DELEGATION_HANDLES 64u
 
 static inline uint64_t delegation_handle(uint64_t inode, unsigned number)
@@ -27,7 +27,7 @@ struct inode_times {
     int64_t atime_ns, mtime_ns, ctime_ns;
 };
 
-/* The writer's times, or what somebody else has set since its last write. */
+/* Returns a file's times after a commit: the writer's, unless another client has set them since the writer's last write. */
 static inline struct inode_times times_after_commit(struct inode_times before, const struct msg_write_commit *m,
                                                     int64_t now_ns)
 {
@@ -40,7 +40,8 @@ static inline struct inode_times times_after_commit(struct inode_times before, c
     };
 }
 
-/* As Linux does: reading a file many times a day moves its atime once. A read before ctime does not, since atime may have been set. */
+/* Linux's relatime: reading a file many times a day moves its atime once. A read before ctime does not move it, since
+ * atime may have been set. */
 static inline bool read_moves_atime(struct inode_times t, int64_t read_ns, bool strict)
 {
     const int64_t day_ns = 24ll * 3600 * 1000000000;

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-/* readdir.flags, with READDIR_ATTR and from the start: an early page will do. */
+/* readdir.flags, with READDIR_ATTR and from the start: an early page is acceptable. */
 #define READDIR_EARLY 0x400u
 /* The leader replaces READDIR_EARLY by this flag when it has imported EARLY_PAGE_NAMES, and runs the request again. */
 #define READDIR_EARLY_IMPORTED 0x800u

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes and checks the header of a frame (frame.h). */
 #include "wire/frame.h"
 
 #include "base/bytes.h"

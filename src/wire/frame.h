@@ -11,9 +11,9 @@
  *
  * aux: in a request the milliseconds the caller will still wait (0: for ever), in a response the error code (positive,
  * base/error.h; 0 is success). A response with an error may have a body too, of the response's type.
- * index: in a response the highest log index the response depends on, also for errors; in a request what the caller has
- * seen. incarnation: of the cluster as the sender knows it; 0 before HELLO.
- * Data carries its own checksums, so that it can go out by sendfile without being read.
+ * index: in a response the highest log index the response depends on, also for errors; in a request the highest that
+ * the caller has received. incarnation: of the cluster as the sender knows it; 0 before HELLO. Data carries its own
+ * checksums, so that it can go out by sendfile without being read.
  */
 #pragma once
 
@@ -26,12 +26,13 @@
 #define FRAME_DATA_MAX    (16u << 20)
 
 enum frame_flags {
-    FRAME_RESPONSE = 1, /* answers the request with the same id */
+    FRAME_RESPONSE = 1, /* the response to the request with the same id */
     FRAME_ONE_WAY = 2,  /* nobody waits for a response */
     FRAME_CANCEL = 4,   /* drop the request with this id: no body, no response to the cancel itself */
     FRAME_FDS = 8,      /* unix sockets: one set of descriptors came along (SCM_RIGHTS) with the first byte */
     /* Only after an rdma_verdict (rpc/rdma.h). The data of a request is a REC rdma_window; that of a response is the u32 count of bytes
-     * in it. A response with an error asks for the call again, without a window; with EAGAIN the window was not touched. */
+     * in it. A response with an error makes the client repeat the call without a window; with EAGAIN the window was not
+     * touched. */
     FRAME_RDMA = 16,
 };
 

@@ -10,7 +10,8 @@
  * that the rows are whole, and that the store had them all at one time. The command gives up after three such rounds.
  *
  * A freeze with a history must have all versions that are older than its command. Its time comes from the store's header Date, but another
- * clock may date the versions. So a version that looks too new may be an old one. `cv freeze` says so whenever the set leaves one out.
+ * clock may date the versions. So a version that seems too new may be an old one. `cv freeze` says so whenever the set
+ * leaves one out.
  */
 #pragma once
 
@@ -31,12 +32,13 @@ enum freeze_versions {
 
 /* In the step to FROZEN, and never stored: some file has no id. The set then counts as one without versions. The other files keep theirs. */
 #define FREEZE_VERSIONS_LACKING 3
-/* attr.flags, in a listing with tags: the freeze has versions, and this file has no id of one. */
+/* attr.flags, in a listing with tags: the freeze has versions, and this file has no version id. */
 #define ATTR_LACKS_VERSION 0x01000000u
 
 #define FREEZE_DIGEST_BYTES 32
 
-/* A store tells whole seconds. So the time of a freeze may be the end of the current second, and cv freeze waits before it lists. */
+/* A store reports whole seconds. So the time of a freeze may be the end of the current second, and cv freeze waits
+ * before it lists. */
 #define FREEZE_WAIT_S 1
 
 /* op_head.flags of attachment_list. Programs of 0.4 would resolve a store's URLs to a frozen attachment. So without this

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the id map of a key, and translates ids with it (id_map.h). */
 #include "wire/id_map.h"
 
 #include <errno.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The id map of a key: which users and groups of its clients are which of the cluster. It is stored, and is a row of ranges:
+ * The id map of a key translates the users and groups of its clients into those of the cluster. It is stored as a
+ * sequence of ranges:
  *
  *      u8 enum id_kind, u32 first id at the client, u32 first id in the cluster, u32 count
  *
@@ -12,7 +13,7 @@
 
 #define ID_MAP_LEVEL  9      /* META_LEVEL_ID_MAPS */
 #define ID_RANGES_MAX 340    /* of each kind, as in Linux */
-#define ID_UNKNOWN    65534u /* what a client sees of an id that its map lacks */
+#define ID_UNKNOWN    65534u /* shown to a client for an id that its map lacks */
 
 enum id_kind { ID_USER = 1, ID_GROUP = 2 };
 enum id_side { ID_CLIENT, ID_CLUSTER };
@@ -25,7 +26,7 @@ struct id_range {
 uint32_t id_map_count(struct text map);
 struct id_range id_map_at(struct text map, uint32_t index);
 
-/* False: the map lacks it, and *ret is not touched. */
+/* These return false, and leave *ret alone, if the map lacks the id. */
 bool id_map_to_cluster(struct text map, enum id_kind kind, uint32_t id, uint32_t *ret);
 bool id_map_to_client(struct text map, enum id_kind kind, uint32_t id, uint32_t *ret);
 

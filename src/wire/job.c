@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The names of the kinds and states of jobs. */
 #include "wire/job.h"
 
 const char *job_kind_name(uint8_t kind)

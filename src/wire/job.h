@@ -25,7 +25,7 @@ enum job_state {
     JOB_STATES
 };
 
-/* A load goes over its files again when the cache may have lost some meanwhile. */
+/* A load makes another pass over its files when the cache may have lost some meanwhile. */
 enum job_pass_kind {
     JOB_PASS_WORK,
     JOB_PASS_MEND,  /* the workers have changed: fetch what is missing */
@@ -73,6 +73,6 @@ static inline bool job_needs_driver(const struct rec_job *j)
     return !job_has_ended(j) && j->state != JOB_PAUSED;
 }
 
-/* "unknown" for those of a newer version. */
+/* These return "unknown" for the values of a newer version. */
 const char *job_kind_name(uint8_t kind);
 const char *job_state_name(uint8_t state);

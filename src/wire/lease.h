@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader and its clients agree on about leases and notices: messages_lease.def, docs/reference/semantics.md. */
+/* The constants of leases and notices, which the leader and its clients share (messages_lease.def,
+ * docs/reference/semantics.md). */
 #pragma once
 
 #include <stdbool.h>
@@ -12,20 +13,20 @@
 
 /* session_renew.listens */
 enum listens {
-    LISTENS_FILES = 1,  /* to changes of the files that it has open */
-    LISTENS_LEASES = 2, /* and to changes of everything that answers have shown it */
+    LISTENS_FILES = 1,  /* the client listens to changes of the files that it has open */
+    LISTENS_LEASES = 2, /* and to changes of everything that responses have shown it */
 };
 
 /* notice.kind */
 enum notice_kind {
-    NOTICE_INODE = 1,          /* attributes or layout of the inode changed; version: of its content now;
+    NOTICE_INODE = 1, /* attributes or layout of the inode changed; version: of its content now;
                            * name ".": it is a directory, and its mode, owner, group or ACL may have changed */
-    NOTICE_NAME = 2,           /* this name in the directory `inode` was created, replaced or removed */
-    NOTICE_ALL = 3,            /* anything may have changed: all leases have ended; version 1: but those of catalogs */
-    NOTICE_WRITE_LEASE = 4,    /* another writer of the inode waits for our write_turn; version 1: a copy does */
-    NOTICE_GIVE_BACK = 5,      /* somebody waits for this own directory; inode 0: for all. The leader repeats it */
+    NOTICE_NAME = 2,  /* this name in the directory `inode` was created, replaced or removed */
+    NOTICE_ALL = 3,   /* anything may have changed, and all leases have ended; version 1: except those of catalogs */
+    NOTICE_WRITE_LEASE = 4,    /* another writer of the inode waits for our write lease; version 1: a copy does */
+    NOTICE_GIVE_BACK = 5,      /* a client waits for this delegation; inode 0: for all. The leader repeats the notice */
     NOTICE_CATALOG = 6,        /* as NOTICE_INODE, of an inode that catalogs may have */
-    NOTICE_CATALOG_NAME = 7,   /* and it may have lost its name */
+    NOTICE_CATALOG_NAME = 7,   /* and the inode may have lost its name */
     NOTICE_CATALOG_RECALL = 8, /* give back the group that begins with `inode`; version: a bit for each of its inodes */
     NOTICE_CATALOG_ATIMES = 9, /* name: pairs of an inode and its new access time */
 };
@@ -33,7 +34,7 @@ enum notice_kind {
 /* The lease of a response. */
 struct lease_mark {
     uint64_t stamp; /* the response shows all changes up to this one; 0: it has no lease */
-    bool of_store;  /* a store may change these names unnoticed: they are good for the response's lease_ms only */
+    bool of_store;  /* a store may change these names unnoticed, so they are valid only for the response's lease_ms */
 };
 
 #define LEASE_MARK_SIZE 9

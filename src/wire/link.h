@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The link between a master and its journal: enums and limits of wire/messages_link.def, where its course is drawn.
- * The numbers are those of raft/raft.h, which the master does not see (the journal asserts that they are equal).
- */
+/* The enums and limits of the link between a master and its journal. wire/messages_link.def draws the protocol. The
+ * numbers are those of raft/raft.h, which the master does not include. The journal asserts that they are equal. */
 #pragma once
 
 enum link_role { LINK_FOLLOWER = 1, LINK_PRECANDIDATE, LINK_CANDIDATE, LINK_LEADER };
 
-/* Types of log entries; only BATCH carries what changes the name space. */
+/* The types of log entries. Only BATCH carries changes of the namespace. */
 enum link_entry_type {
     LINK_NOOP = 1,
     LINK_BATCH = 2,
@@ -17,25 +15,25 @@ enum link_entry_type {
     LINK_BARRIER = 6,
 };
 
-/* Why a master says that it cannot lead: link_applied.unfit. */
+/* link_applied.unfit: the reason why a master should not lead. */
 enum link_unfit {
     LINK_FIT = 0,
-    LINK_UNFIT_STOPS = 1,  /* it stops, or begins anew; its lease is over */
-    LINK_UNFIT_DISK = 2,   /* the file system of its database is nearly full: it can, and will when nobody else can */
-    LINK_UNFIT_DAMAGE = 3, /* it cannot read all of its database, which others can: the same */
-    LINK_UNFIT_SLOW = 4,   /* the disk of its database is slow: the same */
-    LINK_UNFIT_HUNG = 5,   /* that disk hangs: even a master with one of these lesser troubles should lead */
+    LINK_UNFIT_STOPS = 1,  /* the master stops or restarts; its lease is over */
+    LINK_UNFIT_DISK = 2,   /* the file system of its database is nearly full; it leads if nobody else can */
+    LINK_UNFIT_DAMAGE = 3, /* it cannot read all of its database; likewise */
+    LINK_UNFIT_SLOW = 4,   /* the disk of its database is slow; likewise */
+    LINK_UNFIT_HUNG = 5,   /* that disk hangs: even a master with one of the lesser troubles is preferred */
 };
 
-/* link_credit.disk_low: what full disks mean to the master. */
+/* link_credit.disk_low: the journal's report of full disks. */
 enum link_disk_flag {
-    LINK_DISK_REFUSE = 1,  /* nobody with room can lead: refuse what only adds */
-    LINK_DISK_JOURNAL = 2, /* the journal's own is nearly full */
+    LINK_DISK_REFUSE = 1,  /* no member with free space can lead: refuse requests that only add */
+    LINK_DISK_JOURNAL = 2, /* the journal's disk is nearly full */
 };
 
 /* link_admin.flags, also raft_admin's. */
 enum link_admin_flag {
-    LINK_ADMIN_JOURNAL_ONLY = 1, /* add: a vote without a namespace beside it */
+    LINK_ADMIN_JOURNAL_ONLY = 1, /* add: a voter without a master */
     LINK_ADMIN_FORCE = 2,        /* demote, remove: also when less than two full voters are left */
 };
 

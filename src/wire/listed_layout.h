@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lets a listing carry the layouts of large files. */
 #pragma once
 
 /* readdir.flags, with READDIR_ATTR and without READDIR_TAGS: the tag of a large file is its encoded layout, unless that has very many

@@ -2,8 +2,8 @@
 /* Constants of wire/messages_membership.def. */
 #pragma once
 
-#define SETTINGS_KEY "all" /* of the one record of the kind RECORD_SETTINGS: so several settings change as one */
-#define CHECK_IN_MS  1000u /* the usual time between check-ins; the leader of a large cluster asks for more */
+#define SETTINGS_KEY "all" /* of the only record of the kind RECORD_SETTINGS, so several settings change atomically */
+#define CHECK_IN_MS  1000u /* the usual interval; the leader of a large cluster sets a longer one */
 
 #define PROCESS_GATEWAY 6 /* process.role, beside enum rpc_role: on a connection a gateway is a client */
 

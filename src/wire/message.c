@@ -20,7 +20,7 @@
 #define WIRE_KIND_text  WIRE_TEXT
 #define WIRE_KIND_bytes WIRE_TEXT
 
-/* Rows arrive expanded, with their commas: hence the dots.
+/* Rows arrive expanded, with their commas: so the macro is variadic.
  * offsetof() needs the row's own struct: each description is built in a function, where wire_self can be a name for it. */
 #define FIELD(kind, name_) {#name_, WIRE_KIND_##kind, offsetof(wire_self, name_), NULL},
 #define NEST(rec, name_)   {#name_, WIRE_REC, offsetof(wire_self, name_), rec_##rec##_desc},
@@ -166,7 +166,7 @@ int wire_list_append(const struct wire_desc *d, const void *record, struct buf *
     return 0;
 }
 
-/* What is still to be read. Every get_ checks before it reads. */
+/* The bytes that remain to be decoded. Every get function checks the length before it reads. */
 struct reader {
     const uint8_t *p;
     size_t left;
@@ -276,7 +276,7 @@ static bool decode_fields(const struct wire_desc *d, struct reader *rd, void *re
         if (!decode_field(f, rd, record, keep))
             return false;
     }
-    return true; /* what is left comes from a newer sender */
+    return true; /* any remaining bytes are fields of a newer sender */
 }
 
 int wire_decode(const struct wire_desc *d, const void *p, size_t n, void *record)

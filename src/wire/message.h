@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Messages: what the rows of messages.def become. Each MSG or REC row yields a struct (msg_<name>, rec_<name>), a
- * description for the one encoder and decoder, a name for logs, and, for MSG, a type number MSG_<name>.
+ * The types and the codec of messages, generated from the rows of messages.def. Each MSG or REC row yields a struct
+ * (msg_<name>, rec_<name>), a description for the one encoder and decoder, a name for logs, and, for MSG, a type number
+ * MSG_<name>.
  *
  * On the wire a record is its fields in the order of the row: integers little-endian and fixed; text and bytes as u32
  * length, then bytes; a nested record as u32 length, then its fields; a list as u32 bytes, u32 count, then the records,
  * each with its u32 length. Fields are only ever appended to a row: a decoder gives missing fields the value zero and
- * ignores what follows the fields it knows, but a field cut in the middle is an error. Decoded text, bytes and
+ * ignores what follows the fields it knows, but a truncated field is an error. Decoded text, bytes and
  * lists borrow from the buffer they were decoded from.
  *
  *      struct msg_lookup m = {.parent = 1, .name = text_of("a")};
@@ -78,7 +79,7 @@ int wire_print(const struct wire_desc *d, const void *record, struct buf *b);
 /* The description of a message type, or NULL. */
 const struct wire_desc *message_desc(uint16_t type);
 
-/* What metrics and logs call a message: "lookup", or "unknown" for a type nobody knows. See message_labels.def. */
+/* Returns the name of a message in metrics and logs, such as "lookup", or "unknown". See message_labels.def. */
 const char *message_name(uint16_t type);
 
 /* --- the rows become types ---------------------------------------------------------------------------------- */

@@ -7,14 +7,14 @@
 
 /* op_head.flags */
 enum op_flag {
-    OP_DURABLE = 1,      /* answer when a majority has what it rests on, whatever the ack mode: fsync, O_SYNC */
-    OP_FRESH = 2,        /* names of under file systems as they are now, whatever max_staleness allows */
-    OP_KNOWN = 4,        /* names as they are known, however old: no under file system is asked */
-    OP_PATIENT = 64,     /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
-    OP_NO_TRASH = 1024,  /* what it removes or replaces does not go to the trash */
-    OP_FINALIZES = 4096, /* the client says when a file is finished: enum commit_finalization */
-    OP_KEEPS = 1 << 20,  /* the client keeps provisional changes, and replays them when it is told CV_REPLAY_FIRST */
-    OP_PROVISIONAL = 1 << 21, /* with OP_KEEPS: it has space for this one */
+    OP_DURABLE = 1,     /* respond when a majority has all that the result depends on, in any ack mode: fsync, O_SYNC */
+    OP_FRESH = 2,       /* use the store's current names, whatever max_staleness allows */
+    OP_KNOWN = 4,       /* use the known names, however old, without a request to the store */
+    OP_PATIENT = 64,    /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
+    OP_NO_TRASH = 1024, /* removed or replaced files do not go to the trash */
+    OP_FINALIZES = 4096,      /* the client says when a file is finished: enum commit_finalization */
+    OP_KEEPS = 1 << 20,       /* the client keeps provisional changes, and replays them after CV_REPLAY_FIRST */
+    OP_PROVISIONAL = 1 << 21, /* with OP_KEEPS: the client has space to keep this change */
 };
 
 /* The first of op_head.groups, and no valid group: a kernel has checked the caller's permissions for this request, with the
@@ -22,16 +22,16 @@ enum op_flag {
  * session_open_response.heeds_kernel. */
 #define GROUP_KERNEL_CHECKED 0xffffffffu
 
-/* With OP_FRESH: if these bits hold n > 0, names will do that are 2^(n - 1) ms old. */
+/* With OP_FRESH: if these bits hold n > 0, names may be up to 2^(n - 1) ms old. */
 #define OP_AGE_SHIFT 14
 #define OP_AGE_MASK  (31u << OP_AGE_SHIFT)
 
-/* open.flags, create.flags, held_handle.flags, beside those of open(2): the kernel opens a program to run it, which asks for
+/* open.flags, create.flags, held_handle.flags, beside those of open(2): the kernel opens a program to run it, which needs
  * the right to execute, not to read. (Its __FMODE_EXEC, which FUSE passes on; open(2) lets no caller give it.) */
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
-/* open.flags: CURVINE_ONE_STATE. -CV_FILE_CHANGED: a writer may still overwrite, and was told to yield: ask again. */
+/* open.flags: CURVINE_ONE_STATE. -CV_FILE_CHANGED: a writer may still overwrite, and was notified to yield, so retry. */
 #define OPEN_ONE_STATE 0x10000000u
 /* rename.flags, beside those of renameat2(2). */
 #define RENAME_IF_SAME 0x10000u
@@ -57,7 +57,7 @@ enum setattr_valid {
 /* Changes of names, and closing a written file, wait for the store (writeback_wait). So does fsync. */
 #define ATTR_CLOSE_SAVES 0x40000000u
 #define ATTR_FSYNC_SAVES 0x20000000u
-/* A change of names is answered only after the store has it. */
+/* A change of names is acknowledged only after the store has it. */
 #define ATTR_STORE_FIRST 0x08000000u
 
 /* The flags that only say how content is kept: INODE_HAS_EXTENTS, INODE_HAS_INLINE, INODE_DIRTY, INODE_LOCAL_ATTRS, INODE_COUNTED. */
@@ -77,10 +77,10 @@ enum readdir_flag {
 
 /* compare.flags */
 enum compare_flag {
-    COMPARE_TAKE = 1,  /* what is otherwise there is so here afterwards */
+    COMPARE_TAKE = 1,  /* import the differences from the store */
     COMPARE_KNOWN = 2, /* only if the directory was listed before */
     COMPARE_FORGET =
-        4, /* ask no store: forget the directory's files that are not open. They count as gone; listed is 0 */
+        4, /* no request to the store: forget the directory's files that are not open. They count as gone; listed is 0 */
 };
 
 /* store_change.what */
@@ -93,30 +93,31 @@ enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_UNSAVED, S
 
 /* layout.flags */
 enum layout_flag {
-    LAYOUT_READ_ONLY = 1,  /* the attachment takes no writes */
-    LAYOUT_PREFETCH = 256, /* a reader may ask for what it guesses: BLOCK_GUESS */
+    LAYOUT_READ_ONLY = 1,  /* the attachment is read-only */
+    LAYOUT_PREFETCH = 256, /* a reader may prefetch speculatively: BLOCK_GUESS */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
     LAYOUT_COUNTED = 4, /* the holes of its extents are known */
     LAYOUT_SPILLS =
-        1024, /* it outgrows the cache. Readers keep no descriptor, since a worker frees nothing of an open file */
+        1024, /* the file outgrows the cache. Readers keep no descriptor, since a worker frees nothing of an open file */
 };
 
 /* write_commit.valid */
 enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMIT_INLINE = 8, COMMIT_CLOSE = 16 };
-/* write_commit.failure. FAILED: a write failed, and the writer has not made it again. MENDED: since the last FAILED, it has. */
+/* write_commit.failure. FAILED: a write failed, and the writer has not repeated it. MENDED: since the last FAILED, it
+ * has. */
 enum commit_failure { COMMIT_FAILED = 1, COMMIT_MENDED };
-/* write_commit.seal. SEALS: the handle has finished this version. LOST: its writes were lost with a mount's daemon. */
+/* write_commit.finalize. FINALIZES: the handle has finished this version. LOST: its writes were lost with a mount's daemon. */
 enum commit_finalization { COMMIT_FINALIZES = 1, COMMIT_LOST };
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 
 /* attachment.mode */
 enum attachment_mode {
-    ATTACHMENT_CACHE = 1,   /* the under file system is the truth */
-    ATTACHMENT_FS = 2,      /* we are the truth; the under file system holds a copy */
-    ATTACHMENT_SCRATCH = 3, /* there is none */
+    ATTACHMENT_CACHE = 1,   /* the store is authoritative */
+    ATTACHMENT_FS = 2,      /* the cluster is authoritative; the store holds a copy */
+    ATTACHMENT_SCRATCH = 3, /* there is no store */
 };
 
-/* attachment.ack_mode: when what changes below it is answered. */
+/* attachment.ack_mode: when the changes in the attachment are acknowledged. */
 enum attachment_ack {
     ATTACHMENT_ACK_CLUSTER = 0, /* as master.ack_mode says */
     ATTACHMENT_ACK_QUORUM = 1,
@@ -128,7 +129,7 @@ enum attachment_ack {
 enum attachment_flag {
     ATTACHMENT_WRITABLE = 1,        /* cache: writes go through */
     ATTACHMENT_CHECK = 2,           /* attachment_add: preflight only, change nothing */
-    ATTACHMENT_FORCE = 4,           /* attachment_remove: also with data only we have */
+    ATTACHMENT_FORCE = 4,           /* attachment_remove: even if some data is only in the cluster */
     ATTACHMENT_WRITEBACK = 8,       /* changes are written back to the store. Never set by version 0.1 */
     ATTACHMENT_TRASH_IN_CACHE = 16, /* only the master sets it: the trash keeps no file whose bytes are in the store */
 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the masters do for a gateway, from feature level 8 on. */
+/* The flags and names with which the masters support a gateway, from feature level 8 on. */
 #pragma once
 
 /*
@@ -38,23 +38,24 @@
 #define ATTR_IN_BUCKET 0x02000000u /* and its store has objects with headers, and no real directories */
 
 /* op_head.flags. An older master ignores them. */
-#define OP_MAY_BE_OLD  (1u << 25) /* the bucket will judge what follows, so a listing of any age will do */
-#define OP_QUERY_STORE (1u << 26) /* lookup with --rw: as the store has this one name now */
+#define OP_MAY_BE_OLD  (1u << 25) /* the bucket will check the condition that follows, so a listing may have any age */
+#define OP_QUERY_STORE (1u << 26) /* lookup with --rw: query the store for this one name */
 /* As S3 does: an unlink deletes whatever the key holds, and neither it nor a mkdir makes an object for a directory. A publish takes
  * escaped names (ufs/ufs_escape.h). */
 #define OP_AS_OBJECT (1u << 27)
-/* From level 13 on, of a lookup or walk: the last name is to be read. Its object will do, even if the bucket has a directory of that
- * name too. With OP_AS_OBJECT, -ENOENT says only that there is no such object. */
+/* From level 13 on, of a lookup or walk: the last name is to be read. Its object is enough, even if the bucket has a
+ * directory of that name too. With OP_AS_OBJECT, -ENOENT says only that there is no such object. */
 #define OP_WANTS_FILE  (1u << 29)
 #define ATTR_UNCHECKED 0x200000u /* attr.flags: INODE_UNCHECKED. The name is only good for OP_WANTS_FILE */
 
-/* What a key must hold, so that a change of its name may happen. One more than enum curvine_condition. */
+/* The condition on a key for a change of its name. One more than enum curvine_condition. */
 enum key_condition {
-    KEY_AS_KNOWN, /* what we last saw there, unless the attachment lets the last writer win */
+    KEY_AS_KNOWN, /* the last known object, unless the attachment lets the last writer win */
     KEY_ANY,
     KEY_ABSENT,
     KEY_SAME,
-    KEY_NOT_FOUND, /* KEY_ABSENT, but where the store cannot judge that, a look may do: worker/writeback/writeback_condition.c */
+    /* KEY_ABSENT, but a check may do where the store cannot enforce it: worker/writeback/writeback_condition.c. */
+    KEY_NOT_FOUND,
 };
 
 /* publish.flags */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader and its clients must compute alike for quotas: messages_quota.def. */
+/* The rules of quotas that the leader and its clients must compute alike (messages_quota.def). */
 #pragma once
 
 #include <stdbool.h>
@@ -7,24 +7,26 @@
 
 /* quota_set.flags */
 enum quota_flag {
-    QUOTA_BYTES = 1, /* bytes_limit is meant */
+    QUOTA_BYTES = 1, /* set bytes_limit */
     QUOTA_FILES = 2,
     QUOTA_REMOVE = 4,
-    QUOTA_RECOUNT = 8, /* forget what is used, and count the tree anew */
+    QUOTA_RECOUNT = 8, /* discard the usage, and count the tree again */
 };
 
 #define QUOTA_LIMIT_MAX (1ull << 62)
 
-/* A client takes this part of what is free without asking. So it bounds what each of several writers can add beyond a limit. */
+/* A client may use this fraction of the free space without a request. That bounds how far each of several writers can
+ * exceed a limit. */
 #define QUOTA_SHARE 16
 
-/* What is free in a quota and in all above it. */
+/* The headroom of a quota and of all quotas above it. */
 struct quota_headroom {
     uint64_t bytes, files;
 };
 #define QUOTA_ENDLESS UINT64_MAX
 
-/* Quotas in which one mount has own directories. Each takes three u64 in changes_response.rooms: its id and its room. */
+/* The quotas in which one mount may have delegations. Each takes three u64 in changes_response.headrooms: its id and
+ * its headroom. */
 #define DELEGATION_QUOTAS_MAX     256u
 #define DELEGATION_HEADROOM_BYTES 24u
 

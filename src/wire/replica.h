@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#define REPLICAS_MAX           3u /* that a user may ask for */
+#define REPLICAS_MAX           3u /* that a user may request */
 #define REPLICA_BATCH_MAX      256u
 #define REPLICAS_FOUND_MAX     512u
 #define STALE_ROWS_PER_MESSAGE 1024u
@@ -12,11 +12,11 @@
 /* write_grant.flags */
 enum grant_flag {
     GRANT_MARKS = 1,     /* the writer marks replicas stale and rows unsettled. Others get one replica of a new block */
-    GRANT_OVERWRITE = 2, /* it is about to change bytes of first_block that it or others wrote before */
+    GRANT_OVERWRITE = 2, /* the writer will overwrite bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4,     /* first_block gets a new epoch, so that workers refuse a write that is still on its way */
-    GRANT_ANNOUNCES = 8, /* it changes no byte below the size without GRANT_IN_PLACE */
-    GRANT_IN_PLACE = 16, /* it will change such bytes, in any block that it has, until it yields its turn */
-    GRANT_QUOTAS = 64,   /* it keeps to layout.size_limit. Others get no block that begins beyond a quota */
+    GRANT_ANNOUNCES = 8, /* the writer changes no byte below the size without GRANT_IN_PLACE */
+    GRANT_IN_PLACE = 16, /* it will change such bytes, in any granted block, until it yields its write lease */
+    GRANT_QUOTAS = 64,   /* the writer obeys layout.size_limit. Others get no block that begins beyond a quota */
     GRANT_WAITS = 128,   /* the deadlines of its writes count from the last CV_STORE_WORKS */
 };
 
@@ -26,7 +26,7 @@ enum stale_flag {
         1, /* fsync: they also become stale in all unsettled rows, and every other row needs another replica */
     STALE_REBOOTED =
         2, /* one has lost writes: refuse if a block has another version, since it may have been the source of a copy */
-    STALE_READ = 4, /* the sender has not asked the other replicas: refuse unless one of them is up */
+    STALE_READ = 4, /* the sender has not tried the other replicas: refuse unless one of them is up */
 };
 
 enum replica_cause { REPLICA_INTERRUPTED = 1, REPLICA_DAMAGED = 2, REPLICA_MISSING = 3 };
@@ -39,12 +39,12 @@ enum repair_state {
     REPAIR_WRITER,      /* waits until the file is closed */
     REPAIR_WORKER,      /* waits until a worker is back, or out */
     REPAIR_NO_SPACE,    /* no worker on another host takes data */
-    REPAIR_UNREACHABLE, /* no replica answers */
+    REPAIR_UNREACHABLE, /* no replica responds */
 };
 
 enum repair_flag {
-    REPAIR_SHORT = 1, /* it has fewer replicas than it should */
-    REPAIR_LONE = 2,  /* only one of them answers */
+    REPAIR_SHORT = 1, /* the block has fewer replicas than it should */
+    REPAIR_LONE = 2,  /* only one of them responds */
     REPAIR_OPEN = 4,  /* its writers have to pause for the copy */
 };
 

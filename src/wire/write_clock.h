@@ -3,7 +3,8 @@
  * An overwrite expires with its writer's lease. So when the leader sees that a lease has ended, no worker begins another overwrite of
  * that writer, however long it was on its way. Uploads and readers of one state then need not wait for it, and no fence must arrive.
  *
- * Hosts need not agree on the time. Each worker process counts from a random value, and tells its count when it refuses a write.
+ * Hosts need not agree on the time. Each worker process counts from a random value, and reports its count when it
+ * refuses a write.
  */
 #pragma once
 
@@ -16,7 +17,8 @@ struct write_clock {
     uint64_t clock, at_ns;
 };
 
-/* What it shows at least at our later time `ns`, if it is at most a hundredth slower than ours. Never 0. */
+/* Returns the least value of the worker's clock at our later time `ns`, assuming that it is at most 1 % slower than
+ * ours. Never 0. */
 static inline uint64_t write_clock_at(const struct write_clock *c, uint64_t ns)
 {
     const uint64_t passed = ns - c->at_ns;

@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #define WRITEBACK_LARGE_BYTES (4u << 20)          /* later renames and removals wait for the upload of such a file */
-#define WRITEBACK_STAGING     ".curvine-staging-" /* keys of objects that wait for their place begin so */
+#define WRITEBACK_STAGING     ".curvine-staging-" /* the prefix of objects that wait for their final key */
 #define WRITEBACK_TEMP_PREFIX ".curvine-new-"  /* a checkpoint arrives under such a name before it replaces another */
 #define WRITEBACK_PROGRAM     "cv-worker sync" /* of the session in which a worker reads what it uploads */
 #define WRITEBACK_EARLY_ID    "early:" /* stands before the id of an upload whose parts may differ from the file */
@@ -13,8 +13,8 @@
 enum writeback_step { WRITEBACK_UPLOAD = 1, WRITEBACK_COPY, WRITEBACK_DELETE };
 
 enum writeback_task_flag {
-    WRITEBACK_AGAIN = 1,     /* an earlier attempt may have succeeded: look for the tag first */
-    WRITEBACK_CHECK = 2,     /* only look, and abort the upload: the step is no longer wanted */
+    WRITEBACK_AGAIN = 1,     /* an earlier attempt may have succeeded: check for the tag first */
+    WRITEBACK_CHECK = 2,     /* only check, and abort the upload: the step is no longer wanted */
     WRITEBACK_OVERWRITE = 4, /* replace whatever the key holds */
     WRITEBACK_INLINE = 8,
     WRITEBACK_EARLY =
@@ -23,11 +23,11 @@ enum writeback_task_flag {
     WRITEBACK_MAY_MOVE = 32, /* the previous object has the content, and its key is not needed: a store may rename it */
     WRITEBACK_HELD = 64,     /* changes of the file wait until the worker has copied their blocks */
     WRITEBACK_CARRIED = 128, /* with --rw, its directory moves, and that replaces no object */
-    WRITEBACK_SEGMENTS = 1 << 20, /* it spills: a staged object that is new consists of segments (ufs/ufs_segments.h) */
+    WRITEBACK_SEGMENTS = 1 << 20, /* the file spills: a new staged object consists of segments (ufs/ufs_segments.h) */
     WRITEBACK_REPLACES = 1 << 21, /* the directory at the key is one that a user has removed or renamed */
 };
 
-/* What users have set. */
+/* The attributes that users have set. */
 enum writeback_change {
     WRITEBACK_SET_MODE = 1,
     WRITEBACK_SET_UID = 2,
@@ -40,32 +40,32 @@ enum writeback_change {
 
 enum writeback_outcome {
     WRITEBACK_RUNNING = 1, /* renews the lease */
-    WRITEBACK_READ,        /* asks whether the bytes that were read are still the file's; renews nothing */
+    WRITEBACK_READ,        /* queries whether the bytes that were read are still the file's; renews nothing */
     WRITEBACK_DONE,
     WRITEBACK_NOT_DONE, /* no attempt has changed the key, and no upload is open */
-    WRITEBACK_FAILED,   /* it may have happened */
-    WRITEBACK_IN_DOUBT, /* it may have happened, or may still happen */
+    WRITEBACK_FAILED,   /* the step may have happened */
+    WRITEBACK_IN_DOUBT, /* the step may have happened, or may still happen */
 };
 
 enum writeback_wait_flag {
-    WRITEBACK_HURRY = 1,   /* with the first question: save it now, even if it is open or blocked */
-    WRITEBACK_PATIENT = 2, /* the caller has a deadline, and would rather wait than hear of a transient failure */
+    WRITEBACK_HURRY = 1,   /* with the first request: save the file now, even if it is open or blocked */
+    WRITEBACK_PATIENT = 2, /* the caller has a deadline, and prefers waiting to a transient error */
     WRITEBACK_REPORTS = 4, /* a program gets the error of this wait */
 };
 
 enum writeback_requester {
-    REQUESTER_WAITS,   /* for other files only */
+    REQUESTER_WAITS,   /* waits for the uploads of other files only */
     REQUESTER_WILLING, /* the upload of its own file would help it */
-    REQUESTER_IDLE,    /* and may begin: all that it wrote is committed, and it writes no more without a new grant */
+    REQUESTER_IDLE,    /* and may begin: all its writes are committed, and it writes no more without a new grant */
     REQUESTER_MOVES,   /* as idle as that, but for the move of its block */
 };
 
 enum writeback_outlook {
     OUTLOOK_NONE,      /* no attachment writes back */
-    OUTLOOK_PAST,      /* no upload will make room, but workers may not have heard of the last ones yet */
-    OUTLOOK_OTHERS,    /* uploads of other files will */
+    OUTLOOK_PAST,      /* no upload will free space, but workers may not yet know of the last ones */
+    OUTLOOK_OTHERS,    /* uploads of other files will free space */
     OUTLOOK_THIS_FILE, /* the upload of this file will */
-    OUTLOOK_SPILLED,   /* it has */
+    OUTLOOK_SPILLED,   /* the upload of this file has freed space */
     OUTLOOK_MOVE,      /* its block can move to another worker */
     OUTLOOK_MOVED,
 };
@@ -78,13 +78,13 @@ enum writeback_command {
     WRITEBACK_SAVE_OPEN,       /* upload the files that are open for writing, as they are now. inode: only that one */
     WRITEBACK_RETRY,           /* inode */
     WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program, or goes although a write failed */
-    WRITEBACK_FLUSH,           /* somebody waits for all that is sealed, so delay none of it */
+    WRITEBACK_FLUSH,           /* somebody waits for all finalized files, so delay none of them */
     WRITEBACK_FLUSH_PART, /* the same for one path, so the logs elsewhere keep their delay. inode: a log at that path, or 0 */
 };
 
 enum orphan_keys_command {
     ORPHAN_KEYS_LIST = 1,
-    ORPHAN_KEYS_CHECK,  /* asks no store */
+    ORPHAN_KEYS_CHECK,  /* sends no request to the store */
     ORPHAN_KEYS_DELETE, /* each only while it has its listed identity */
 };
 #define ORPHAN_KEYS_PER_PAGE   500u
@@ -98,7 +98,7 @@ static inline const char *writeback_state_name(uint8_t state)
     return names[state <= WRITEBACK_BLOCKED ? state : 0];
 }
 
-/* What an entry waits for. Only a ledger tells. */
+/* The reason why an entry waits. Only a ledger reports one. */
 enum writeback_reason {
     REASON_QUEUED = 1,
     REASON_DELAY,
@@ -115,7 +115,7 @@ enum writeback_reason {
     REASON_READER, /* only in the list of kept files */
 };
 
-/* It follows "waits for". NULL: not known. */
+/* Returns a text that follows "waits for", or NULL for an unknown reason. */
 static inline const char *writeback_reason_text(uint8_t reason)
 {
     static const char *const texts[] = {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers of the Hub's API as files, so that a gateway can pass them on, and the workers cache them like any file.
+ * Presents responses of the Hub's API as files, so that a gateway can pass them on, and the workers cache them like any file.
  *
  * The leader needs a file's size, and a worker then fetches it. The record of a commit has counters that change between two
- * requests, so its file has a fixed size and is filled up with blanks. The other records are identified by their content.
+ * requests, so its file has a fixed size and is padded with blanks. The other records are identified by their content.
  */
 #include <inttypes.h>
 #include <jansson.h>
@@ -63,7 +63,7 @@ static struct ufs_entry entry_of(const struct hub_job *j, const struct buf *cont
     return e;
 }
 
-/* false: the job retries, or has ended. A mirror need not know auth-check. */
+/* Returns false if the job retries, or has ended. A mirror need not support auth-check. */
 static bool take_content(struct hub_job *j, int r, struct buf *ret)
 {
     if (web_is_passing(&j->web.http) && j->web.attempts < ATTEMPTS_MAX && web_job_retry(&j->web))
