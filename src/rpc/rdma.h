@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * RDMA for the data of large calls. Messages, rights and deadlines stay on the connection, and callers and handlers see no difference.
- * It carries pieces of 64 KiB to 1 MiB.
+ * RDMA for the data of large calls. Messages, rights and deadlines stay on the connection, and callers and handlers
+ * notice no difference. It carries pieces of 64 KiB to 1 MiB.
  *
  *      client                                          server
  *                 <-- HELLO: its provider --
  *                 -- rdma_offer: address, window -->   writes a token into the window
  *                 <-- rdma_verdict --
  *                 -- request with a window -->         reads the request's data from it, or writes the response's data into it
- *                 <-- answer --
+ *                 <-- response --
  *
  * Only the server starts transfers, so it exposes no memory. A window is a slot of the client's pool, never a caller's buffer. The client
- * uses a slot again only after its response, so the server also answers cancelled requests. A call whose transfer fails is sent again
- * without a window, and the connection then rests from RDMA.
+ * uses a slot again only after its response, so the server also responds to cancelled requests. A call whose transfer
+ * fails is sent again without a window, and the connection then avoids RDMA for a while.
  *
  * Slots are locked in memory. They take up to half of worker.buffer_bytes, or a quarter of a client's memory_bytes.
  *
@@ -35,17 +35,18 @@ enum rdma_provider { RDMA_OFF, RDMA_VERBS, RDMA_EFA, RDMA_TCP };
 #define RDMA_FEATURE_WITHHELD 16u /* this connection has TLS, and nothing may leave in clear */
 #define RDMA_WITHHELD_REASON  "the connection has TLS, and worker.rdma_in_clear is not set"
 
-/* Bytes of pinned slots, for any number of loops. It outlives them. */
+/* The budget of pinned slots, in bytes, for any number of loops. It must outlive them. */
 struct rdma_budget {
     _Atomic uint64_t limit, used;
 };
 
-/* What the loops of one server share. */
+/* The RDMA settings that the loops of one server share. */
 struct rdma_service {
     enum rdma_provider provider;
     bool beside_tls;
     struct rdma_budget budget;
 };
 
-/* Why a client of this server last fell back to TCP, if that was in the last ten minutes; else "". Any thread. */
+/* Copies the reason why a client of this server last fell back to TCP, or "" if that was over ten minutes ago. Any
+ * thread. */
 void rdma_last_failure(char ret[RDMA_REASON_MAX]);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The client's end of RDMA on one connection: the offer, the trial, and the backoff after failures (rdma_caller.h). */
 #include "rpc/rdma_caller.h"
 
 #include <stdio.h>
@@ -17,7 +18,7 @@ static void offer(struct rdma_caller *c, const struct msg_rdma_offer *m)
     (void)rpc_conn_send(c->conn, &(struct frame_header){MSG_rdma_offer, FRAME_ONE_WAY}, msg_rdma_offer_desc(), m);
 }
 
-static void leave(struct rdma_caller *c)
+static void release_path(struct rdma_caller *c)
 {
     if (c->trial)
         rdma_slot_abandon(take(c->trial));
@@ -25,8 +26,8 @@ static void leave(struct rdma_caller *c)
     c->state = RDMA_RESTING;
 }
 
-/* The server hears the reason, too, so that cv top can show it. */
-static void rest(struct rdma_caller *c, const char *who, struct text reason)
+/* Falls back to TCP for a while. The server is notified of the reason, so that cv top can show it. */
+static void back_off(struct rdma_caller *c, const char *who, struct text reason)
 {
     const uint64_t now = clock_ns();
     snprintf(c->reason, sizeof(c->reason), "%s: " TEXT_FMT, who, TEXT_ARG(reason));
@@ -35,7 +36,7 @@ static void rest(struct rdma_caller *c, const char *who, struct text reason)
     if (now > c->rest_until_ns + (REST_NS << DOUBLINGS_MAX))
         c->failures = 0;
     c->rest_until_ns = now + (REST_NS << min(c->failures++, DOUBLINGS_MAX));
-    leave(c);
+    release_path(c);
 }
 
 static void on_opened(void *arg, const char *failure)
@@ -43,7 +44,7 @@ static void on_opened(void *arg, const char *failure)
     struct rdma_caller *c = arg;
     int r = failure ? -ENODEV : rdma_slot_take(c->path, RDMA_BYTES_MIN, &c->trial);
     if (r < 0)
-        return rest(c, "client", text_of(failure ?: rdma_slot_failure(r)));
+        return back_off(c, "client", text_of(failure ?: rdma_slot_failure(r)));
     c->token = random_u64() | 1;
     offer(c, &(struct msg_rdma_offer){rdma_path_address(c->path), c->trial->window, c->token});
 }
@@ -54,10 +55,10 @@ void rdma_caller_take_verdict(struct rdma_caller *c, const struct rpc_frame *f)
     if (!c->trial || msg_rdma_verdict_decode(f->body, f->header.body_len, &m) < 0)
         return rpc_conn_close(c->conn, -CV_BAD_MESSAGE);
     if (m.failure.n)
-        return rest(c, "worker", m.failure);
+        return back_off(c, "worker", m.failure);
     for (uint32_t at = 0; at < RDMA_BYTES_MIN; at += 8)
         if (get_le64(c->trial->bytes + at) != c->token)
-            return rest(c, "client", TEXT("a trial write brought wrong bytes"));
+            return back_off(c, "client", TEXT("a trial write brought wrong bytes"));
     rdma_slot_give_back(take(c->trial));
     c->reason[0] = '\0';
     c->state = RDMA_JOINED;
@@ -66,13 +67,13 @@ void rdma_caller_take_verdict(struct rdma_caller *c, const struct rpc_frame *f)
 bool rdma_caller_join(struct rdma_caller *c)
 {
     if (c->state == RDMA_JOINED && rdma_path_is_retired(c->path))
-        leave(c);
+        release_path(c);
     if (c->state == RDMA_RESTING && loop_now(c->options.loop) >= c->rest_until_ns) {
         c->state = RDMA_JOINING;
         int r = rdma_path_new(&c->options, &c->path);
         if (r < 0)
-            rest(c, "client",
-                 text_of(r == -CV_FORKED ? "its parent had used RDMA before it forked" : cv_error_text(r)));
+            back_off(c, "client",
+                     text_of(r == -CV_FORKED ? "its parent had used RDMA before it forked" : cv_error_text(r)));
     }
     return c->state == RDMA_JOINED;
 }
@@ -82,7 +83,7 @@ struct rdma_slot *rdma_caller_slot(struct rdma_caller *c, uint32_t bytes)
     struct rdma_slot *slot = NULL;
     if (bytes >= RDMA_BYTES_MIN && bytes <= RDMA_BYTES_MAX && rdma_caller_join(c) &&
         rdma_slot_take(c->path, bytes, &slot) == -ENOMEM)
-        rest(c, "client", text_of(rdma_slot_failure(-ENOMEM)));
+        back_off(c, "client", text_of(rdma_slot_failure(-ENOMEM)));
     return slot;
 }
 
@@ -92,7 +93,7 @@ void rdma_caller_fail(struct rdma_caller *c, struct rdma_slot *slot, int error)
     if (c->state != RDMA_JOINED)
         return;
     rdma_path_retire(c->path);
-    rest(c, "a transfer failed", text_of(cv_error_text(error)));
+    back_off(c, "a transfer failed", text_of(cv_error_text(error)));
 }
 
 void rdma_caller_init(struct rdma_caller *c, struct loop *loop, struct rpc_conn *conn, struct rdma_budget *budget,
@@ -112,6 +113,6 @@ void rdma_caller_init(struct rdma_caller *c, struct loop *loop, struct rpc_conn 
 
 void rdma_caller_fini(struct rdma_caller *c)
 {
-    leave(c);
+    release_path(c);
     *c = (struct rdma_caller){0};
 }

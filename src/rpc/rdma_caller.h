@@ -23,10 +23,10 @@ void rdma_caller_init(struct rdma_caller *c, struct loop *loop, struct rpc_conn 
                       uint64_t features);
 void rdma_caller_fini(struct rdma_caller *c);
 
-/* Begin to join, if it is time. Returns whether it has joined. */
+/* Starts to set up RDMA, unless a recent failure forbids it. Returns whether RDMA is ready. */
 bool rdma_caller_join(struct rdma_caller *c);
-/* For a call with so much data. NULL: it goes by TCP. */
+/* Returns a slot for a call with so much data, or NULL if the data goes by TCP. */
 struct rdma_slot *rdma_caller_slot(struct rdma_caller *c, uint32_t bytes);
 void rdma_caller_take_verdict(struct rdma_caller *c, const struct rpc_frame *f);
-/* The server could not reach this slot. */
+/* Reports that the server could not reach this slot. */
 void rdma_caller_fail(struct rdma_caller *c, struct rdma_slot *slot, int error);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ *      The libfabric endpoint of each loop, with its pinned slots and transfers (rdma_fabric.h). The states of a slot:
+ *
  *      idle --take--> taken --transfer--> queued --> posted --completion--> taken --give back--> idle
  *                       |                              |
- *                   abandoned                  lost: its time is over, but the device may still use it
+ *                   abandoned                  lost: it has timed out, but the device may still use it
  *
  * Idle buffers are freed within seconds. Each end copies the data once, and libfabric takes a few MiB for each loop.
  */
@@ -78,8 +80,8 @@ struct slot {
     struct rdma_slot shown;
     struct fi_context2 context;
     struct list link;
-    struct rdma_path
-        *path; /* of an idle one: the only path that may take it, since its peer knows the key. NULL: lost, or any */
+    struct rdma_path *
+        path; /* Of an idle slot: the only path that may take it, since that path's peer knows the key. NULL: any path, or the slot is lost. */
     struct fid_mr *mr;
     uint32_t capacity;
     uint64_t until_ns;
@@ -237,7 +239,7 @@ void rdma_slot_give_back(struct rdma_slot *shown)
     put_away(s, &s->path->endpoint->idle);
 }
 
-/* A card writes into the old pages. A provider in software writes to the address, even after the key was closed. */
+/* An adapter writes into the old pages, but a software provider writes to the address, even after the key was closed. */
 void rdma_slot_abandon(struct rdma_slot *shown)
 {
     struct slot *s = container_of(shown, struct slot, shown);
@@ -434,7 +436,7 @@ static void on_opened(struct io_op *op, int result)
     loop_at_iteration_end(e->loop, &e->step);
 }
 
-/* Lock held. */
+/* The caller holds shared.lock. */
 static struct endpoint *endpoint_get(const struct rdma_path_options *o, const char ip[NET_TEXT_MAX])
 {
     list_for_each (l, &shared.endpoints) {
@@ -495,7 +497,7 @@ static void peer_unref(struct endpoint *e, struct peer *p)
 
 /* ---- paths ---- */
 
-/* "": it has none. A socket that listens on "::" shows IPv4 addresses with a prefix. */
+/* Writes "" if the address has no IP. A socket that listens on "::" shows IPv4 addresses with a prefix. */
 static void format_ip(const struct net_address *a, char ret[NET_TEXT_MAX])
 {
     static const char prefix[] = "::ffff:";

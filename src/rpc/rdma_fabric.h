@@ -17,8 +17,8 @@ struct rdma_path_options {
     const struct rpc_conn *conn;
     enum rdma_provider provider;
     struct rdma_budget *budget;
-    bool exposes; /* the other end may read and write its slots */
-    /* Once, later, unless the path is freed before. failure: NULL, or the reason. */
+    bool exposes; /* the other end may read and write the path's slots */
+    /* Runs once, later, unless the path is freed before. `failure` is NULL, or the reason. */
     void (*opened)(void *arg, const char *failure);
     void *arg;
 };
@@ -35,10 +35,12 @@ int rdma_path_connect(struct rdma_path *p, struct text address); /* Once. Errors
 void rdma_path_retire(struct rdma_path *p);
 bool rdma_path_is_retired(const struct rdma_path *p);
 
-/* It holds its path. Errors: -CV_BUSY the budget is used up; others: the device does not pin it. */
+/* A slot holds a reference to its path. Errors: -CV_BUSY the budget is used up; others: the device cannot pin the
+ * memory. */
 int rdma_slot_take(struct rdma_path *p, uint32_t bytes, struct rdma_slot **ret);
 void rdma_slot_give_back(struct rdma_slot *s); /* NULL is fine */
-/* The other end may still write into it. Its pages are dropped, and its addresses are not used again while the endpoint is open. */
+/* Gives up a slot into which the other end may still write. Its pages are dropped, and its addresses are not reused
+ * while the endpoint is open. */
 void rdma_slot_abandon(struct rdma_slot *s);
 const char *rdma_slot_failure(int error);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Loads libfabric at run time, and finds a device (rdma_library.h). */
 #include "rpc/rdma_library.h"
 
 #include <dlfcn.h>
@@ -68,7 +69,7 @@ static void open_library(void)
         l->freeinfo(providers);
 }
 
-/* Mapped reads need our SIGBUS, and a JVM needs its SIGSEGV. */
+/* The library must not take over signals: mapped reads need our SIGBUS, and a JVM needs its SIGSEGV. */
 static void load(void)
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGSEGV, SIGBUS, SIGILL, SIGABRT};

@@ -17,8 +17,10 @@ struct rdma_library {
 };
 extern struct rdma_library rdma_library; /* after rdma_library_find() has succeeded */
 
-/* Call this first. False: a parent had used the library before it forked, and its devices and locks are the parent's. */
+/* Call this first. Returns false if a parent used the library before it forked, because the devices and locks are then
+ * the parent's. */
 bool rdma_library_claim(void);
 
-/* The device that has this IP address, or else the provider's first. Any thread, BLOCKING. Errors: -ENODEV, with a reason. */
+/* Finds the device that has this IP address, or else the provider's first. Any thread, BLOCKING. Errors: -ENODEV, with
+ * a reason. */
 int rdma_library_find(enum rdma_provider provider, const char *ip, struct fi_info **ret, char reason[RDMA_REASON_MAX]);

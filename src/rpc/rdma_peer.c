@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The server's end of RDMA on one connection: the trial write and the transfers (rdma_peer.h). */
 #include "rpc/rdma_peer.h"
 
 #include "base/bytes.h"
@@ -9,7 +10,7 @@
 
 struct rdma_peer {
     struct loop *loop;
-    struct rpc_conn *conn; /* NULL: it is freed when its trial ends */
+    struct rpc_conn *conn; /* NULL: the peer is freed when its trial ends */
     struct rdma_path *path;
     struct rdma_slot *trial;
     bool is_judged, is_joined;
@@ -29,7 +30,7 @@ uint64_t rdma_features(const struct rdma_service *service, const struct rpc_conn
 
 /* ---- joining ---- */
 
-static void judge(struct rdma_peer *p, const char *failure)
+static void send_verdict(struct rdma_peer *p, const char *failure)
 {
     p->is_judged = true;
     p->is_joined = !*failure;
@@ -43,22 +44,22 @@ static void on_tried(void *arg, int result)
     rdma_slot_give_back(result == 0 ? p->trial : NULL);
     p->trial = NULL;
     if (p->conn)
-        judge(p, result == 0 ? "" : "a trial write does not reach the client");
+        send_verdict(p, result == 0 ? "" : "a trial write does not reach the client");
     else
         rdma_peer_free(p);
 }
 
-/* A fabric can be broken where TCP works. */
+/* Starts a trial write, because a fabric can be broken where TCP works. */
 static void on_opened(void *arg, const char *failure)
 {
     struct rdma_peer *p = arg;
     if (failure)
-        return judge(p, failure);
+        return send_verdict(p, failure);
     if (rdma_path_connect(p->path, p->offer.address) < 0)
-        return judge(p, "the client's address does not fit this fabric");
+        return send_verdict(p, "the client's address does not fit this fabric");
     int r = rdma_slot_take(p->path, RDMA_BYTES_MIN, &p->trial);
     if (r < 0)
-        return judge(p, rdma_slot_failure(r));
+        return send_verdict(p, rdma_slot_failure(r));
     for (uint32_t at = 0; at < RDMA_BYTES_MIN; at += 8)
         put_le64(p->trial->bytes + at, p->offer.token);
     p->trial->window = (struct rec_rdma_window){p->offer.trial.address, p->offer.trial.key, RDMA_BYTES_MIN, true};
@@ -156,7 +157,7 @@ void rdma_transfer_start(struct rdma_transfer *t)
     rdma_slot_transfer(t->slot, on_moved, t);
 }
 
-/* The way by TCP knows what to do about a file that cannot be read. */
+/* An unreadable file makes the client repeat the call by TCP, whose code handles that case. */
 static void on_read(struct io_op *op, int result)
 {
     struct rdma_transfer *t = container_of(op, struct rdma_transfer, read);

@@ -6,7 +6,7 @@
 
 struct rdma_peer;
 
-/* For the HELLO on this connection. service may be NULL. */
+/* Returns the features for the HELLO on this connection. service may be NULL. */
 uint64_t rdma_features(const struct rdma_service *service, const struct rpc_conn *conn);
 
 /* An rdma_offer replaces *peer. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
@@ -14,13 +14,13 @@ int rdma_peer_take_offer(struct rdma_peer **peer, struct loop *loop, struct rpc_
                          struct rdma_service *service, const struct rpc_frame *f);
 struct rdma_peer *rdma_peer_free(struct rdma_peer *p);
 
-/* Of one request with a window. */
+/* The transfer of one request with a window. */
 struct rdma_transfer {
     struct rec_rdma_window window;
     struct rdma_slot *slot;
     void (*done)(void *arg, int result); /* once, later. -EAGAIN: the window was not touched */
     void *arg;
-    struct buf response; /* its body, while the data is on its way */
+    struct buf response; /* the response's body, while the data is transferred */
     uint64_t index;
 
     /* Private. */
@@ -34,8 +34,8 @@ struct rdma_transfer {
 int rdma_transfer_new(struct rdma_peer *p, const struct rpc_frame *f, struct rdma_transfer **ret);
 struct rdma_transfer *rdma_transfer_free(struct rdma_transfer *t);
 
-/* Take t->slot for the first bytes of the window. False: they go by TCP. */
+/* Takes t->slot for the first `bytes` of the window. Returns false if they must go by TCP. */
 bool rdma_transfer_reserve(struct rdma_transfer *t, uint32_t bytes);
 void rdma_transfer_start(struct rdma_transfer *t);
-/* Fill the slot from a file first. release runs when that is done. */
+/* Fills the slot from a file first. release runs when the file has been read. */
 void rdma_transfer_start_from(struct rdma_transfer *t, int fd, uint64_t offset, struct rpc_release *release);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Allocates the buffers of large frames within one limit for the process (rpc_buffer.h). */
 #include "rpc/rpc_buffer.h"
 
 #include <stdatomic.h>

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-/* n bytes, or NULL: the limit is reached or there is no memory. */
+/* Returns n bytes, or NULL if the limit is reached or there is no memory. */
 uint8_t *rpc_buffer_new(uint32_t n);
 
 /* NULL is fine. */

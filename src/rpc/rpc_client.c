@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Calls in flight are in a table. The request id is the place in it and a generation, so a late answer to a call that
- * was given up finds no call.
- */
+/* The RPC client (rpc_client.h). Calls in flight are in a table. A request id consists of the place in the table and a
+ * generation, so a late response to an abandoned call finds no call. */
 #include "rpc/rpc_client.h"
 
 #include <assert.h>
@@ -40,8 +38,8 @@ struct place {
     struct rpc_call *call; /* NULL: free */
     uint32_t generation;   /* counts its uses */
     uint32_t next_free;
-    bool late;              /* call is gone, its response is awaited */
-    struct rdma_slot *slot; /* the server may use it until it answers, also if the call is gone */
+    bool late;              /* the call is gone, but its response is awaited */
+    struct rdma_slot *slot; /* the server may use it until it responds, even if the call is gone */
 };
 
 #define NO_PLACE UINT32_MAX
@@ -50,7 +48,7 @@ struct rpc_client {
     struct loop *loop;
     struct rpc_client_options options;
     char *address;
-    char redirect[NET_TEXT_MAX]; /* for the next attempt instead: see rpc_handshake_redirect() */
+    char redirect[NET_TEXT_MAX]; /* replaces the address in the next attempt: see rpc_handshake_redirect() */
     enum client_state state;
     struct net_address resolved;
     int fd;
@@ -61,11 +59,11 @@ struct rpc_client {
     struct rpc_conn *conn;
     struct rdma_caller rdma;
     char reason[256];
-    struct list waiting, sent; /* calls */
+    struct list waiting, note_sent; /* calls */
     struct place *places;
     uint32_t place_count, free_place, late_count;
-    uint64_t last_contact_ns; /* a frame came */
-    bool has_descriptor;      /* it counts as DESCRIPTORS_WORKERS */
+    uint64_t last_contact_ns; /* when a frame last arrived */
+    bool has_descriptor;      /* the connection counts as DESCRIPTORS_WORKERS */
     bool closing;
     void (*closed)(void *arg);
     void *closed_arg;
@@ -108,7 +106,7 @@ static void close_if_idle(struct rpc_client *c)
     rpc_conn_close(c->conn, -CV_CLOSED);
 }
 
-/* A call ends. Its done() may begin the next, so the decision waits for the timer. */
+/* Runs when a call ends. Its done() may start the next call, so the decision waits for the timer. */
 static void check_idle_soon(struct rpc_client *c)
 {
     if (c->has_descriptor && c->state == CLIENT_READY && !c->closing && list_empty(&c->sent) && idle_space() < 0)
@@ -195,7 +193,8 @@ static uint64_t request_id(const struct rpc_client *c, uint32_t place)
     return (uint64_t)c->places[place].generation << 32 | place;
 }
 
-/* The call is given up: tell the server, or wait for what it says. A response under way finds another generation in the place. */
+/* Abandons a call: notifies the server, or awaits its late response. A response that is under way finds another
+ * generation in the place. */
 static void abandon_place(struct rpc_call *call)
 {
     struct rpc_client *c = call->client;
@@ -220,7 +219,8 @@ static void fail_now(struct loop_job *job)
     call_end(call, call->result, NULL);
 }
 
-/* End a call on a later turn: not from inside what starts or cancels it. It is on no list meanwhile. */
+/* Ends a call in a later iteration, so never from inside the function that starts or cancels it. The call is on no list
+ * meanwhile. */
 static void fail_later(struct rpc_call *call, int result)
 {
     call->state = CALL_FAILING;
@@ -257,7 +257,7 @@ static void fail_all(struct rpc_client *c, struct list *calls, int result)
 {
     struct list failed = LIST_INIT(failed);
     list_append_all(&failed, calls);
-    list_for_each (e, &failed) /* done() of one may cancel another: that is too late */
+    list_for_each (e, &failed) /* the done() of one call may cancel another, which must have no effect */
         list_entry(e, struct rpc_call, link)->state = CALL_FAILING;
     while (!list_empty(&failed)) /* done() may start new calls, on the lists of the client */
         call_end(list_entry(failed.next, struct rpc_call, link), result, NULL);
@@ -279,7 +279,7 @@ static struct frame_header header_of(struct rpc_client *c, struct rpc_call *call
     };
 }
 
-static void sent(struct rpc_client *c, struct rpc_call *call, int r)
+static void note_sent(struct rpc_client *c, struct rpc_call *call, int r)
 {
     if (r < 0) {
         place_release(c, call->place);
@@ -304,10 +304,10 @@ static void send_body(struct rpc_client *c, struct rpc_call *call, uint64_t inde
         r = rpc_conn_send_body_data(c->conn, &header, body, n, data, data_n);
     else if ((r = rpc_conn_send_body_lent(c->conn, &header, body, n, data, data_n, &call->pinned->release)) == 0)
         call->pinned->call = call;
-    sent(c, call, r);
+    note_sent(c, call, r);
 }
 
-static void begin(struct rpc_client *c, struct rpc_call *call, uint16_t type, uint64_t deadline_ns)
+static void begin_call(struct rpc_client *c, struct rpc_call *call, uint16_t type, uint64_t deadline_ns)
 {
     assert_on_loop(c->loop);
     assert(!rpc_call_busy(call));
@@ -361,7 +361,7 @@ static uint32_t response_bytes(const struct rpc_call *call)
     return receives(call) ? call->pinned->into_n : call->response_bytes;
 }
 
-/* Its message is kept. */
+/* The call's message must have been kept, for a retry by TCP. */
 static void send_window(struct rpc_client *c, struct rpc_call *call, uint64_t index, const void *data,
                         struct rdma_slot *slot)
 {
@@ -378,14 +378,15 @@ static void send_window(struct rpc_client *c, struct rpc_call *call, uint64_t in
     struct frame_header header = header_of(c, call, index);
     header.flags = FRAME_RDMA;
     const uint8_t *end = wire_put(rec_rdma_window_desc(), &slot->window, window);
-    sent(c, call,
-         rpc_conn_send_body_data(c->conn, &header, call->body + 8, call->body_n, window, (uint32_t)(end - window)));
+    note_sent(
+        c, call,
+        rpc_conn_send_body_data(c->conn, &header, call->body + 8, call->body_n, window, (uint32_t)(end - window)));
 }
 
 void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t type, uint64_t index, const void *body,
                           uint32_t n, const void *data, uint32_t data_n, uint64_t deadline_ns)
 {
-    begin(c, call, type, deadline_ns);
+    begin_call(c, call, type, deadline_ns);
     if (c->closing)
         return fail_later(call, -CV_UNREACHABLE);
     struct rdma_slot *slot =
@@ -404,20 +405,20 @@ void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type,
                      const void *record, uint64_t deadline_ns)
 {
     if (c->state == CLIENT_READY && (c->rdma.state == RDMA_UNUSED || response_bytes(call) < RDMA_BYTES_MIN)) {
-        begin(c, call, type, deadline_ns);
+        begin_call(c, call, type, deadline_ns);
         int r = place_take(c, call);
         if (r < 0) {
             fail_later(call, r);
             return;
         }
         struct frame_header header = header_of(c, call, 0);
-        sent(c, call, rpc_conn_send(c->conn, &header, desc, record));
+        note_sent(c, call, rpc_conn_send(c->conn, &header, desc, record));
         return;
     }
     struct buf body cleanup(buf_fini) = {0};
     int r = desc ? wire_encode(desc, record, &body) : 0;
     if (r < 0) {
-        begin(c, call, type, deadline_ns);
+        begin_call(c, call, type, deadline_ns);
         fail_later(call, r);
         return;
     }
@@ -445,9 +446,9 @@ uint8_t *rpc_client_take_buffer(struct rpc_client *c)
     return rpc_conn_take_buffer(c->conn);
 }
 
-/* ---- frames that come in ------------------------------------------------------------------------------------------------ */
+/* ---- receiving ---- */
 
-/* Calls that waited for the connection. */
+/* Sends the calls that waited for the connection. */
 static void send_waiting(struct rpc_client *c)
 {
     struct list waiting = LIST_INIT(waiting);
@@ -456,7 +457,7 @@ static void send_waiting(struct rpc_client *c)
         send_kept(c, list_entry(e, struct rpc_call, link));
 }
 
-static void report(struct rpc_client *c, int error, const struct msg_hello_response *response)
+static void report_state(struct rpc_client *c, int error, const struct msg_hello_response *response)
 {
     if (c->options.state)
         c->options.state(c, error, response, c->reason, c->options.user);
@@ -492,7 +493,7 @@ static void on_greeted(struct rpc_client *c, const struct rpc_frame *f)
     c->state = CLIENT_READY;
     c->reason[0] = '\0';
     rdma_caller_init(&c->rdma, c->loop, c->conn, c->options.rdma, response.features);
-    report(c, 0, &response);
+    report_state(c, 0, &response);
     if (c->state == CLIENT_READY)
         send_waiting(c);
 }
@@ -507,7 +508,7 @@ static void take_response(struct rpc_client *c, uint32_t i, const struct rpc_fra
     if (!c->places[i].call)
         return;
     struct rpc_call *call = c->places[i].call;
-    c->failures = 0; /* not before: a server may greet and hang up */
+    c->failures = 0; /* not at HELLO, since a server may greet and hang up */
     place_release(c, i);
     int r = f->header.type != (call->type | 0x8000) ? -CV_BAD_MESSAGE : -(int)f->header.aux;
     if (has_lent(call))
@@ -548,7 +549,7 @@ static void on_response(struct rpc_client *c, const struct rpc_frame *f)
 {
     uint32_t i = (uint32_t)f->header.request_id;
     if (i >= c->place_count || c->places[i].generation != f->header.request_id >> 32)
-        return; /* given up meanwhile */
+        return; /* the call was abandoned meanwhile */
     if (c->places[i].slot)
         take_window_response(c, i, *f);
     else
@@ -606,8 +607,8 @@ static void free_when_quiet(struct rpc_client *c)
     loop_post(c->loop, &c->end);
 }
 
-/* There is no connection: it could not be made, or has ended (if it was of use, the next attempt begins at once). What waits fails with
- * each failed attempt: callers with several addresses want to try the next. */
+/* Runs when a connection could not be made, or has ended. After a connection that was useful, the next attempt starts
+ * at once. Waiting calls fail with each failed attempt, because callers with several addresses want to try the next. */
 static void attempt_failed(struct rpc_client *c, int error)
 {
     loop_timer_stop(c->loop, &c->timer);
@@ -616,11 +617,11 @@ static void attempt_failed(struct rpc_client *c, int error)
         c->failures++;
     c->state = CLIENT_IDLE;
     if (!c->closing)
-        report(c, error, NULL);
+        report_state(c, error, NULL);
     bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || auth_is_refusal(error);
     fail_all(c, &c->waiting, refused ? error : -CV_UNREACHABLE);
     fail_all(c, &c->sent, -CV_CLOSED);
-    free_when_quiet(c); /* last: what is called above may have made calls, which fail by jobs of their own */
+    free_when_quiet(c); /* last, because the callbacks above may have made calls, which fail in separate jobs */
 }
 
 static void on_closed(struct rpc_conn *conn, int reason, void *user)
@@ -673,7 +674,7 @@ static void on_connected(struct io_op *op, int result)
         return;
     }
     if (c->options.give_up_ms)
-        (void)net_give_up(fd, c->options.give_up_ms); /* no TCP (-EOPNOTSUPP): its end is seen at once */
+        (void)net_give_up(fd, c->options.give_up_ms); /* fails on a unix socket, whose end is noticed at once */
     struct msg_hello hello;
     rpc_hello_fill(&c->options.self, &hello);
     hello.session = c->options.session;
@@ -722,7 +723,7 @@ static void attempt_or_wait(struct rpc_client *c)
     begin_step(c, CLIENT_RESOLVING);
     int r = net_parse(c->redirect[0] ? c->redirect : c->address, c->options.default_port, &c->resolved);
     c->redirect[0] = '\0';
-    if (r == -EADDRNOTAVAIL) /* a name: ask DNS, which may take its time */
+    if (r == -EADDRNOTAVAIL) /* a host name: DNS may block */
         io_work(c->loop, &c->io, resolve_work, c, on_resolved);
     else
         connect_resolved(c, r);
@@ -758,13 +759,13 @@ void rpc_client_connect(struct rpc_client *c)
     loop_timer_start(c->loop, &c->timer, clock_ns() + pause);
 }
 
-/* ---- life -------------------------------------------------------------------------------------------------------------------- */
+/* ---- creating and closing ---- */
 
 int rpc_client_new(struct loop *loop, const struct rpc_client_options *options, struct rpc_client **ret)
 {
     struct net_address address;
     int r = net_parse(options->address, options->default_port, &address);
-    if (r < 0 && r != -EADDRNOTAVAIL) /* that one is a host name */
+    if (r < 0 && r != -EADDRNOTAVAIL) /* -EADDRNOTAVAIL means a host name */
         return r;
     struct rpc_client *c = calloc(1, sizeof(*c));
     if (!c || !(c->address = strdup(options->address))) {

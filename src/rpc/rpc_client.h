@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The calling end, on one loop: one address, one connection, many calls in flight, answered in any order.
+ * An RPC client on one loop: one address, one connection, and many calls in flight, whose responses come in any order.
  *
  * It connects by itself, and again when the connection is lost (first at once, then with backoff and jitter up to 1 s).
  * Calls made meanwhile wait for the connection until their deadline; a failed attempt to connect fails those that wait.
@@ -17,7 +17,7 @@ struct rpc_client;
 /* Memory that a call uses in place until its done(), however it ends. */
 struct rpc_pinned_buffers {
     uint8_t *into;   /* for the data of the response. NULL: the data of rpc_client_call_body() is lent instead */
-    uint32_t into_n; /* more are -CV_BAD_MESSAGE */
+    uint32_t into_n; /* a larger response gives -CV_BAD_MESSAGE */
 
     /* Private. */
     struct rpc_call *call; /* while the connection has the memory */
@@ -25,17 +25,19 @@ struct rpc_pinned_buffers {
     const void *data;
 };
 
-/* One call, embedded in what it serves; all zero before its first use. */
+/* One call. The caller embeds it, and zeroes it before its first use. */
 struct rpc_call {
-    /* Once, on the loop, not from inside rpc_client_call(). result: 0, the error the server answered with, or
+    /* Runs once, on the loop, not from inside rpc_client_call(). result: 0, the error in the server's response, or
      *   -CV_UNREACHABLE  never sent: no connection          -CV_CLOSED    sent, the connection broke: outcome unknown
      *   -CV_DEADLINE     sent or not; outcome unknown       -CV_CANCELLED by rpc_client_cancel(); outcome unknown
      *   -CV_BUSY         never sent: 65536 calls in flight, or 32 MiB the server has not taken
      * f: the response; NULL when there was none. The call may be reused or freed in it. */
     void (*done)(struct rpc_call *call, int result, const struct rpc_frame *f);
     struct rpc_pinned_buffers *pinned; /* may be NULL */
-    bool late; /* given up when it was sent: the server is not told, and its response goes to options.late() */
-    uint32_t response_bytes; /* without a loan: the data that the response may have, so that it can come by RDMA */
+    /* If the call is given up after it was sent, the server is not notified, and its response goes to options.late(). */
+    bool late;
+    /* Without pinned buffers: the most data that the response may have, so that it can come by RDMA. */
+    uint32_t response_bytes;
 
     /* Private. */
     int result;
@@ -57,24 +59,24 @@ static inline bool rpc_call_busy(const struct rpc_call *call)
     return call->state != 0;
 }
 
-/* Whom it was last started with. */
+/* Returns the client with which the call was last started. */
 static inline const struct rpc_client *rpc_call_client(const struct rpc_call *call)
 {
     return call->client;
 }
 
-#define MASTER_PORT 8995 /* when an address says none; the default of master.port, too */
+#define MASTER_PORT 8995 /* for an address without a port; also the default of master.port */
 
 struct rpc_client_options {
     const char *address; /* "host:port", "unix:/path"; copied */
     uint16_t default_port;
     struct rpc_self self;
-    uint64_t node;               /* who is to answer; 0: anybody. Another one is not reachable there */
-    uint64_t session;            /* said in HELLO */
+    uint64_t node;               /* the expected node; 0: any. Another node counts as unreachable */
+    uint64_t session;            /* sent in HELLO */
     uint32_t connect_timeout_ms; /* of one attempt, HELLO included; 0: 3000 */
     uint32_t pause_max_ms;       /* between attempts that fail; 0: 1000 */
     uint32_t give_up_ms;   /* the connection ends when the other host acknowledges nothing for so long; 0: 40000 */
-    uint32_t queued_bytes; /* that the server has not taken, above which calls are refused; 0: 32 MiB */
+    uint32_t queued_bytes; /* unsent bytes above which calls are refused; 0: 32 MiB */
     struct rpc_conn_limits limits;
     struct rdma_budget *rdma; /* large data goes by RDMA if the server offers that. NULL: never */
     /* For one of many servers. The connection then counts as DESCRIPTORS_WORKERS, and waits
@@ -83,8 +85,8 @@ struct rpc_client_options {
     bool pooled;
     bool (*is_needed)(void *user); /* true: the connection leaves the pool, and stays open. May be NULL */
 
-    /* The connection is there (error 0; answer of the other end) or lost or could not be made (a code; reason: the other
-     * end's words, or ""). May be NULL. */
+    /* Reports a new connection (error 0, with the server's response), or one that was lost or could not be made (a
+     * code, and the server's reason or ""). May be NULL. */
     void (*state)(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                   void *user);
     /* The response of a call with `late` that was given up meanwhile. None comes when the connection is lost. NULL: ignored. */
@@ -97,7 +99,7 @@ struct rpc_client_options {
 /* Errors: -ENOMEM, -EINVAL address. Connecting begins with the first call, or rpc_client_connect(). */
 int rpc_client_new(struct loop *loop, const struct rpc_client_options *options, struct rpc_client **ret);
 
-/* Begin to connect, if not connected or at it. */
+/* Starts to connect, unless the client is connected or connecting. */
 void rpc_client_connect(struct rpc_client *c);
 
 /* Fail all calls with -CV_CLOSED or -CV_UNREACHABLE, close, free; closed() (may be NULL) runs on the loop after that. */
@@ -107,30 +109,32 @@ void rpc_client_close(struct rpc_client *c, void (*closed)(void *arg), void *arg
 void rpc_client_drop(struct rpc_client *c);
 
 bool rpc_client_connected(const struct rpc_client *c);
-bool rpc_client_lacks_descriptor(const struct rpc_client *c); /* then its silence is not the server's fault */
+bool rpc_client_lacks_descriptor(const struct rpc_client *c); /* then the silence is not the server's fault */
 const char *rpc_client_address(const struct rpc_client *c);
 
 /* While it is connected: begin RDMA without waiting for a large call. Returns 1 if it works, and 0 if the server has none.
- * Errors: -EINPROGRESS ask again; -ENODEV with a reason. */
+ * Errors: -EINPROGRESS call again; -ENODEV with a reason. */
 int rpc_client_try_rdma(struct rpc_client *c, char reason[RDMA_REASON_MAX]);
 
-/* Milliseconds the calls in flight have waited at most for anything from the other end; for noticing a silent one. */
+/* Returns for how many milliseconds the calls in flight have received nothing from the server. That detects a silent
+ * server. */
 uint64_t rpc_client_silent_ms(const struct rpc_client *c);
 
 /* Start a call. deadline_ns: by clock_ns(), UINT64_MAX none (then only a lost connection ends it). */
 void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type, const struct wire_desc *desc,
                      const void *record, uint64_t deadline_ns);
 
-/* The same with an encoded body and data. Both are copied, unless the data is lent. index: what the caller has seen. */
+/* The same with an encoded body and data. Both are copied, unless the data is lent. index: the highest log index that
+ * the caller has received. */
 void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t type, uint64_t index, const void *body,
                           uint32_t n, const void *data, uint32_t data_n, uint64_t deadline_ns);
 
 /* Send a one-way message. Errors: -CV_UNREACHABLE there is no connection; those of rpc_conn_send(). */
 int rpc_client_notify(struct rpc_client *c, uint16_t type, const struct wire_desc *desc, const void *record);
 
-/* done runs soon with -CV_CANCELLED, unless it was faster. The server is told. */
+/* done runs soon with -CV_CANCELLED, unless the call finishes first. The server is notified. */
 void rpc_client_cancel(struct rpc_call *call);
 
-/* From done(): keep body and data of this answer. Returns what to give to rpc_buffer_free() in the end, or NULL: the response
- * is too small to have a buffer of its own, copy it. */
+/* Call it from done() to keep the body and data of this response. Returns the buffer, which the caller later passes to
+ * rpc_buffer_free(). Returns NULL if the response is too small for its own buffer, and must be copied. */
 uint8_t *rpc_client_take_buffer(struct rpc_client *c);

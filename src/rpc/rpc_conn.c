@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates a connection, and has its accessors (rpc_conn.h). */
 #include <assert.h>
 #include <stdio.h>
 
@@ -19,7 +20,7 @@ static void describe_peer(struct rpc_conn *c, const struct net_credentials *who)
         snprintf(c->peer, sizeof(c->peer), "?");
 }
 
-/* The end of a turn: frames that were held back, then everything queued. */
+/* Runs at the end of an iteration: delivers the frames that were held back, and then sends the queue. */
 static void on_flush(struct loop_hook *hook)
 {
     struct rpc_conn *c = container_of(hook, struct rpc_conn, flush);
@@ -71,7 +72,7 @@ int rpc_conn_new(struct loop *loop, int fd, const struct rpc_conn_ops *ops, void
     describe_peer(c, &who);
     RPC_COUNT(c->limits.metrics, connections_opened, 1);
     if (!is_unix)
-        net_keepalive(fd, KEEPALIVE_S); /* without it: a peer that lost power is never missed */
+        net_keepalive(fd, KEEPALIVE_S); /* otherwise a peer that lost power would never be noticed */
     conn_start_receive(c);
     *ret = c;
     return 0;

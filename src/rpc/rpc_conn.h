@@ -3,12 +3,12 @@
  * One connection that carries frames (wire/frame.h) in both directions, on one loop. It knows nothing of requests:
  * rpc_server.h and rpc_client.h are built on it, and the link between master and journal uses it alone.
  *
- *      sending     rpc_conn_send() appends to the queue; at the end of the loop's turn everything queued goes out with
+ *      sending     rpc_conn_send() appends to the queue; at the end of the iteration everything queued goes out with
  *                  one system call. File content goes by sendfile, memory that is lent by reference. With TLS both are
  *                  copied as they are encrypted.
  *      receiving   frames are parsed in the receive buffer and given to frame() one after the other; header checksum,
  *                  sizes and body checksum have been checked. Anything wrong closes the connection.
- *      bounds      a peer may stop reading. When send_high bytes wait for it, the end that answers (hold_when_congested)
+ *      bounds      a peer may stop reading. When send_high bytes wait for it, the responding end (hold_when_congested)
  *                  stops receiving until half of them are gone, so it takes no further requests. Only one end may do so,
  *                  otherwise both could wait for each other. At send_max bytes the connection is closed.
  *
@@ -32,7 +32,7 @@ struct rpc_release;
 
 /* A frame received; body and data borrow from the receive buffer and are gone when frame() returns, unless it took the
  * buffer (rpc_conn_take_buffer). With FRAME_FDS descriptors came along: take those of interest with take_fd(), the others
- * are closed afterwards. None at all although announced: this process has too many open. */
+ * are closed afterwards. If none came despite the flag, this process has too many open files. */
 struct rpc_frame {
     struct frame_header header;
     const uint8_t *body, *data;
@@ -41,10 +41,10 @@ struct rpc_frame {
 };
 
 struct rpc_conn_ops {
-    /* One frame. May send, and may close the connection: then no further frame comes. */
+    /* Receives one frame. It may send, and may close the connection, after which no further frame comes. */
     void (*frame)(struct rpc_conn *c, const struct rpc_frame *f, void *user);
 
-    /* Once, after rpc_conn_close() or because of an error (reason: -CV_CLOSED the peer ended it; -errno;
+    /* Runs once, after rpc_conn_close() or because of an error (reason: -CV_CLOSED the peer ended it; -errno;
      * -CV_BAD_MESSAGE, -CV_BAD_CHECKSUM, -CV_FRAME_TOO_BIG the peer is broken; -CV_BUSY it did not read). Nothing is
      * in flight any more; the connection frees itself when this returns. */
     void (*closed)(struct rpc_conn *c, int reason, void *user);
@@ -72,30 +72,30 @@ struct rpc_conn_limits {
 int rpc_conn_new(struct loop *loop, int fd, const struct rpc_conn_ops *ops, void *user,
                  const struct rpc_conn_limits *limits, struct rpc_conn **ret);
 
-/* Other sizes of frames are accepted from now on (0: as above): little before HELLO, more after it. */
+/* Sets the largest accepted frames (0: the defaults above). Servers accept only small frames before HELLO. */
 void rpc_conn_set_max(struct rpc_conn *c, uint32_t body_max, uint32_t data_max);
 
-/* From frame(): keep body and data of this frame. Returns what to give to rpc_buffer_free() in the end, or NULL: the frame
- * is too small to have a buffer of its own, copy it. */
+/* Call it from frame() to keep the body and data of this frame. Returns the buffer, which the caller later passes to
+ * rpc_buffer_free(). Returns NULL if the frame is too small for its own buffer, and must be copied. */
 uint8_t *rpc_conn_take_buffer(struct rpc_conn *c);
 
-/* Call frame() no more until rpc_conn_resume(): the peer is held back by its full socket. Frames held go on coming at the
- * end of the turn of rpc_conn_resume(). */
+/* Stops calling frame() until rpc_conn_resume(), so the full socket holds the peer back. Buffered frames are delivered
+ * at the end of the iteration in which rpc_conn_resume() is called. */
 void rpc_conn_pause(struct rpc_conn *c);
 void rpc_conn_resume(struct rpc_conn *c);
 
-/* End it: what is queued is dropped; closed() runs later. Further calls do nothing. */
+/* Closes the connection and drops its queue. closed() runs later. Further calls do nothing. */
 void rpc_conn_close(struct rpc_conn *c, int reason);
 
-/* As rpc_conn_close(), but after what is queued has gone out. No further frame comes. */
+/* As rpc_conn_close(), but after the queue has been sent. No further frame comes. */
 void rpc_conn_finish(struct rpc_conn *c, int reason);
 
 bool rpc_conn_is_open(const struct rpc_conn *c);
 
-/* Another owner from now on: after a greeting that says what the connection is for. */
+/* Passes the connection to another owner, after a greeting that says what the connection is for. */
 void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *user);
 
-/* Stands before the owner while a connection begins: rpc_handshake.h. */
+/* A guard receives the frames before the owner while a connection begins (rpc_handshake.h). */
 struct rpc_guard {
     void (*frame)(struct rpc_guard *g, const struct rpc_frame *f);
     void (*secured)(struct rpc_guard *g, const uint8_t *binding); /* TLS is up: see rpc_tls_binding() */
@@ -107,19 +107,19 @@ void rpc_conn_set_guard(struct rpc_conn *c, struct rpc_guard *g);
 struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
 void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 
-/* From the guard's frame(): what is queued goes out as it is, and everything after it is encrypted. Nothing may be sent until secured().
- * Takes the session. Errors: -CV_BAD_MESSAGE the other end has sent on in clear; -ENOMEM. */
+/* From the guard's frame(): the queue is sent in clear, and everything after it is encrypted. Nothing may be sent until
+ * secured(). Takes the session. Errors: -CV_BAD_MESSAGE the other end has sent further bytes in clear; -ENOMEM. */
 struct ssl_st;
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
 /* The peer as text: its address, or for unix sockets "unix:pid". */
 const char *rpc_conn_peer(const struct rpc_conn *c);
 
-/* Of its own end, or of the peer's. All zero: not known. */
+/* Returns the local address, or the peer's. All zero: unknown. */
 struct net_address rpc_conn_address(const struct rpc_conn *c, bool of_peer);
 bool rpc_conn_has_tls(const struct rpc_conn *c);
 
-/* Who is at the other end of a unix socket. Errors: -ENOTSUP. */
+/* Returns the credentials of a unix socket's peer. Errors: -ENOTSUP. */
 int rpc_conn_credentials(const struct rpc_conn *c, struct net_credentials *ret);
 int rpc_conn_groups(const struct rpc_conn *c, gid_t *groups, unsigned limit); /* as net_groups() */
 
@@ -129,7 +129,7 @@ uint32_t rpc_conn_unread(const struct rpc_conn *c);
 /* Bytes queued and not sent; congested: at or above send_high. */
 uint64_t rpc_conn_queued(const struct rpc_conn *c);
 bool rpc_conn_congested(const struct rpc_conn *c);
-/* From now on its queued bytes are part of *sum, which other connections may share. NULL: of none. */
+/* From now on, the connection's queued bytes count in *sum, which other connections may share. NULL stops that. */
 void rpc_conn_count_queued(struct rpc_conn *c, uint64_t *sum);
 
 /* --- sending: all return 0, or -CV_CLOSED, -CV_BUSY (send_max), -ENOMEM, -CV_FRAME_TOO_BIG, and then nothing is queued.
@@ -150,11 +150,11 @@ int rpc_conn_send_body_data(struct rpc_conn *c, const struct frame_header *heade
 int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, const struct iovec *data, unsigned count);
 
-/* What lent memory or an open file needs when it is no longer used: runs once, on the loop, also when the connection
- * closes before it was sent, but not when the call that lent it failed. */
+/* Releases lent memory or an open file after its use. It runs once, on the loop, even if the connection closes before
+ * the data is sent. It does not run if the call that lent the data failed. */
 struct rpc_release {
     void (*run)(struct rpc_release *release);
-    bool or_zeros; /* of a file: zeros for what cannot be read of it. For receivers who hold a checksum against it */
+    bool or_zeros; /* of a file: send zeros for unreadable bytes. For receivers that verify a checksum */
 };
 
 /* A message with n bytes of data lent by the caller until release runs. */
@@ -165,8 +165,9 @@ int rpc_conn_send_lent(struct rpc_conn *c, const struct frame_header *header, co
 int rpc_conn_send_body_lent(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t body_n,
                             const void *data, uint32_t n, struct rpc_release *release);
 
-/* Take lent memory back, however slow the peer is. A frame that is being sent goes on from a copy; one that is being received is
- * dropped. release runs inside this call, or when the kernel has let go of the memory. arrived: the peer has answered, so it has. */
+/* Take lent memory back, however slow the peer is. A frame that is being sent continues from a copy; one that is being
+ * received is dropped. release runs inside this call, or when the kernel has let go of the memory. arrived: the peer
+ * has responded, so the kernel no longer needs the memory. */
 void rpc_conn_recall(struct rpc_conn *c, struct rpc_release *release, bool arrived);
 
 /* A message with n bytes of a file from offset as data, by sendfile. A file that turns out shorter or unreadable closes the

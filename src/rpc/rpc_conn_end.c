@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How a connection ends, and gives back what it holds. */
+/* Closes a connection, and releases its buffers and descriptors. */
 #include <assert.h>
 
 #include "base/bound.h"

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * The state of a connection, for the files rpc_conn*.c.
+ *
  * The send queue is a list of segments: buffers of our own that small frames are appended to, lent memory, and ranges of
  * files. A flush gives the memory segments at the head of the queue to one sendmsg; a file segment is sent alone by
  * sendfile. A segment that is being sent is not appended to.
@@ -25,7 +27,7 @@ enum segment_kind { SEGMENT_OWN, SEGMENT_LENT, SEGMENT_FILE };
 struct segment {
     struct list link;
     enum segment_kind kind;
-    bool full; /* is being sent: nothing is appended any more */
+    bool full; /* it is being sent, so nothing is appended any more */
     uint32_t n, sent;
     struct rpc_release *release;
     unsigned fd_count; /* descriptors that go with its first byte */
@@ -43,7 +45,7 @@ struct segment {
 
 struct fd_set_in {
     int fd[NET_FDS_MAX];
-    unsigned n; /* 0: they were lost on the way */
+    unsigned n; /* 0: the descriptors were lost */
 };
 
 struct rpc_conn {
@@ -62,7 +64,7 @@ struct rpc_conn {
     bool receiving, parsing;
     bool congested_in;       /* the send queue is too long: no frames are taken */
     bool held;               /* rpc_conn_pause() */
-    struct loop_timer again; /* for a buffer */
+    struct loop_timer again; /* retries the allocation of a buffer */
 
     /* The data of the frame at in_taken goes where ops->place() said. The buffer holds only its header and body. */
     struct conn_sink {
@@ -70,7 +72,7 @@ struct rpc_conn {
         uint32_t n, filled; /* n 0: there is no such frame */
         struct rpc_release *release;
     } sink;
-    bool expects_sink; /* the last frame had one, so little is received ahead of the next header */
+    bool expects_sink; /* the last frame had a sink, so little is received ahead of the next header */
 
     struct fd_set_in *fd_sets; /* FD_SETS_MAX, with receive_fds: [first, first + count) */
     unsigned fd_first, fd_set_count;
@@ -92,8 +94,8 @@ struct rpc_conn {
     struct rpc_guard *guard;
     bool guarded;
     struct rpc_tls *tls;
-    bool secured;     /* its handshake is done */
-    bool clear_queue; /* what is queued is from before TLS */
+    bool secured;     /* the TLS handshake is done */
+    bool clear_queue; /* the queue holds bytes from before TLS */
     uint8_t *staging; /* ENCRYPT_BYTES, for the content of files */
 
     bool closing, finishing;
@@ -121,7 +123,7 @@ static inline bool may_take(const struct rpc_conn *c)
 
 /* rpc_conn_end.c */
 void conn_drop_segment(struct rpc_conn *c, struct segment *s);
-/* The first set of descriptors is done with: close what nobody took. */
+/* Drops the oldest set of received descriptors, and closes those that nobody took. */
 void conn_drop_fds(struct rpc_conn *c);
 void conn_release_sink(struct rpc_conn *c);
 void conn_drop_recalled(struct rpc_conn *c);

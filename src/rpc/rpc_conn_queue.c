@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From frames to the send queue. */
+/* Encodes frames into the send queue of a connection. */
 #include <assert.h>
 
 #include "base/cleanup.h"
@@ -73,8 +73,8 @@ static int put_frame(struct rpc_conn *c, const struct frame_header *header, cons
     return 0;
 }
 
-/* A frame was queued: send it at the end of this turn, and see to the bounds. */
-static void queued(struct rpc_conn *c)
+/* Runs after a frame was queued: schedules the send for the end of this iteration, and checks for congestion. */
+static void note_queued(struct rpc_conn *c)
 {
     RPC_COUNT(c->limits.metrics, frames_out, 1);
     if (!c->sending)
@@ -91,7 +91,7 @@ int rpc_conn_send(struct rpc_conn *c, const struct frame_header *header, const s
 {
     int r = put_frame(c, header, desc, record, NULL, 0, 0, 0, NULL);
     if (r == 0)
-        queued(c);
+        note_queued(c);
     return r;
 }
 
@@ -99,7 +99,7 @@ int rpc_conn_send_body(struct rpc_conn *c, const struct frame_header *header, co
 {
     int r = put_frame(c, header, NULL, NULL, body, n, 0, 0, NULL);
     if (r == 0)
-        queued(c);
+        note_queued(c);
     return r;
 }
 
@@ -112,7 +112,7 @@ int rpc_conn_send_body_data(struct rpc_conn *c, const struct frame_header *heade
         return r;
     if (data_n)
         memcpy(to, data, data_n);
-    queued(c);
+    note_queued(c);
     return 0;
 }
 
@@ -132,7 +132,7 @@ int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, co
         memcpy(to, data[i].iov_base, data[i].iov_len);
         to += data[i].iov_len;
     }
-    queued(c);
+    note_queued(c);
     return 0;
 }
 
@@ -147,7 +147,7 @@ static int send_segment(struct rpc_conn *c, const struct frame_header *header, c
     }
     list_push_back(&c->queue, &s->link);
     conn_set_queued(c, c->queued + s->n);
-    queued(c);
+    note_queued(c);
     return 0;
 }
 
@@ -224,7 +224,7 @@ int rpc_conn_send_fds(struct rpc_conn *c, const struct frame_header *header, con
     assert(n > 0 && n <= NET_FDS_MAX);
     if (!c->is_unix)
         return -ENOTSUP;
-    /* A segment of its own: descriptors go with its first byte. */
+    /* The frame gets a new segment, because descriptors go with a segment's first byte. */
     size_t need = FRAME_HEADER_SIZE + (desc ? wire_size(desc, record) : 0);
     if (need > FRAME_HEADER_SIZE + FRAME_BODY_MAX)
         return -CV_FRAME_TOO_BIG;
@@ -243,6 +243,6 @@ int rpc_conn_send_fds(struct rpc_conn *c, const struct frame_header *header, con
         return r;
     }
     s->release = release;
-    queued(c);
+    note_queued(c);
     return 0;
 }

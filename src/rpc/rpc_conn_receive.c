@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From the socket to frames. */
+/* Receives bytes from a connection's socket, and parses them into frames. */
 #include <assert.h>
 
 #include "auth/auth_tls.h"
@@ -10,10 +10,10 @@
 #include "rpc/rpc_buffer.h"
 #include "rpc/rpc_conn_internal.h"
 
-#define RECEIVE_MIN  4096            /* receive no fewer bytes when moving what is there lets more fit */
-#define MEMORY_PAUSE (5 * NS_PER_MS) /* before asking again for a buffer that the limit refused */
+#define RECEIVE_MIN  4096            /* with less free space, the buffered bytes move to the front first */
+#define MEMORY_PAUSE (5 * NS_PER_MS) /* before retrying a buffer that the limit refused */
 
-/* Make what is held begin at 0. */
+/* Moves the buffered bytes to the start of the buffer. */
 static void move_to_front(struct rpc_conn *c)
 {
     memmove(c->in, c->in + c->in_taken, c->in_filled - c->in_taken);
@@ -21,7 +21,7 @@ static void move_to_front(struct rpc_conn *c)
     c->in_taken = 0;
 }
 
-/* Reserve the buffer for the frame that begins at in_taken and needs total bytes; what is held is part of it.
+/* Reserve the buffer for the frame that begins at in_taken and needs total bytes; the buffered bytes are part of it.
  * Errors: -EAGAIN no buffer of that size now. */
 static int reserve_frame(struct rpc_conn *c, uint32_t total)
 {
@@ -42,7 +42,7 @@ static int reserve_frame(struct rpc_conn *c, uint32_t total)
     return 0;
 }
 
-/* The frame in the large buffer was handled: back to our own, which is empty. */
+/* After a large frame, returns to the connection's own buffer, which is empty. */
 static void leave_large(struct rpc_conn *c)
 {
     rpc_buffer_free(c->in);
@@ -86,7 +86,7 @@ static int deliver(struct rpc_conn *c, struct rpc_frame *f, uint32_t total)
     return 1;
 }
 
-/* Where the next bytes go. */
+/* Returns the memory that receives the next bytes. */
 static struct iovec free_space(const struct rpc_conn *c)
 {
     const uint32_t space = c->in_capacity - c->in_filled, missing = c->sink.n - c->sink.filled;
@@ -100,7 +100,7 @@ static void note_received(struct rpc_conn *c, uint32_t n)
     *(c->sink.n ? &c->sink.filled : &c->in_filled) += n;
 }
 
-/* Header and body are held, and take head bytes. Returns whether the owner has a place for the data. */
+/* Runs when header and body, `head` bytes together, are buffered. Returns whether the owner has a place for the data. */
 static bool open_sink(struct rpc_conn *c, const struct frame_header *header, uint32_t head)
 {
     c->sink.p = c->ops->place(c, header, c->user, &c->sink.release);
@@ -164,7 +164,7 @@ static int shake_tls(struct rpc_conn *c)
     return r;
 }
 
-/* Bring bytes of frames out of TLS. Returns 1: it got on; 0: more must be received; or an error. */
+/* Decrypts received bytes. Returns 1 after progress, 0 if more must be received, or an error. */
 static int decrypt(struct rpc_conn *c)
 {
     bool reads = c->secured;
@@ -183,7 +183,7 @@ void conn_parse(struct rpc_conn *c)
 {
     int r = 1;
     assert(!c->receiving && !c->parsing);
-    c->parsing = true; /* frame() may close: the buffer must stay until we are out */
+    c->parsing = true; /* frame() may close the connection, but the buffer must outlive this loop */
     while (r == 1 && may_take(c))
         if ((r = take_frame(c)) == 0 && c->tls)
             r = decrypt(c);
@@ -207,7 +207,7 @@ void conn_parse(struct rpc_conn *c)
         conn_start_receive(c);
 }
 
-/* Descriptors that came with what was received. */
+/* Takes the descriptors that came with the received bytes. */
 static int take_fds(struct rpc_conn *c)
 {
     if (!c->message.msg_controllen)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From the send queue to the socket. */
+/* Sends the queue of a connection to its socket. */
 #include <pthread.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 
 #define ENCRYPT_BYTES (256u << 10) /* for one send */
 
-/* Bytes left the queue: somebody may be waiting for that. */
+/* Ends the congestion if enough bytes have left the queue. */
 static void after_sent(struct rpc_conn *c)
 {
     if (!c->congested || c->queued > c->limits.send_high / 2)
@@ -23,7 +23,7 @@ static void after_sent(struct rpc_conn *c)
         c->ops->drained(c, c->user);
 }
 
-static int zeros = -1; /* a file of them */
+static int zeros = -1; /* a memfd of zeros */
 
 static void make_zeros(void)
 {
@@ -32,8 +32,9 @@ static void make_zeros(void)
         zeros = close_fd(zeros);
 }
 
-/* A disk failed, or a file was cut, in the middle of a message: the other messages of the connection are not to suffer. */
-static bool go_on_with_zeros(struct rpc_conn *c)
+/* A disk has failed, or a file was truncated, in the middle of a message. Zeros complete the message, so the
+ * connection's other messages do not suffer. */
+static bool continue_with_zeros(struct rpc_conn *c)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     struct segment *s = list_entry(c->queue.next, struct segment, link);
@@ -45,7 +46,7 @@ static bool go_on_with_zeros(struct rpc_conn *c)
     return zeros >= 0;
 }
 
-/* So many bytes leave the head of the queue. */
+/* Removes so many bytes from the head of the queue. */
 static void dequeue(struct rpc_conn *c, uint64_t left)
 {
     conn_set_queued(c, c->queued - left);
@@ -53,7 +54,7 @@ static void dequeue(struct rpc_conn *c, uint64_t left)
         struct segment *s = list_entry(c->queue.next, struct segment, link);
         uint32_t n = (uint32_t)min(left, (uint64_t)(s->n - s->sent));
         if (n)
-            s->fd_count = 0; /* they went with the first byte */
+            s->fd_count = 0; /* the descriptors went with the first byte */
         s->sent += n;
         left -= n;
         if (s->sent < s->n)
@@ -67,11 +68,11 @@ static bool encrypts(const struct rpc_conn *c)
     return c->tls && !c->clear_queue;
 }
 
-/* A send, or the read of a file for one, has ended. Returns whether it has moved bytes, and the connection goes on. */
+/* A send, or the read of a file for one, has ended. Returns whether it has moved bytes, and the connection stays open. */
 static bool has_moved(struct rpc_conn *c, int result, bool of_queue)
 {
     c->sending = false;
-    if (of_queue && (result == 0 || result == -EIO) && !c->closing && go_on_with_zeros(c)) {
+    if (of_queue && (result == 0 || result == -EIO) && !c->closing && continue_with_zeros(c)) {
         conn_start_send(c);
         return false;
     }
@@ -103,7 +104,7 @@ static void on_sent(struct io_op *op, int result)
     after_sent(c);
 }
 
-/* These are the bytes at the head of the queue. */
+/* Encrypts the bytes at the head of the queue, which p points to. */
 static void encrypt_head(struct rpc_conn *c, const uint8_t *p, uint32_t n)
 {
     int r = rpc_tls_write(c->tls, p, n);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Authenticates both ends of a new connection, and watches that it stays allowed (rpc_handshake.h). */
 #include "rpc/rpc_handshake.h"
 
 #include <assert.h>
@@ -13,7 +14,7 @@
 
 #define NONCE_SIZE 16
 #define WATCH_MS   1000
-#define FRESH_MS   100 /* a handshake goes by key files of this age at most */
+#define FRESH_MS   100 /* a handshake uses key files that were read at most so long ago */
 #define HOST_SIZE  256
 
 #define BY_CLIENT "handshake, client"
@@ -25,19 +26,19 @@ struct handshake {
     struct rpc_guard guard;
     struct loop *loop;
     struct rpc_conn *conn;
-    struct rpc_accept o; /* who connects has only the ring */
+    struct rpc_accept o; /* the connecting end has only the ring */
     bool accepts, by_tcp;
     enum step step;
     struct frame_header greeting; /* its body is the first part of the transcript */
     struct buf transcript;        /* what the proofs cover */
-    struct auth_key key;          /* wiped when it is done */
+    struct auth_key key;          /* wiped when the handshake is done */
     struct auth_principal principal;
-    uint64_t generation; /* of the ring, when it began */
+    uint64_t generation; /* of the ring, when the handshake began */
     struct loop_timer watch;
     char host[HOST_SIZE], redirect[NET_TEXT_MAX];
 };
 
-/* What both greetings say. */
+/* The fields that both kinds of greeting have. */
 struct greeting {
     struct rec_auth_offer offer;
     struct text host, program;
@@ -52,8 +53,8 @@ static struct text text_in(const struct buf *b)
     return (struct text){(const char *)b->p, (uint32_t)b->n};
 }
 
-/* Each part goes with its length, so that no two transcripts read alike. */
-static int note(struct handshake *h, const void *p, uint32_t n)
+/* Appends a part to the transcript with its length, so that different parts never give the same transcript. */
+static int add_to_transcript(struct handshake *h, const void *p, uint32_t n)
 {
     uint8_t length[4];
     put_le32(length, n);
@@ -71,7 +72,7 @@ static int send_and_note(struct handshake *h, const struct frame_header *header,
 {
     struct buf body cleanup(buf_fini) = {0};
     int r = wire_encode(message_desc(header->type), message, &body);
-    r = r ? r : note(h, body.p, (uint32_t)body.n);
+    r = r ? r : add_to_transcript(h, body.p, (uint32_t)body.n);
     return r ? r : rpc_conn_send_body(h->conn, header, body.p, (uint32_t)body.n);
 }
 
@@ -114,8 +115,8 @@ static void take_key(struct handshake *h)
     p->holder = auth_id_holder(text_of(h->key.id));
 }
 
-/* Would a new handshake end as this one did? */
-static bool holds(struct handshake *h)
+/* Returns whether a new handshake would have the same result. */
+static bool is_still_allowed(struct handshake *h)
 {
     struct auth_principal again = h->principal;
     if (auth_ring_refresh(h->o.ring, WATCH_MS) != h->generation && h->principal.knows_keys)
@@ -131,10 +132,10 @@ static bool holds(struct handshake *h)
 static void on_watch(struct loop_timer *timer)
 {
     struct handshake *h = container_of(timer, struct handshake, watch);
-    if (holds(h))
+    if (is_still_allowed(h))
         loop_timer_start(h->loop, timer, clock_ns() + WATCH_MS * NS_PER_MS);
     else
-        rpc_conn_close(h->conn, -CV_CLOSED); /* the next handshake says why */
+        rpc_conn_close(h->conn, -CV_CLOSED); /* the next handshake reports the reason */
 }
 
 /* The owner gets this frame, and all after it. */
@@ -149,7 +150,7 @@ static void finish(struct handshake *h, const struct rpc_frame *f)
     buf_fini(&h->transcript);
 }
 
-/* ---- who accepts ---- */
+/* ---- the accepting end ---- */
 
 static struct rpc_frame stored_greeting(const struct handshake *h)
 {
@@ -187,7 +188,7 @@ static void audit(const struct handshake *h, int error, struct text key)
                                             .key = key});
 }
 
-/* In the words that a program without this handshake understands. */
+/* Refuses with a response that a program without this handshake understands. */
 static void refuse_older(struct handshake *h)
 {
     const struct text why = needs_tls(h) ? TEXT("the cluster requires TLS and a key: upgrade this program")
@@ -205,7 +206,7 @@ static void refuse_older(struct handshake *h)
     rpc_conn_finish(h->conn, -CV_AUTH_FAILED);
 }
 
-/* It shows no key: the kernel says who it is, or the cluster is open. */
+/* Admits a peer without a key if the kernel identifies it, or the cluster is open. */
 static int admit_without_key(struct handshake *h)
 {
     struct auth_principal *p = &h->principal;
@@ -245,7 +246,7 @@ static int on_greeting(struct handshake *h, const struct rpc_frame *f)
 {
     char buffer[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
     struct greeting g;
-    if (read_greeting(h, f, &g) < 0 || (g.probes && h->by_tcp)) { /* nobody: it may ping */
+    if (read_greeting(h, f, &g) < 0 || (g.probes && h->by_tcp)) { /* an anonymous peer may only ping */
         finish(h, f);
         return 0;
     }
@@ -253,7 +254,7 @@ static int on_greeting(struct handshake *h, const struct rpc_frame *f)
     h->greeting.data_len = 0;
     h->principal.knows_keys = g.offer.nonce.n == NONCE_SIZE;
     h->generation = auth_ring_refresh(h->o.ring, FRESH_MS);
-    int r = note(h, f->body, f->header.body_len);
+    int r = add_to_transcript(h, f->body, f->header.body_len);
     if (r < 0)
         return r;
     const struct text issuers = auth_ring_issuers(h->o.ring, buffer);
@@ -275,7 +276,7 @@ static int check_proof(struct handshake *h, const struct msg_auth_proof *m)
         return admit_without_key(h);
     if (!auth_ring_find(h->o.ring, m->key, &h->key))
         return -CV_KEY_FOREIGN;
-    int r = note(h, m->key.p, m->key.n);
+    int r = add_to_transcript(h, m->key.p, m->key.n);
     if (r < 0 || !auth_key_check(&h->key, BY_CLIENT, text_in(&h->transcript), m->proof))
         return r < 0 ? r : -CV_KEY_WRONG;
     take_key(h);
@@ -293,7 +294,7 @@ static int on_proof(struct handshake *h, const struct rpc_frame *f)
         return r;
     int error = check_proof(h, &m);
     struct msg_auth_verdict verdict = {.error = (uint32_t)-error, .access = (uint8_t)auth_ring_mode(h->o.ring)};
-    if (error == 0 && has_proved(h) && (r = note(h, &verdict.access, 1)) == 0) {
+    if (error == 0 && has_proved(h) && (r = add_to_transcript(h, &verdict.access, 1)) == 0) {
         auth_key_prove(&h->key, BY_SERVER, text_in(&h->transcript), proof);
         verdict.proof = (struct text){(const char *)proof, sizeof(proof)};
     }
@@ -308,7 +309,7 @@ static int on_proof(struct handshake *h, const struct rpc_frame *f)
     return r;
 }
 
-/* ---- who connects ---- */
+/* ---- the connecting end ---- */
 
 static int send_proof(struct handshake *h)
 {
@@ -316,7 +317,7 @@ static int send_proof(struct handshake *h)
     struct msg_auth_proof m = {.key = text_of(h->key.id)};
     h->step = AWAIT_VERDICT;
     if (m.key.n) {
-        int r = note(h, m.key.p, m.key.n);
+        int r = add_to_transcript(h, m.key.p, m.key.n);
         if (r < 0)
             return r;
         auth_key_prove(&h->key, BY_CLIENT, text_in(&h->transcript), proof);
@@ -352,10 +353,10 @@ static int on_challenge(struct handshake *h, const struct rpc_frame *f)
     if (f->header.type != MSG_auth_challenge)
         return on_response(h, f);
     int r = decode(f, MSG_auth_challenge, &m);
-    r = r ? r : note(h, f->body, f->header.body_len);
+    r = r ? r : add_to_transcript(h, f->body, f->header.body_len);
     if (r < 0)
         return r;
-    const bool demands_proof = needs_proof(h) && auth_ring_has_key(h->o.ring); /* a unix socket would give none */
+    const bool demands_proof = needs_proof(h) && auth_ring_has_key(h->o.ring); /* a unix socket would give no proof */
     if (!auth_ring_choose(h->o.ring, m.issuers, &h->key) && !demands_proof && find_redirect(h, m.socket))
         return -CV_KEY_NEEDED;
     if (m.tls)
@@ -372,7 +373,7 @@ static int on_verdict(struct handshake *h, const struct rpc_frame *f)
     h->step = AWAIT_RESPONSE;
     if (!h->key.id[0])
         return 0;
-    r = note(h, &m.access, 1);
+    r = add_to_transcript(h, &m.access, 1);
     if (r < 0 || !auth_key_check(&h->key, BY_SERVER, text_in(&h->transcript), m.proof))
         return r < 0 ? r : -CV_PEER_UNPROVEN;
     take_key(h);
@@ -380,7 +381,7 @@ static int on_verdict(struct handshake *h, const struct rpc_frame *f)
     return 0;
 }
 
-/* ---- the connection calls ---- */
+/* ---- callbacks of the connection ---- */
 
 static void on_frame(struct rpc_guard *guard, const struct rpc_frame *f)
 {
@@ -402,7 +403,7 @@ static void on_secured(struct rpc_guard *guard, const uint8_t *binding)
 {
     struct handshake *h = container_of(guard, struct handshake, guard);
     assert(h->step == AWAIT_TLS);
-    int r = note(h, binding, RPC_TLS_BINDING_SIZE);
+    int r = add_to_transcript(h, binding, RPC_TLS_BINDING_SIZE);
     h->step = AWAIT_PROOF;
     if (r == 0 && !h->accepts)
         r = send_proof(h);
@@ -449,7 +450,7 @@ int rpc_handshake_accept(struct loop *loop, struct rpc_conn *c, const struct rpc
     return 0;
 }
 
-/* Of "host", "host:port" and "[v6]:port". */
+/* Copies the host of "host", "host:port" or "[v6]:port". */
 static void host_of(const char *address, char out[HOST_SIZE])
 {
     bool v6 = *address == '[';

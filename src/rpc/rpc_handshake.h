@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The handshake of every connection between clients, masters, workers and journals. It stands between the greeting (hello, or peer_hello
- * of a journal) and its response, and ends with a principal. The owner of the connection sees only the greeting and the response.
+ * of a journal) and its response, and ends with a principal. The owner of the connection receives only the greeting and
+ * the response.
  *
- *      who connects                                    who accepts
+ *      the client                                      the server
  *        greeting, with a nonce ---------------------->    nothing to prove, or an older program: the response at once
  *        <---------------------- auth_challenge: a nonce
  *        <========== TLS 1.3 begins, if the challenge says so ==========>
- *        auth_proof: id of a key, HMAC --------------->    checks it, and asks its owner about a client key
+ *        auth_proof: id of a key, HMAC --------------->    checks it, and has its owner admit a client key
  *        <---------------------- auth_verdict: HMAC
  *        <---------------------- the response to the greeting
  *
  * This is mutual authentication in three passes (ISO/IEC 9798-4). Both proofs cover the greeting, the challenge and the binding of the TLS
  * session (RFC 9266). So a proof is of no use on another connection, and nobody in between can take TLS away.
  *
- * Afterwards both ends look once a second whether the connection still holds. It ends when its key was revoked or has expired, when the key
- * files have changed, or when the cluster's mode no longer allows it. Owner: the connection, which frees it.
+ * Afterwards both ends check once a second that the connection is still allowed. It ends when its key was revoked or
+ * has expired, when the key files have changed, or when the cluster's mode no longer allows it. Owner: the connection,
+ * which frees it.
  */
 #pragma once
 
@@ -29,7 +31,8 @@ struct rpc_accept {
     struct auth_ring *ring;
     uint16_t greeting;  /* MSG_hello or MSG_peer_hello */
     const char *socket; /* the daemon's unix socket, or NULL; borrowed */
-    /* A client key is genuine: fill in its rights, or refuse it. Asked again each second. NULL: client keys are refused. */
+    /* Called for a genuine client key, to fill in its rights or refuse it. Called again each second. NULL: client keys
+     * are refused. */
     int (*admit)(struct auth_principal *p, void *user);
     void *user;
 };
@@ -46,5 +49,6 @@ int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_rin
 /* Of an accepted connection, from its first frame on. */
 const struct auth_principal *rpc_handshake_principal(const struct rpc_conn *c);
 
-/* In closed() of a connection that we made. The address of a unix socket at which this daemon takes us without a key; NULL: none. */
+/* Call it in closed() of a connection that we made. Returns the address of a unix socket at which this daemon admits us
+ * without a key, or NULL. */
 const char *rpc_handshake_redirect(const struct rpc_conn *c);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and checks the HELLO of a connection (rpc_hello.h). */
 #include "rpc/rpc_hello.h"
 
 #include <pthread.h>

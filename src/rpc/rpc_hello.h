@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * HELLO, the first message of both ends: who each of them is. A connection is refused, with a reason in words, when
- * cluster, incarnation or version do not fit.
- */
+/* HELLO, the first message, identifies both ends of a connection. A connection is refused, with a reason, if cluster,
+ * incarnation or version do not match. */
 #pragma once
 
 #include <stdint.h>
@@ -17,7 +15,7 @@ enum rpc_role { RPC_CLIENT = 1, RPC_MASTER = 2, RPC_JOURNAL = 3, RPC_WORKER = 4,
 
 struct auth_ring;
 
-/* What one end says of itself. Texts are borrowed for as long as the server or client lives. */
+/* The identity of one end. Texts are borrowed for as long as the server or client lives. */
 struct rpc_self {
     enum rpc_role role;
     uint64_t node;          /* 0: none */
@@ -27,11 +25,11 @@ struct rpc_self {
     struct auth_ring *ring; /* its keys; NULL: auth_process_ring() */
 };
 
-/* Does what a client said fit? Returns 0 with the version to speak in answer->version, or the code to refuse with, and
- * answer->reason (static text). -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT. */
+/* Checks a client's HELLO. Returns 0, with the protocol version in response->version, or the code of the refusal, with
+ * a static text in response->reason. Errors: -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT. */
 int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_response *response);
 
-/* The client's view of a response. Errors as above. */
+/* The client's check of the response. Errors as above. */
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response);
 
 void rpc_hello_fill(const struct rpc_self *self, struct msg_hello *ret);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the file with the latest known incarnation (rpc_incarnation.h). */
 #include "rpc/rpc_incarnation.h"
 
 #include <errno.h>
@@ -18,7 +19,7 @@
 #define CRC_BYTES  9
 
 /* "0f8fad5b-d9cb-469f-a165-70867728950e 2", and the CRC32C of that line in a second one. Format 1 has only the first, and its readers
- * look no further. Returns the length. */
+ * read no further. Returns the length. */
 static int format(const struct rpc_incarnation *latest, char text[TEXT_BYTES])
 {
     char id[UUID_STRING];
@@ -37,7 +38,7 @@ static bool parse(const char text[TEXT_BYTES], ssize_t n, struct rpc_incarnation
     return (n == all || n == all - CRC_BYTES) && memcmp(text, intact, (size_t)n) == 0;
 }
 
-/* A number that damage has raised would stop every master that is told of it. */
+/* A damaged file is ignored, because a number that damage has raised would stop every master that learns of it. */
 struct rpc_incarnation rpc_incarnation_read(const char *dir)
 {
     struct rpc_incarnation none = {.incarnation = 0}, latest;

@@ -2,7 +2,7 @@
 /*
  * Incarnations. cv-journal force-new-cluster lets one survivor continue alone, as the next incarnation of its cluster.
  * The other members may come back later, even as a majority of the earlier one. The higher number counts: a program
- * that has heard of a later incarnation leaves the earlier one, and tells its masters. It remembers that in a file,
+ * that has learned of a later incarnation leaves the earlier one, and notifies its masters. It remembers that in a file,
  * where it has a directory.
  *
  *      journal    DIR/incarnation of journal.dir     it stops voting and refuses every master, until it has rejoined
@@ -16,10 +16,10 @@
 
 #include "base/uuid.h"
 
-/* No cluster is founded again so often: a number that far ahead of one's own is no news, but a mistake. */
+/* No cluster is founded again so often, so a number that is further ahead is a mistake. */
 #define INCARNATIONS_AHEAD_MAX 1000u
 
-/* Should a program of incarnation `own` (0: not known) give way to `theirs`? */
+/* Returns whether a program of incarnation `own` (0: unknown) must give way to `theirs`. */
 static inline bool rpc_incarnation_is_later(uint32_t theirs, uint32_t own)
 {
     return own && theirs > own && theirs - own <= INCARNATIONS_AHEAD_MAX;
@@ -27,16 +27,16 @@ static inline bool rpc_incarnation_is_later(uint32_t theirs, uint32_t own)
 
 struct rpc_incarnation {
     struct uuid cluster;
-    uint32_t incarnation; /* the latest of this cluster; 0: nothing was heard */
+    uint32_t incarnation; /* the latest of this cluster; 0: unknown */
 };
 
-/* What is noted in dir; all zero: nothing. */
+/* Returns the incarnation that is stored in dir, or all zero. */
 struct rpc_incarnation rpc_incarnation_read(const char *dir);
 
-/* Note it, so that it survives a power cut. Errors: errno. */
+/* Stores the incarnation durably. Errors: errno. */
 int rpc_incarnation_write(const char *dir, const struct rpc_incarnation *latest);
 
-/* Does this cluster and incarnation belong to one that was given up, by what was heard? */
+/* Returns whether `latest` supersedes this incarnation of this cluster. */
 static inline bool rpc_incarnation_is_left(const struct rpc_incarnation *latest, struct uuid cluster,
                                            uint32_t incarnation)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds and watches the leading master (rpc_leader.h). */
 #include "rpc/rpc_leader.h"
 
 #include <assert.h>
@@ -13,19 +14,19 @@
 #include "base/log.h"
 #include "rpc/rpc_incarnation.h"
 
-#define REQUEST_MS    1000 /* for one answer; then the question is asked again, with twice the time */
+#define REQUEST_MS    1000 /* for one response; then the query is repeated, with twice the time */
 #define DOUBLINGS_MAX 3u
-#define AGAIN_MIN_MS  10 /* between questions while looking */
+#define AGAIN_MIN_MS  10 /* between the queries of a search */
 #define AGAIN_MAX_MS  50
-#define LONG_MS       5000 /* having looked for so long, ask less often */
+#define LONG_MS       5000 /* a search that lasts longer queries less often */
 #define LONG_MAX_MS   200
-#define CALM_MS       1000 /* who served for so long is not suspected of flapping */
+#define CALM_MS       1000 /* a master that served for so long is not suspected of flapping */
 #define WATCH_MS      250
 #define SILENT_MS     500
 #define GIVE_UP_MS    3000 /* a host that acknowledges nothing for so long is gone: a new connection finds it again */
 #define CONNECT_MS    2000
-#define MEET_MS       100   /* who looks for the first time waits so long for the others' answers */
-#define MEET_AGAIN_MS 10000 /* then all are asked again */
+#define MEET_MS       100   /* the first search waits so long for the responses of the other masters */
+#define MEET_AGAIN_MS 10000 /* then all are queried again */
 
 enum state { IDLE, SEARCHING, KNOWN, CLOSING };
 
@@ -34,10 +35,10 @@ struct seat {
     struct rpc_client *client;
     struct rpc_call query;
     unsigned doublings;   /* of REQUEST_MS: an overloaded leader would otherwise never be found */
-    uint32_t incarnation; /* that it said last; 0: not known */
+    uint32_t incarnation; /* that the master last reported; 0: unknown */
     uint64_t term;        /* in which it last said that it serves */
     struct uuid cluster;
-    bool met; /* it answered the question, or could not be reached */
+    bool met; /* it has responded to the query, or was unreachable */
 };
 
 struct rpc_leader {
@@ -46,16 +47,16 @@ struct rpc_leader {
     struct seat seats[RPC_LEADER_MAX];
     unsigned count, open;
     enum state state;
-    struct seat *current;    /* KNOWN: who leads. LOOKING: who led last, or NULL */
-    struct loop_timer timer; /* LOOKING: ask again. KNOWN: is it silent? */
+    struct seat *current;    /* KNOWN: the leader. SEARCHING: the last leader, or NULL */
+    struct loop_timer timer; /* SEARCHING: repeats the query. KNOWN: checks for silence */
     uint64_t since_ns;       /* of this state */
     uint32_t again_ms;
-    uint64_t term;                 /* the latest anybody named */
-    struct rpc_incarnation latest; /* the latest incarnation that somebody leads in */
-    struct seat *candidate;        /* serves; until all were met */
+    uint64_t term;                 /* the latest that any master named */
+    struct rpc_incarnation latest; /* the latest incarnation that has a leader */
+    struct seat *candidate;        /* a master that serves, until all have been met */
     bool all_met;
-    bool is_bound;   /* to the cluster in `heard` */
-    uint64_t met_ns; /* all were asked */
+    bool is_bound;   /* to the cluster in `latest` */
+    uint64_t met_ns; /* when all were last queried */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -75,7 +76,7 @@ static bool is_foreign(const struct rpc_leader *l, const struct seat *s)
     return l->is_bound && !uuid_equal(l->latest.cluster, s->cluster);
 }
 
-/* Somebody leads in the incarnation of this master. */
+/* Notes that the incarnation of this master has a leader. */
 static void note_incarnation(struct rpc_leader *l, const struct seat *s)
 {
     bool first = !uuid_equal(l->latest.cluster, s->cluster) || !l->latest.incarnation;
@@ -89,7 +90,7 @@ static void note_incarnation(struct rpc_leader *l, const struct seat *s)
         if (is_left(l, &l->seats[i])) {
             log_warn(-CV_WRONG_INCARNATION, "ignoring the master at %s: the cluster continues as incarnation %u",
                      rpc_client_address(l->seats[i].client), l->latest.incarnation);
-            query_one(&l->seats[i]); /* so it is told */
+            query_one(&l->seats[i]); /* the query notifies it */
         }
     if (current && is_left(l, current)) {
         search_leader(l);
@@ -97,9 +98,9 @@ static void note_incarnation(struct rpc_leader *l, const struct seat *s)
     }
 }
 
-/* ---- asking ----------------------------------------------------------------------------------------------------------- */
+/* ---- queries ---- */
 
-static void known(struct rpc_leader *l, struct seat *s)
+static void set_leader(struct rpc_leader *l, struct seat *s)
 {
     struct seat *before = l->current;
     l->state = KNOWN;
@@ -111,13 +112,13 @@ static void known(struct rpc_leader *l, struct seat *s)
     loop_timer_stop(l->loop, &l->timer);
     if (l->count > 1)
         loop_timer_start(l->loop, &l->timer, l->since_ns + WATCH_MS * NS_PER_MS);
-    if (before && before != s) /* what is in flight there is sent to the new one */
+    if (before && before != s) /* its calls in flight are then sent to the new leader */
         rpc_client_drop(before->client);
     l->o.found(s->client, l->o.user);
 }
 
-/* Who serves is taken when all were met: another one may serve in a later incarnation. */
-static void choose(struct rpc_leader *l)
+/* Accepts the candidate once all masters were met, because another one may serve in a later incarnation. */
+static void choose_leader(struct rpc_leader *l)
 {
     struct seat *s = l->candidate;
     if (!s || l->state != SEARCHING)
@@ -128,14 +129,14 @@ static void choose(struct rpc_leader *l)
             return;
     l->candidate = NULL;
     if (!is_left(l, s))
-        known(l, s);
+        set_leader(l, s);
 }
 
 static int add_seat(struct rpc_leader *l, const char *address);
 
-/* A follower names a leader at an address that is none of ours: the cluster has got other members than we were told. Where
- * we talk over unix sockets the name is another one for a master we have. */
-static void learn(struct rpc_leader *l, struct text address)
+/* Adds the leader that a follower names, if its address is new: the cluster's members have changed. With unix sockets,
+ * that address is only another name of a master that we have. */
+static void add_named_leader(struct rpc_leader *l, struct text address)
 {
     char name[256];
     if (!address.n || address.n >= sizeof(name) || l->count == RPC_LEADER_MAX)
@@ -180,7 +181,7 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
     if (is_left(l, s)) {
         if (l->state == SEARCHING && l->o.missed)
             l->o.missed(rpc_client_address(s->client), -CV_WRONG_INCARNATION, "", l->o.user);
-        choose(l);
+        choose_leader(l);
         return;
     }
     if (l->state == KNOWN && l->current == s) {
@@ -193,29 +194,29 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
     if (result == 0 && a.serving) {
         s->term = a.term;
         if (is_deposed_by(s, l->state == KNOWN ? l->current : l->candidate))
-            return choose(l);
+            return choose_leader(l);
         if (l->state == KNOWN) {
             l->o.lost(-CV_DEADLINE, l->o.user);
-            known(l, s);
+            set_leader(l, s);
             return;
         }
         if (!l->candidate || s->incarnation >= l->candidate->incarnation)
             l->candidate = s;
-        choose(l);
+        choose_leader(l);
         return;
     }
     if (result == 0 && l->state == SEARCHING)
-        learn(l, a.address);
+        add_named_leader(l, a.address);
     if (l->state == SEARCHING && l->o.missed && result != -CV_UNREACHABLE && result != -CV_CLOSED) {
         l->o.missed(rpc_client_address(s->client), result ? result : -CV_NOT_LEADER, "", l->o.user);
     }
-    choose(l);
+    choose_leader(l);
 }
 
 static void query_one(struct seat *s)
 {
     const struct rpc_leader *l = s->leader;
-    /* While we look, who does not serve answers when it does, unless it knows more than we. */
+    /* During a search, a master that does not serve delays its response until it does, unless it knows a later leader. */
     const struct msg_leader m = {
         .flags = l->state == SEARCHING,
         .known_term = l->term,
@@ -249,7 +250,7 @@ static void on_timer(struct loop_timer *timer)
 {
     struct rpc_leader *l = container_of(timer, struct rpc_leader, timer);
     if (l->state == SEARCHING) {
-        choose(l);
+        choose_leader(l);
         if (l->state == SEARCHING)
             query_again(l);
     } else if (l->state == KNOWN) {
@@ -274,7 +275,7 @@ static void search_leader(struct rpc_leader *l)
     l->since_ns = now;
     if (calm) {
         query_again(l);
-    } else { /* it has just said that it serves: not at once again */
+    } else { /* it has just claimed to serve, so do not query again at once */
         loop_timer_start(l->loop, &l->timer, now + l->again_ms * NS_PER_MS);
         l->again_ms = min(l->again_ms * 2, (uint32_t)AGAIN_MAX_MS);
     }
@@ -301,10 +302,10 @@ static void on_state(struct rpc_client *c, int error, const struct msg_hello_res
     } else if (l->state == SEARCHING && l->o.missed) {
         l->o.missed(rpc_client_address(c), error, reason, l->o.user);
     }
-    choose(l);
+    choose_leader(l);
 }
 
-/* ---- from outside ----------------------------------------------------------------------------------------------------- */
+/* ---- entry points ---- */
 
 void rpc_leader_find(struct rpc_leader *l)
 {
@@ -330,7 +331,7 @@ struct rpc_client *rpc_leader_client(const struct rpc_leader *l)
     return l->state == KNOWN ? l->current->client : NULL;
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------------- */
+/* ---- creating and closing ---- */
 
 static void on_late(struct rpc_client *c, const struct rpc_frame *f, void *user)
 {
@@ -415,7 +416,7 @@ void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg
     l->closed = closed;
     l->closed_arg = arg;
     loop_timer_stop(l->loop, &l->timer);
-    l->open = l->count + 1; /* one for us: none may be open */
+    l->open = l->count + 1; /* one more for this function, since no client may be open */
     for (unsigned i = 0; i < l->count; i++)
         rpc_client_close(l->seats[i].client, on_closed, l);
     on_closed(l);

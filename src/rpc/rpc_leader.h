@@ -1,28 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the master that leads. It keeps one connection to each master and asks one question (MSG_leader), which every
- * master answers at once, whatever else it does. For clients, workers and tools, which send their own calls to the
- * leader.
+ * Finds the master that leads, for clients, workers and tools, which then send their own calls to it. It keeps one
+ * connection to each master and sends one query (MSG_leader), to which every master responds at once, however busy.
  *
- *                      one says "I serve"                        it says it leads no more (rpc_leader_lost),
- *      IDLE ──find──► LOOKING ──────────────► KNOWN: found(c) ─── its connection ends ──────────► LOOKING: lost()
- *                     all are asked at once,    │
- *                     again after 10..50 ms     │ silent for SILENT_MS with calls in flight: the others are asked;
- *                                               └─ if one of them serves: lost(), its connection is dropped, found(other)
+ *                      one responds "I serve"                      it no longer leads (rpc_leader_lost),
+ *      IDLE ──find──► SEARCHING ──────────────► KNOWN: found(c) ─── its connection ends ──────────► SEARCHING: lost()
+ *                     all are queried at once,    │
+ *                     again after 10..50 ms       │ silent for SILENT_MS with calls in flight: the others are queried;
+ *                                                 └─ if one of them serves: lost(), the connection is dropped, found(other)
  *
- * A follower names the leader. When that is a TCP address we do not have, it is asked too from then on.
+ * A follower names the leader. If that is a new TCP address, it is queried too from then on.
  *
  * A connection whose other host acknowledges nothing for 3 s is closed, and made again once or twice a second. TCP by
- * itself would try for half a minute, at twice the pause each time. So after a network was cut for a minute, it would
- * not notice for another minute that the network works again.
+ * itself would try for half a minute, and double its pause each time. So after a network was down for a minute, TCP
+ * would not notice for another minute that it works again.
  *
- * After cv-journal force-new-cluster two clusters may serve, of two incarnations (rpc_incarnation.h). The later one counts: a
- * master of an earlier one is not used, is left if it was in use, and is told. So a search waits a moment until every
- * master has answered or cannot be reached, and asks all of them again now and then. While nobody can be reached who
- * has heard of a later incarnation, it cannot be known.
+ * After cv-journal force-new-cluster, two incarnations may serve (rpc_incarnation.h). The later one counts: a master of
+ * an earlier one is not used, is left if it was in use, and is notified. So a search waits a moment until every master
+ * has responded or is unreachable, and all are queried again periodically. A later incarnation stays unknown while no
+ * reachable master knows of it.
  *
- * A master whose journal is frozen says for a moment that it serves, though another one was elected. So the master in use is never
- * left for one of an earlier term. A silent master is left only for one that serves.
+ * A master whose journal is frozen claims for a moment to serve, though another one was elected. So the master in use
+ * is never left for one of an earlier term. A silent master is left only for one that serves.
  *
  * Owner: the loop. Callbacks run on the loop, never from inside the calls below.
  */
@@ -38,20 +37,20 @@ struct rpc_leader; /* opaque */
 struct rpc_leader_options {
     uint16_t default_port;
     struct rpc_self self; /* its texts stay the caller's */
-    bool watch; /* ask the leader four times a second whether it still serves: for callers that ask it little else */
-    bool keeps_cluster; /* after the first leader, masters of other clusters are missed, with -CV_WRONG_CLUSTER */
+    bool watch;           /* query the leader four times a second, for callers that send it little else */
+    bool keeps_cluster;   /* after the first leader, masters of other clusters are missed, with -CV_WRONG_CLUSTER */
 
-    uint32_t meet_ms;              /* how often all are asked while one is known; 0: 10 s */
-    struct rpc_incarnation before; /* what was heard of incarnations earlier; all zero: nothing */
-    /* A later one was heard of, to be remembered. May be NULL. */
+    uint32_t meet_ms;              /* how often all are queried while the leader is known; 0: 10 s */
+    struct rpc_incarnation before; /* the latest incarnation that is known already; all zero: none */
+    /* Reports a later incarnation, which the caller should store. May be NULL. */
     void (*on_incarnation)(const struct rpc_incarnation *latest, void *user);
 
-    /* This one leads. Also when it is the same as before: it may know handles no more. */
+    /* Reports the leader. It also runs if the leader is the same as before, since that may have forgotten its handles. */
     void (*found)(struct rpc_client *c, void *user);
-    /* The one that was found is not to be asked any more; calls in flight there end, most with -CV_CLOSED. error: why. */
+    /* Reports that the leader must no longer be used, and why. Calls in flight there end, most with -CV_CLOSED. */
     void (*lost)(int error, void *user);
-    /* While looking: one of them cannot be reached or refuses us (error, its words or ""), or does not lead
-     * (-CV_NOT_LEADER). May be NULL. */
+    /* During a search, reports that a master is unreachable or refuses us (an error, and its reason or ""), or does not
+     * lead (-CV_NOT_LEADER). May be NULL. */
     void (*missed)(const char *address, int error, const char *reason, void *user);
     /* As rpc_client_options.late. May be NULL. */
     void (*late)(const struct rpc_frame *f, void *user);
@@ -69,14 +68,15 @@ int rpc_leader_new(struct loop *loop, const struct rpc_leader_options *options, 
  * flight end. */
 void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg);
 
-/* Begin to look, if not looking and none is known. */
+/* Starts a search, unless one runs or the leader is known. */
 void rpc_leader_find(struct rpc_leader *l);
 
-/* The one that was found said, with error, that it does not lead; or did not answer. Looks again: no lost() for this one. */
+/* Reports that the leader has said, with `error`, that it does not lead, or has not responded. Starts a new search,
+ * without a call of lost(). */
 void rpc_leader_lost(struct rpc_leader *l, int error);
 
-/* Who was found; NULL: none. */
+/* Returns the leader's client, or NULL. */
 struct rpc_client *rpc_leader_client(const struct rpc_leader *l);
 
-/* The cluster, and its latest incarnation that was heard of. */
+/* Returns the cluster and its latest known incarnation. */
 struct rpc_incarnation rpc_leader_incarnation(const struct rpc_leader *l);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Calls to the leader that wait for one, and are resent when it changes (rpc_leader_call.h). */
 #include "rpc/rpc_leader_call.h"
 
 #include "base/cleanup.h"

@@ -29,9 +29,9 @@ struct rpc_leader_calls {
     struct loop *loop;
     const struct rpc_leader *leader;
     struct list waiting, in_flight;
-    /* The call is on no list: send it, or let it wait for what is missing. */
+    /* Receives a call that is on no list. It sends the call, or makes it wait. */
     void (*go)(struct rpc_leader_call *call);
-    /* It was answered, as rpc_call.done; or its deadline passed while it waited (-CV_DEADLINE). */
+    /* Receives a call's result, as rpc_call.done does, or -CV_DEADLINE if the deadline passed while the call waited. */
     void (*ended)(struct rpc_leader_call *call, int result, const struct rpc_frame *f);
 };
 
@@ -41,27 +41,27 @@ static inline void rpc_leader_calls_init(struct rpc_leader_calls *c)
     list_init(&c->in_flight);
 }
 
-/* With type, deadline_ns and body filled in. Any thread. */
+/* The caller fills in type, deadline_ns and body. Any thread. */
 void rpc_leader_call_init(struct rpc_leader_call *call, struct rpc_leader_calls *calls);
 
-/* Send it to the one that leads: there must be one. index: what the caller has seen. */
+/* Sends the call to the leader, which must be known. index: the highest log index that the caller has received. */
 void rpc_leader_call_send(struct rpc_leader_call *call, uint64_t index);
 
-/* Wait in a list until somebody takes it from there, or its deadline. */
+/* Puts the call on a list until the owner takes it from there, or its deadline passes. */
 void rpc_leader_call_wait(struct rpc_leader_call *call, struct list *where);
 
-/* Wait in a list for so long, then go. */
+/* Puts the call on a list for so long, and then passes it to go(). */
 void rpc_leader_call_pause(struct rpc_leader_call *call, struct list *where, uint32_t pause_ms);
 
-/* Whether a call ended because of its leader, and not with a response. */
+/* Returns whether a call ended because its leader was lost. */
 bool rpc_leader_call_missed(int result);
 
-/* Such a call goes at once when another one leads by now and calls may go out (open), else it waits. True: its
- * leader is the known one, which is to be given up: rpc_leader_lost(). */
+/* Resends such a call at once if another master leads by now and calls may be sent (`open`). Otherwise the call waits.
+ * Returns true if the call's leader is still the known one, so the caller must call rpc_leader_lost(). */
 bool rpc_leader_call_again(struct rpc_leader_call *call, bool open);
 
-/* All that wait go. */
+/* Passes all waiting calls to go(). */
 void rpc_leader_calls_go(struct rpc_leader_calls *c);
 
-/* Take it from its list and stop its timer. */
+/* Takes the call from its list, and stops its timer. */
 void rpc_leader_call_leave(struct rpc_leader_call *call);

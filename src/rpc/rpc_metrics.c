@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates the metric set "rpc" from rpc_metrics.def. */
 #include "rpc/rpc_metrics.h"
 
 struct rpc_gauges {

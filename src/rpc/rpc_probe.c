@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Probes the network to daemons with blocking sockets, one thread for each target (rpc_probe.h). */
 #include "rpc/rpc_probe.h"
 
 #include <errno.h>
@@ -60,7 +61,8 @@ static int transfer(struct probe *p, short direction, size_t n)
     return 0;
 }
 
-/* The body is in p->frame after the header. The response's comes to its start. Returns its length. */
+/* The request's body is in p->frame after the header. The response's body arrives at the start of p->frame. Returns its
+ * length. */
 static int call(struct probe *p, uint16_t type, uint32_t n)
 {
     struct frame_header h = {
@@ -181,7 +183,7 @@ int rpc_probe(const struct msg_net_probe *m, struct buf *response)
 /* ---- in a daemon -------------------------------------------------------------------------------------------------- */
 
 static struct {
-    atomic_bool busy; /* whoever sets it owns the rest */
+    atomic_bool busy; /* the thread that sets it owns the other fields */
     struct io_op op;
     struct rpc_request *request;
     struct buf response;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tries the network from this process to daemons, for cv doctor: resolve, connect, say HELLO, time small pings, and send one large
- * ping. The large one is lost where a link carries less than its ends believe (an MTU black hole, RFC 2923). A journal speaks only to
- * its peers, so its probe ends with the connection.
+ * Tests the network from this process to daemons, for cv doctor: resolve, connect, send HELLO, time small pings, and
+ * send one large ping. The large one is lost where a link carries less than its ends believe (an MTU black hole, RFC
+ * 2923). A journal speaks only to its peers, so its probe ends with the connection.
  */
 #pragma once
 
@@ -13,5 +13,5 @@
  * Errors: -EINVAL too many targets; -ENOMEM. */
 int rpc_probe(const struct msg_net_probe *m, struct buf *response);
 
-/* Answer MSG net_probe on a file thread of the loop. A process runs one at a time. */
+/* Serves MSG net_probe on a file thread of the loop. A process runs one at a time. */
 void rpc_probe_serve(struct loop *loop, struct rpc_request *q);

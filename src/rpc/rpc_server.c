@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Accepts connections, checks their HELLO, and dispatches their frames (rpc_server.h). */
 #include "rpc/rpc_server.h"
 
 #include <assert.h>
@@ -23,7 +24,7 @@ static void forget_stranger(struct rpc_peer *p)
     list_init(&p->stranger);
 }
 
-/* Those who never say who they are must not keep out those who do. */
+/* Closes the oldest unauthenticated connection, so that those cannot lock out the others. */
 static bool evict_stranger(struct rpc_server *s)
 {
     if (list_empty(&s->strangers))
@@ -124,7 +125,7 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
     if (only_pings(p) && f->header.type != MSG_ping)
         return rpc_conn_close(c, -CV_KEY_NEEDED);
     if (came_while_open(p) && auth_ring_mode(rpc_self_ring(&s->options.self)) > ACCESS_OPEN)
-        return rpc_conn_close(c, -CV_CLOSED); /* the next handshake says why */
+        return rpc_conn_close(c, -CV_CLOSED); /* the next handshake reports the reason */
     if (p->share)
         rpc_peer_schedule(p, f);
     if (f->header.flags & FRAME_CANCEL) {
@@ -215,7 +216,7 @@ void rpc_server_adopt(struct rpc_server *s, int fd)
         free(p);
         return;
     }
-    rpc_conn_set_max(p->conn, RPC_GREETING_MAX, 1); /* strangers get little memory */
+    rpc_conn_set_max(p->conn, RPC_GREETING_MAX, 1); /* unauthenticated peers get little memory */
     loop_timer_init(&p->hello_timer, on_hello_late);
     loop_timer_start(s->loop, &p->hello_timer,
                      clock_ns() + (s->options.hello_ms ? s->options.hello_ms : 5000) * NS_PER_MS);
@@ -269,8 +270,9 @@ static void accept_again(struct loop_timer *timer)
         accept_next(l);
 }
 
-/* io_accept() brings one connection a turn, and a busy loop has few turns: a crowd would wait past its deadline. A full server
- * keeps that pace, or newcomers would evict each other before they can greet. The next io_accept() reports any error. */
+/* io_accept() brings one connection per iteration, and a busy loop has few iterations, so a burst of clients would wait
+ * past its deadline. A full server keeps that pace, or newcomers would evict each other before they can greet. The next
+ * io_accept() reports any error. */
 static void accept_waiting(struct listener *l)
 {
     struct rpc_server *s = l->server;
@@ -301,7 +303,7 @@ static void on_accept(struct io_op *op, int result)
     }
 }
 
-/* No connection has been handed over yet. */
+/* Writing to the other servers is safe, because no connection has been handed over yet. */
 static void note_socket(struct rpc_server *s, const char *path)
 {
     char *whole cleanup(freep) = realpath(path, NULL);
@@ -350,7 +352,7 @@ void rpc_server_share(struct rpc_server *s, struct rpc_server *const *servers, u
         servers[i]->server_count = s->share_count;
 }
 
-/* ---- life -------------------------------------------------------------------------------------------------------------------- */
+/* ---- creating and stopping ---- */
 
 static void on_grace_over(struct loop_timer *timer)
 {

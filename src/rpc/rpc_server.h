@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The answering end of calls, on one loop: listeners, connections, requests in flight.
+ * An RPC server on one loop: listeners, connections, requests in flight.
  *
  * After the handshake and HELLO every request frame becomes a struct rpc_request and is given to request(). One rpc_respond*() call
- * answers it, now or later, in any order; body and data stay with the request until then. Any thread may work on a
- * request, but taking and answering it happens on the loop: come back with loop_post() of the job inside the request.
- * Every request is answered, also when nobody waits any more (the response is dropped).
+ * responds to it, now or later, in any order; body and data stay with the request until then. Any thread may work on a
+ * request, but receiving it and responding happen on the loop: come back with loop_post() of the job inside the request.
+ * Every request needs a response, even when nobody waits any more (the response is dropped).
  *
- * The owner asks auth_permits() whether the principal may send a request.
+ * The owner checks with auth_permits() that the principal may send a request.
  *
  * Bounds: connections, requests in flight per connection (above it the connection is not read), send queue, and each
  * client's share (rpc_share.h). One listener may serve several loops: rpc_server_share() hands connections over.
@@ -26,14 +26,14 @@
 #include "rpc/rpc_hello.h"
 
 struct rpc_server;
-struct rpc_peer; /* one connection, of which requests come */
+struct rpc_peer; /* one client's connection */
 
 struct rpc_request {
     struct frame_header header; /* as received */
     const uint8_t *body;        /* header.body_len bytes */
     const uint8_t *data;        /* header.data_len bytes */
     uint64_t deadline_ns;       /* by clock_ns(); UINT64_MAX: none. A response after it is of no use */
-    _Atomic bool cancelled;     /* any thread: nobody waits any more; stopping early is fine, answering is still due */
+    _Atomic bool cancelled; /* any thread: nobody waits any more. The handler may stop early, but must still respond */
     struct rpc_peer *peer;
     struct loop_job job; /* the handler's, to come back to the loop */
     struct list link;    /* the handler's, while it has the request */
@@ -51,26 +51,27 @@ struct rpc_request {
 struct rpc_server_options {
     struct rpc_self self;
     uint32_t connections_max;                    /* 0: 10,000 */
-    const _Atomic uint32_t *connections_dynamic; /* the same as a live option; NULL: none */
+    const _Atomic uint32_t *connections_dynamic; /* the same as a dynamic option; NULL: none */
     uint32_t in_flight_max;                      /* requests of one connection; 0: 4096 */
-    uint32_t hello_ms;                           /* for a new connection to say HELLO; 0: 5000 */
+    uint32_t hello_ms;                           /* for a new connection to send HELLO; 0: 5000 */
     struct rpc_conn_limits limits;
-    struct rdma_service *rdma; /* may be NULL. Requests whose responses have large data must be fine to repeat */
+    struct rdma_service *rdma; /* may be NULL. Requests whose responses have large data must be safe to repeat */
 
     /* As rpc_accept.admit. */
     int (*admit)(struct auth_principal *p, void *user);
-    /* One request. */
+    /* Receives one request. */
     void (*request)(struct rpc_request *q, void *user);
-    /* After a HELLO that fits, before its response: may refuse (a negative code; reason in answer->reason) and may fill in
+    /* Runs after a valid HELLO, before its response: may refuse (a negative code; reason in response->reason) and may fill in
      * more. May be NULL. */
     int (*hello)(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_response *response, void *user);
-    /* rpc_respond() or rpc_respond_body() is about to answer. desc is NULL when the response is empty or encoded already. May be NULL. */
+    /* rpc_respond() or rpc_respond_body() is about to respond. desc is NULL when the response is empty or encoded
+     * already. May be NULL. */
     void (*on_respond)(struct rpc_request *q, int error, const struct wire_desc *desc, const void *record, void *user);
     /* A one-way frame. NULL: they close the connection. */
     void (*one_way)(struct rpc_peer *peer, const struct rpc_frame *f, void *user);
-    /* A peer that had said HELLO is gone; its requests are marked cancelled. May be NULL. */
+    /* A peer that had sent HELLO is gone; its requests are marked cancelled. May be NULL. */
     void (*gone)(struct rpc_peer *peer, void *user);
-    /* And its last request is answered: free what rpc_peer_set_user() was given. May be NULL. */
+    /* Runs after the last response to a peer that is gone, to free the value of rpc_peer_set_user(). May be NULL. */
     void (*forget)(void *peer_user);
     void *user;
 };
@@ -88,11 +89,11 @@ void rpc_server_share(struct rpc_server *s, struct rpc_server *const *servers, u
 /* Serve a connected socket (owned from here on) as if it had been accepted. */
 void rpc_server_adopt(struct rpc_server *s, int fd);
 
-/* The port of the n-th listener that is TCP, when ":0" asked for any; 0: none. */
+/* Returns the port of the first TCP listener, which ":0" leaves to the kernel; 0: none. */
 uint16_t rpc_server_port(const struct rpc_server *s);
 
-/* Stop: no new connections and requests; what is in flight is answered, for up to grace_ms, then connections close;
- * then stopped() runs on the loop, when the last request is answered. */
+/* Stops accepting connections and requests. Requests in flight get their responses for up to grace_ms, and then the
+ * connections close. stopped() runs on the loop after the last response. */
 void rpc_server_stop(struct rpc_server *s, uint32_t grace_ms, void (*stopped)(void *arg), void *arg);
 
 /* After stopped(). NULL is fine. */
@@ -101,11 +102,12 @@ struct rpc_server *rpc_server_free(struct rpc_server *s);
 uint32_t rpc_server_connections(const struct rpc_server *s); /* any thread, approximate */
 uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* any thread, approximate */
 
-/* On the loop: q waits for a store or for another client, and no longer counts in its client's share. Else the connection might not be
- * read, and what ends the wait or keeps the session alive comes on it. */
+/* Call it on the loop when q waits for a store or for another client. q then no longer counts in its client's share.
+ * Otherwise the server might stop reading the connection, which carries the message that ends the wait or renews the
+ * session. */
 void rpc_request_park(struct rpc_request *q);
 
-/* --- answering, on the loop; q is gone afterwards. error: 0 or a negative code. index: what the response depends on. --- */
+/* --- responding, on the loop; q is gone afterwards. error: 0 or a negative code. index: the log index that the response depends on. --- */
 void rpc_respond(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record);
 void rpc_respond_body(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n);
 void rpc_respond_body_data(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n,

@@ -60,7 +60,7 @@ struct rpc_peer {
     struct rpc_share *share; /* NULL: a daemon, or a stranger */
     struct loop_timer held;  /* runs while its share keeps it from being read */
     struct list in_line;     /* share->line. Only the first one's timer runs */
-    uint64_t iteration;      /* of the loop, in which it may go on */
+    uint64_t iteration;      /* the loop's iteration in which the peer may continue */
     uint32_t frame_bytes;    /* of the frame after which it joined the line */
     uint32_t in_flight;
     uint32_t parked; /* of those in flight: rpc_request_park() */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When a server reads a connection, by the share of its client, and when it frees the peer. */
+/* Pauses and resumes the reading of a connection by its client's share, and frees the peer. */
 #include <assert.h>
 
 #include "base/cleanup.h"
@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "rpc/rpc_server_internal.h"
 
-#define POLL_AGAIN_NS          (10 * NS_PER_MS) /* other connections may have made room in a share */
+#define POLL_AGAIN_NS          (10 * NS_PER_MS) /* other connections may have freed part of a share */
 #define DAEMONS_PART           16               /* of the connections is kept for daemons */
 #define CLIENT_CONNECTIONS_MIN 64u              /* that one client may have; else half of all */
 
@@ -53,7 +53,7 @@ void rpc_peer_finish_if_stopping(struct rpc_peer *p)
 
 /* ---- shares ---- */
 
-/* Stop or resume reading it, as its share says. */
+/* Pauses or resumes the connection, as its share demands. */
 void rpc_peer_obey_share(struct rpc_peer *p)
 {
     if (!p->conn || !list_empty(&p->in_line))
@@ -76,7 +76,8 @@ static void call_next_iteration(const struct rpc_share *share)
         loop_timer_start(first->server->loop, &first->held, loop_now(first->server->loop) + 1);
 }
 
-/* Its client has had its turn. If all its connections went on in the next, each would get a few requests and cost a send for them. */
+/* Queues a connection whose client has used up this iteration. If all its connections continued in the next one, each
+ * would get a few requests and cost a send for them. */
 static void join_line(struct rpc_peer *p, const struct rpc_frame *f)
 {
     rpc_conn_pause(p->conn);
@@ -86,7 +87,8 @@ static void join_line(struct rpc_peer *p, const struct rpc_frame *f)
     call_next_iteration(p->share);
 }
 
-/* Who has begun in this turn finishes what it has received. A connection with one request at a time never waits. */
+/* A connection that has begun in this iteration finishes the frames that it has received. One with a single request at
+ * a time never waits. */
 void rpc_peer_schedule(struct rpc_peer *p, const struct rpc_frame *f)
 {
     const uint64_t iteration = loop_now(p->server->loop);
@@ -96,7 +98,7 @@ void rpc_peer_schedule(struct rpc_peer *p, const struct rpc_frame *f)
         join_line(p, f);
 }
 
-/* Let as many go on as seem to have requests for one turn. */
+/* Resumes as many connections as seem to have requests for one iteration. */
 static void serve_line(struct rpc_share *share)
 {
     struct rpc_peer *p;
@@ -118,7 +120,7 @@ void rpc_peer_on_held(struct loop_timer *timer)
         serve_line(p->share);
 }
 
-/* Its bytes still count, and they bound what one client can park. */
+/* A parked request's bytes still count, and they bound how much one client can park. */
 void rpc_request_park(struct rpc_request *q)
 {
     struct rpc_peer *p = q->peer;
@@ -159,7 +161,7 @@ void rpc_peer_leave_share(struct rpc_peer *p)
     loop_timer_stop(s->loop, &p->held);
 }
 
-/* ---- what handlers ask ---- */
+/* ---- accessors for handlers ---- */
 
 struct rpc_conn *rpc_peer_conn(const struct rpc_peer *p)
 {

@@ -27,7 +27,7 @@ static void request_release(struct rpc_server *s, struct rpc_request *q)
     }
 }
 
-/* Where body and data live until the response: small ones are copied, large frames bring their buffer along. */
+/* Keeps body and data until the response. Small ones are copied, and a large frame's buffer is taken over. */
 static int request_keep(struct rpc_request *q, struct rpc_conn *c, const struct rpc_frame *f)
 {
     uint32_t n = f->header.body_len + f->header.data_len;
@@ -72,7 +72,8 @@ static int request_new(struct rpc_peer *p, const struct rpc_frame *f, struct rpc
     return r;
 }
 
-/* The connection to answer on, or NULL when nobody waits any more. A client always waits for its window. */
+/* Returns the connection for the response, or NULL if nobody waits any more. A client always waits for the response to
+ * a request with a window. */
 static struct rpc_conn *response_conn(struct rpc_request *q, int error, uint64_t index, struct frame_header *header)
 {
     struct rpc_peer *p = q->peer;
@@ -139,7 +140,7 @@ static void respond_by_window(void *request, int result)
     on_response(q);
 }
 
-/* True: the caller fills the slot with the n bytes of the response, and starts the transfer. */
+/* If this returns true, the caller fills the slot with the n bytes of the response, and starts the transfer. */
 static bool responds_by_rdma(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
                              uint32_t n)
 {
@@ -171,7 +172,7 @@ static void pull_data(struct rpc_request *q)
         respond_by_window(q, -EAGAIN);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void notify_of_response(struct rpc_request *q, int error, const struct wire_desc *desc, const void *record)
 {

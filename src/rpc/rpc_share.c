@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * On each network thread, a client may have half of connections_max, but at least 64. A sixteenth is reserved for daemons. When all are in
- * use, a server closes the oldest that has not authenticated. A request that waits for a store or for another client does not count.
+ * Counts each client's use of a server (rpc_share.h). On each network thread, a client may have half of
+ * connections_max, but at least 64. A sixteenth is reserved for daemons. When all are in use, a server closes the
+ * oldest that has not authenticated. A request that waits for a store or for another client does not count.
  */
 #include "rpc/rpc_share.h"
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sends and receives the messages of a mount's supervisor (rpc_supervisor.h). */
 #include "rpc/rpc_supervisor.h"
 
 #include <errno.h>

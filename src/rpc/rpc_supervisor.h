@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a mount's supervisor, its daemons and cv say to each other (docs/internals/client.md). A supervisor lives as long as its mount and meets
- * every later version. So this is frozen: numbers stay, and each side ignores messages that it does not know.
+ * The protocol between a mount's supervisor, its daemons and cv (docs/internals/client.md). A supervisor lives as long
+ * as its mount and meets every later version. So this is frozen: numbers stay, and each side ignores messages that it
+ * does not know.
  *
  * A message is one packet of a SOCK_SEQPACKET socket: u32 type, i32 value, a text without its zero; and descriptors.
  */
@@ -15,19 +16,19 @@
 #define SUPERVISOR_REPORT_FD 4                        /* listens for cv stats; may be closed */
 
 enum supervisor_type {
-    /* The first message of who connects. */
+    /* The first message of a connection. */
     SUPERVISOR_HELLO = 1,   /* a daemon */
     SUPERVISOR_RESTART = 2, /* cv. text: the program; "": the one at the path that the supervisor was started from */
 
     /* To cv. value: 0 and the daemon's pid as text, or a negative code and why. */
     SUPERVISOR_RESTARTED = 3,
 
-    /* To a daemon: what it is to do. */
+    /* To a daemon: its task. */
     SUPERVISOR_MOUNT = 10,
-    SUPERVISOR_CHECK = 11, /* the state. Another daemon serves: say whether you could continue. RESUME may follow */
+    SUPERVISOR_CHECK = 11, /* the state. Another daemon serves: report whether you could continue. RESUME may follow */
     SUPERVISOR_RESUME =
         12, /* state, device and perhaps the abort file. value: enum supervisor_end of the predecessor */
-    SUPERVISOR_FINISH = 13, /* the state. The mount is dead: tell the cluster what is left, and end the session */
+    SUPERVISOR_FINISH = 13, /* the state. The mount is dead: send the remaining changes, and end the session */
 
     /* To a daemon that serves. */
     SUPERVISOR_STOP = 20, /* unmount and end */
@@ -43,7 +44,8 @@ enum supervisor_type {
     SUPERVISOR_LEAVING = 35,  /* its end follows, and is no crash */
     SUPERVISOR_STAYS = 36,    /* value: a negative code, and why */
     SUPERVISOR_STOPPING = 37, /* the mount ends */
-    SUPERVISOR_LINGERS = 38,  /* value: the exit status. It goes on alone until a master has its last changes */
+    /* value: the exit status. The daemon continues alone until a master has its last changes. */
+    SUPERVISOR_LINGERS = 38,
 };
 
 enum supervisor_end {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs OpenSSL's TLS on memory buffers (rpc_tls.h). */
 #include "rpc/rpc_tls.h"
 
 #include <assert.h>
@@ -91,8 +92,8 @@ void rpc_tls_free(struct rpc_tls *t)
     free(t);
 }
 
-/* A call has not returned 1. Returns 0 if it only needs more bytes. */
-static int trouble(struct rpc_tls *t, int result)
+/* Interprets a failed call of OpenSSL. Returns 0 if it only needs more bytes. */
+static int error_of(struct rpc_tls *t, int result)
 {
     int kind = SSL_get_error(t->session, result);
     if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_ZERO_RETURN)
@@ -113,7 +114,7 @@ int rpc_tls_shake(struct rpc_tls *t)
 {
     ERR_clear_error();
     int r = SSL_do_handshake(t->session);
-    return r == 1 ? 1 : trouble(t, r);
+    return r == 1 ? 1 : error_of(t, r);
 }
 
 int rpc_tls_binding(struct rpc_tls *t, uint8_t ret[RPC_TLS_BINDING_SIZE])
@@ -142,7 +143,7 @@ int rpc_tls_read(struct rpc_tls *t, void *p, uint32_t n)
         return 0;
     ERR_clear_error();
     int r = SSL_read_ex(t->session, p, n, &got);
-    return r == 1 ? (int)got : trouble(t, r);
+    return r == 1 ? (int)got : error_of(t, r);
 }
 
 int rpc_tls_write(struct rpc_tls *t, const void *p, uint32_t n)
