@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- *      The libfabric endpoint of each loop, with its pinned slots and transfers (rdma_fabric.h). The states of a slot:
+ * The libfabric endpoint of each loop, with its pinned slots and transfers (rdma_fabric.h). The states of a slot:
  *
  *      idle --take--> taken --transfer--> queued --> posted --completion--> taken --give back--> idle
  *                       |                              |

@@ -4,7 +4,7 @@
  *
  *      rpc_server.c           listens, greets, and dispatches frames
  *      rpc_server_request.c   requests and their responses
- *      rpc_server_peer.c      when a connection is read, and when its peer is freed
+ *      rpc_server_peer.c      pauses and resumes connections, and frees peers
  */
 #pragma once
 
