@@ -15,7 +15,7 @@
 #include "job/job_walk.h"
 #include "job/job_why.h"
 
-#define FIRST_BYTES     (16ull << 20) /* what a task may read under a limit before it asks for more */
+#define FIRST_BYTES     (16ull << 20) /* the bytes that a task may read under a rate limit before it requests more */
 #define PACE_MS         1000
 #define LOST_IN_A_ROW   32
 #define TRIES           3
@@ -32,7 +32,7 @@ struct file {
     struct job_entry from;
 };
 
-/* ---- what differs ----------------------------------------------------------------------------------------------------------------- */
+/* ---- comparing the two ends ---- */
 
 static uint8_t action_for(const struct rec_job *job, const struct job_entry *from, const struct job_entry *to)
 {
@@ -81,8 +81,8 @@ static int add_pair(struct job_pass *p, const struct job_listed *l, const char *
     return job_run_add(p->run, item);
 }
 
-/* A listing that fails ends the job: what it has not shown would count as missing, and be deleted. */
-static int next(struct job_pass *p, struct job_walk *w)
+/* A failed listing ends the job, because the names that it has not shown would count as missing, and be deleted. */
+static int next_entry(struct job_pass *p, struct job_walk *w)
 {
     char why[JOB_WHY_SIZE];
     int r = job_walk_next(w);
@@ -101,13 +101,13 @@ static int add_trees(struct job_pass *p, const struct job_listed *l)
     int r = job_walk_init(&from, &p->ends.from, p->spec, l->path, l->from.entry.inode, l->after);
     if (r == 0 && l->to.error == 0)
         r = job_walk_init(&to, &p->ends.to, p->spec, l->path, l->to.entry.inode, l->after);
-    int has_from = r ? r : next(p, &from), has_to = has_from < 0 ? 0 : next(p, &to);
+    int has_from = r ? r : next_entry(p, &from), has_to = has_from < 0 ? 0 : next_entry(p, &to);
     while (r == 0 && min(has_from, has_to) >= 0 && (has_from || (has_to && p->began.job.flags & JOB_DELETE))) {
         const int order = !has_from ? 1 : !has_to ? -1 : strcmp(from.name, to.name);
         r = add_pair(p, l, order <= 0 ? from.name : to.name, order <= 0 ? &from.entry : NULL,
                      order >= 0 ? &to.entry : NULL);
-        has_from = order <= 0 ? next(p, &from) : has_from;
-        has_to = order >= 0 ? next(p, &to) : has_to;
+        has_from = order <= 0 ? next_entry(p, &from) : has_from;
+        has_to = order >= 0 ? next_entry(p, &to) : has_to;
     }
     return r ? r : min(min(has_from, has_to), 0);
 }
@@ -141,7 +141,7 @@ static int copy_walk(void *pass)
     return r;
 }
 
-/* ---- open uploads: the record has them, so that another worker continues them ------------------------------------------------------- */
+/* ---- open uploads: the job's record keeps them, so that another worker can continue them ---- */
 
 /* An empty id forgets the upload of that name. */
 static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
@@ -168,7 +168,7 @@ static int upload_abort(struct job_pass *p, const struct rec_job_upload *u, char
     return p->ends.to.ufs ? job_end_write(&p->ends.to, &w, why) : 0;
 }
 
-/* The upload that an earlier driver left for this content, or "". */
+/* Finds the upload that an earlier driver left for this content, or gives "". Aborts one that was for other content. */
 static void upload_find(struct job_pass *p, const struct msg_copy_task *m, char id[UFS_UPLOAD_ID_MAX])
 {
     char why[JOB_WHY_SIZE];
@@ -181,7 +181,7 @@ static void upload_find(struct job_pass *p, const struct msg_copy_task *m, char 
     }
 }
 
-/* Returns how many tasks still run. A worker that does not answer cancels its own when nobody asks about them. */
+/* Returns how many tasks still run. A worker that does not respond cancels its tasks when nobody polls them. */
 static uint32_t stop_tasks(struct job_pass *p, bool keep)
 {
     const struct msg_copy_stop m = {.id = p->began.job.id, .keep = keep};
@@ -228,7 +228,8 @@ struct task {
     char upload[UFS_UPLOAD_ID_MAX];
 };
 
-/* The same for the same content of the same source, in every job: a later copy finds it at the destination. */
+/* The tag is the same for the same content of the same source, in every job, so a later copy recognises it at the
+ * destination. */
 static uint64_t tag_of(const struct job_item *item, const struct job_entry *e)
 {
     const char *etag = e->identity.etag;
@@ -237,8 +238,9 @@ static uint64_t tag_of(const struct job_item *item, const struct job_entry *e)
     return hash_bytes(hash_u64(hash_u64(place + e->identity.size) + time), etag, strlen(etag)) | 1;
 }
 
-/* Buy what the task wants from the limit. A running task must hear from us meanwhile. */
-static int allow(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t wait_ms)
+/* Charges the bytes that the task wants to the rate limit. The wait is bounded for a running task, which must be polled
+ * meanwhile. */
+static int grant_bytes(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t wait_ms)
 {
     const bool limited = job_run_limit(p->run);
     int r = limited && wanted > t->paid ? job_run_pace(p->run, wanted - t->paid, wait_ms) : 0;
@@ -267,17 +269,17 @@ static int task_follow(struct job_pass *p, struct job_item *item, struct task *t
         t->request.from.inode ? t->request.from.inode : hash_bytes(0, t->request.name.p, t->request.name.n);
     const struct msg_copy_task_response *a = &t->response;
     t->paid = 0;
-    int r = allow(p, t, min(t->request.from.size, (uint64_t)FIRST_BYTES), UINT32_MAX);
+    int r = grant_bytes(p, t, min(t->request.from.size, (uint64_t)FIRST_BYTES), UINT32_MAX);
     while (r == 0) {
         t->request.upload = text_of(t->upload);
         r = *client_thread.give_up ? -ECANCELED : job_workers_call_owner(p, key, 0, &t->worker, &t->call);
-        if (r == -CV_BUSY) { /* the worker runs as many tasks as it will */
+        if (r == -CV_BUSY) { /* the worker is at its limit of tasks */
             r = 0;
         } else if (r == 0) {
             receive_progress(p, item, t);
             if (a->ended)
                 break;
-            r = allow(p, t, a->wanted, PACE_MS);
+            r = grant_bytes(p, t, a->wanted, PACE_MS);
         }
     }
     if (r < 0) {
@@ -299,7 +301,7 @@ static bool is_worth_another_try(int r)
            r == -CV_ACK_LOST || r == -ESTALE;
 }
 
-/* A million files need not fail one by one, each after its retries. */
+/* Returns whether the whole job should fail, so that a million files do not fail one by one, each after its retries. */
 static bool is_hopeless(struct job_pass *p, int r)
 {
     if (r == -CV_UNREACHABLE || r == -CV_DEADLINE || r == -EROFS || r == -CV_READ_ONLY_MOUNT)
@@ -308,7 +310,8 @@ static bool is_hopeless(struct job_pass *p, int r)
     return false;
 }
 
-/* What a destination cannot hold is told for the first such file, so that failures keep their room in the record. */
+/* A property that the destination cannot hold is noted only for the first such file, to leave space for failures in the
+ * record. */
 static bool is_new_remark(struct job_pass *p, const char *text)
 {
     const uint64_t hash = hash_bytes(0, text, strlen(text)) | 1;

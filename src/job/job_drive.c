@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * The driver of a job: its passes and checkpoints (job_drive.h).
+ *
  * cv drives a job on the cache while it waits for it. A worker drives every copy and every detached job, and hands them over when it stops.
  *
  * The driver walks the files in the order of their paths. A file counts at the cursor only when all files before it have ended, so the counts of
@@ -21,7 +23,7 @@
 #define CHECKPOINT_MS      500
 #define RATE_MS            3000 /* the rate is an average over about this time */
 #define THREADS_PER_WORKER 32u
-#define LOAD_THREADS       128u /* for each worker: a small file spends its time on the way */
+#define LOAD_THREADS       128u /* for each worker, since latency dominates for small files */
 #define GROUPED_FILES      256u /* for each worker: a group waits for its slowest file */
 #define BATCH_THREADS      2u
 #define MENDS_MAX          3
@@ -46,7 +48,7 @@ void job_claim(struct rec_job *job, const char *name)
 
 /* ---- checkpoints ---------------------------------------------------------------------------------------------------------------- */
 
-/* cv jobs has changed the state or the limit since our last checkpoint: take that over. */
+/* Adopts the state and the limit that cv jobs has changed since our last checkpoint. */
 static int apply_user_changes(struct drive *d)
 {
     struct job_record stored cleanup(job_record_fini) = {0};
@@ -60,8 +62,8 @@ static int apply_user_changes(struct drive *d)
     return job_record_set(d->record, &stored.job);
 }
 
-/* job: that of d->record or of d->now. */
-static int put(struct drive *d, struct rec_job *job, uint32_t page, struct text content)
+/* Stores `job`, which is that of d->record or of d->now. */
+static int store_record(struct drive *d, struct rec_job *job, uint32_t page, struct text content)
 {
     assert(job == &d->record->job || job == &d->now.job);
     for (;;) {
@@ -75,7 +77,7 @@ static int put(struct drive *d, struct rec_job *job, uint32_t page, struct text 
     }
 }
 
-/* The pages go first. Their notes count once the record with their cursor is stored. */
+/* The pages of notes are stored first. They count once the record with their cursor is stored. */
 static int store_notes(struct drive *d)
 {
     assert(d->first_note % JOB_PAGE_NOTE_COUNT == 0);
@@ -86,7 +88,7 @@ static int store_notes(struct drive *d)
         for (uint32_t i = 0; i < count; i++)
             wire_list_next(rec_job_note_desc(), &rest, &note);
         const struct text page = {(char *)d->notes.p, (uint32_t)d->notes.n - rest.bytes};
-        int r = put(d, &d->record->job, JOB_PAGE_NOTES + d->first_note / JOB_PAGE_NOTE_COUNT, page);
+        int r = store_record(d, &d->record->job, JOB_PAGE_NOTES + d->first_note / JOB_PAGE_NOTE_COUNT, page);
         if (r < 0)
             return r == -CV_TABLE_FULL ? 0 : r; /* the counters are right without them */
         d->now.job.notes = d->first_note + count;
@@ -118,11 +120,11 @@ static int checkpoint(struct drive *d)
     now->rate = now->driver ? (now->rate * past_ms + bytes * 1000) / max(past_ms + ms, (uint64_t)1) : 0;
     int r = now->id ? store_notes(d) : 0;
     if (r == 0 && now->id)
-        r = put(d, now, 0, (struct text){0});
+        r = store_record(d, now, 0, (struct text){0});
     return r ? r : job_record_set(d->record, now);
 }
 
-/* Bring d->now up to what the pass has done. */
+/* Copies the progress of the pass into d->now. */
 static int take_progress(struct drive *d, struct job_pass *p)
 {
     struct rec_job now = d->now.job;
@@ -178,7 +180,7 @@ static int pass_start(struct drive *d, struct job_pass *p)
         if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
-    /* What is new in a bucket is loaded too. Later passes are about the names that the first one saw. Free and unpin need no
+    /* The first pass also loads the objects that are new in a bucket. Later passes use only known names. Free and unpin need no
      * store: only a known name can have blocks, and a listing would replace the names of changed objects. */
     const bool fresh = first && steps != &job_free_steps;
     const bool groups = steps->group && p->began.job.kind == JOB_LOAD && !d->spec->threads && !p->everyone.n;

@@ -12,24 +12,25 @@
 
 enum job_wish {
     JOB_GO_ON,
-    JOB_HAND_OVER, /* this process ends: another shall continue */
+    JOB_HAND_OVER, /* this process ends, and another continues */
     JOB_CANCEL,
 };
 
 struct job_driver {
     struct curvine *cv;
     bool impatient; /* a person waits: fail when no worker is left */
-    /* Many times a second, on the thread that drives. */
+    /* Runs many times a second, on the thread that drives. */
     enum job_wish (*tick)(void *arg, const struct rec_job *now);
     /* As soon as a file fails, on any thread; may be NULL. */
     void (*failed)(void *arg, const struct rec_job_note *note);
     void *arg;
-    bool known_only; /* ask no store for names */
+    bool known_only; /* use only known names, without a request to a store */
 };
 
-/* Make the job this process's, in memory: the caller stores it. name is borrowed. */
+/* Makes this process the job's driver, in memory. The caller stores the record. `name` is borrowed. */
 void job_claim(struct rec_job *job, const char *name);
 
-/* Drive a claimed job until it ends, is paused or handed over. *record follows it. With id 0 nothing is stored. spec NULL: the
- * stored one. Errors: -CV_CONFLICT another driver has it; those of the masters. Then a worker will take the job over. */
+/* Drive a claimed job until it ends, is paused or handed over. *record is kept up to date. With id 0 nothing is stored.
+ * spec NULL: the stored one. Errors: -CV_CONFLICT another driver has it; those of the masters. Then a worker will take
+ * the job over. */
 int job_drive(const struct job_driver *driver, struct job_record *record, const struct rec_job_spec *spec);

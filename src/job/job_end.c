@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the ends of a copy, and wraps the operations of their stores in blocking calls (job_end.h). */
 #include "job/job_end.h"
 
 #include <errno.h>
@@ -113,7 +114,7 @@ struct ufs_watch *job_watch_init(struct job_watch *w, const struct job_end *e)
     return &w->watch;
 }
 
-static int call(const struct job_end *e, struct call *c, char *why)
+static int call_store(const struct job_end *e, struct call *c, char *why)
 {
     struct job_watch watch;
     c->op.watch = job_watch_init(&watch, e);
@@ -126,7 +127,7 @@ static int call(const struct job_end *e, struct call *c, char *why)
     client_thread_wait(e->loop, &c->ended, call_cancel, &c->op);
     sem_destroy(&c->ended);
     c->op.watch = NULL;
-    const bool aborts = c->write && c->write->kind == UFS_WRITE_ABORT; /* it tells what it had to leave */
+    const bool aborts = c->write && c->write->kind == UFS_WRITE_ABORT; /* its message reports the parts that remain */
     snprintf(why, JOB_WHY_SIZE, "%s", c->op.result < 0 || aborts ? c->op.message : "");
     return c->op.result;
 }
@@ -134,19 +135,19 @@ static int call(const struct job_end *e, struct call *c, char *why)
 int job_end_xattrs(const struct job_end *e, const char *name, struct buf *list, char *why)
 {
     struct call c = {.key = name, .xattrs = list, .op.attributes = true};
-    return call(e, &c, why) ?: c.op.entry.has_acl;
+    return call_store(e, &c, why) ?: c.op.entry.has_acl;
 }
 
 int job_end_write(const struct job_end *e, const struct ufs_write *w, char *why)
 {
-    return call(e, &(struct call){.write = w}, why);
+    return call_store(e, &(struct call){.write = w}, why);
 }
 
 int job_end_list(const struct job_end *e, const char *prefix, const char *after, struct ufs_cursor *cursor,
                  uint32_t max, int (*each)(const struct ufs_entry *entry, void *arg), void *arg, char *why)
 {
     struct call c = {.key = prefix, .after = after, .max = max, .each = each, .arg = arg, .op.cursor = cursor};
-    int r = call(e, &c, why);
+    int r = call_store(e, &c, why);
     return r < 0 ? r : c.op.more;
 }
 
@@ -162,7 +163,7 @@ int job_end_path(const struct job_end *e, const char *name, char path[JOB_PATH_S
 static int stat_object(const struct job_end *e, const char *name, struct job_entry *ret, char *why)
 {
     struct call c = {.key = name, .op.entry.type = UFS_DIRECTORY};
-    int r = *name ? call(e, &c, why) : 0;
+    int r = *name ? call_store(e, &c, why) : 0;
     if (r == 0)
         *ret = job_entry_of_object(&c.op.entry);
     return r;
@@ -251,7 +252,7 @@ static int note_entry(const struct ufs_entry *entry, void *any)
     return 0;
 }
 
-/* Returns 1 for a directory, 0 if only its parent can tell what it is. */
+/* Returns 1 for a directory, or 0 if only a lookup in its parent can show the type. */
 static int is_directory(const struct job_end *e, char *why)
 {
     struct job_entry entry = {0};

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A directory of the namespace or of a store, behind one set of waiting calls. Names are relative to it. Any thread but the
- * loop's may call, and gives up as client/rpc/client_thread.h says. `why` has JOB_WHY_SIZE bytes and gets the reason of an error.
+ * One end of a copy: a directory of the namespace or of a store, behind one set of blocking calls. Names are relative
+ * to it. Any thread but the loop's may call, and gives up as client/rpc/client_thread.h says. `why` has JOB_WHY_SIZE
+ * bytes and gets the reason of an error.
  */
 #pragma once
 
@@ -18,8 +19,8 @@ struct job_end {
     char only[JOB_PATH_SIZE];  /* the user named this file of the directory; "": the directory */
 };
 
-/* For so long after its last progress, a job retries what a store fails: the deadline of its session, but two minutes at least.
- * cv may be NULL. */
+/* Returns for how long after its last progress a job retries a store: the deadline of its session, but at least two
+ * minutes. cv may be NULL. */
 uint32_t job_deadline_ms(const struct curvine *cv);
 
 /* Gives that deadline to operations on a store. */
@@ -42,7 +43,7 @@ struct job_entry {
 struct job_entry job_entry_of_attr(const struct curvine_attr *a);
 struct job_entry job_entry_of_object(const struct ufs_entry *e);
 
-/* An MD5, or with "-N" that of N parts. Other etags say nothing about the content of another object. */
+/* Returns whether the ETag is an MD5, or with "-N" that of N parts. Other ETags cannot be compared between objects. */
 bool job_etag_is_checksum(const char *etag);
 
 /* Both ends of a copy, with a loop for their stores. All zero before job_ends_open(); job_ends_close() is due in every case.
@@ -51,11 +52,11 @@ struct job_ends {
     struct loop *loop;
     struct job_end from, to;
     bool to_bucket;   /* the destination has keys, not directories */
-    bool server_side; /* it copies from the source by itself */
+    bool server_side; /* the destination's store can copy from the source itself */
 };
 int job_ends_open(struct job_ends *e, struct curvine *cv, const struct rec_job *job, const struct rec_job_spec *spec,
                   char *why);
-/* Only e->to, which is a store. */
+/* Opens only e->to, which is a store. */
 int job_ends_open_store(struct job_ends *e, const struct rec_job_end *store, char *why);
 /* Make the directory of an absent destination. Its parent must exist. */
 int job_ends_make(struct job_ends *e, const struct rec_job_spec *spec, char *why);

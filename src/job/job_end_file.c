@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whole objects between a store and local files (job_end.h). */
+/* Uploads and downloads whole objects between a store and local files (job_end.h). */
 #include <errno.h>
 #include <semaphore.h>
 #include <stdio.h>
@@ -21,7 +21,7 @@ struct transfer {
     sem_t ended;
 };
 
-static void run(struct transfer *t, int (*start)(void *arg))
+static void run_transfer(struct transfer *t, int (*start)(void *arg))
 {
     t->upload.watch = t->get.watch = job_watch_init(&t->watch, t->end);
     sem_init(&t->ended, 0, 0);
@@ -47,7 +47,7 @@ static int start_upload(void *arg)
 int job_end_upload(const struct job_end *e, const char *key, int fd, uint64_t size, char *why)
 {
     struct transfer t = {e, .fd = fd, .upload = {.key = text_of(key), .size = size}};
-    run(&t, start_upload);
+    run_transfer(&t, start_upload);
     snprintf(why, JOB_WHY_SIZE, "%s", t.upload.result < 0 ? t.upload.message : "");
     return t.upload.result;
 }
@@ -79,7 +79,7 @@ int job_end_download(const struct job_end *e, const char *key, int fd, char *why
     if (r < 0 || !entry.identity.size)
         return r;
     struct transfer t = {e, text_of(key), entry.identity, fd};
-    run(&t, start_download);
+    run_transfer(&t, start_download);
     snprintf(why, JOB_WHY_SIZE, "%s", t.get.result < 0 ? t.get.message : "");
     return t.get.result;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Export to an attachment's own bucket. Write-back uploads: this job moves each file to the front of its queue, and waits for it. */
+/* Exports files to their attachment's own bucket. Write-back does the uploads, so this job only moves each file to the
+ * front of its queue, and waits for it. */
 #include "base/error.h"
 #include "client/rpc/client_query.h"
 #include "job/job_pass.h"

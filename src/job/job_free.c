@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Free and unpin. Any worker may hold blocks of a file, so every worker gets every batch of inodes.
+ * The jobs free and unpin. Any worker may hold blocks of a file, so every worker gets every batch of inodes.
  *
  * Mounts keep bytes too, until the file's metadata changes. With max_staleness=never it would not change, even if the object has.
  * So in such attachments, a second pass of free renews the metadata of the known files.

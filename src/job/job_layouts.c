@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A page of the leader's catalog saves a request for each of its files. A read-only file's layout never changes, so it needs no lease. */
+/* Finds the layouts of a load's files in pages of the leader's catalog, which saves a request for each file. A
+ * read-only file's layout never changes, so it needs no lease. */
 #include "client/rpc/client_query.h"
 #include "job/job_pass.h"
 #include "wire/catalog.h"
@@ -14,7 +15,7 @@ struct layouts {
     struct job_layout files[CATALOG_PAGE_INODES];
 };
 
-/* After an error, each file asks for its own layout. */
+/* After an error, each file requests its own layout. */
 static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
 {
     struct buf body cleanup(buf_fini) = {0};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * From the paths that a job lists to its items. Each look-up may be a request to a bucket, so many run at once.
+ * Resolves the paths that a job lists into its items. Each look-up may be a request to a bucket, so many run at once.
  *
  * The leader either lists a directory or sends a HEAD for each file (master_import_plan.c). For 13 files or more in a directory, the job
  * pays at most twice the price of the cheaper method. It may pay more with -r, times=metadata, attributes=metadata, prefetch=no,
@@ -22,11 +22,11 @@
 struct batch {
     const struct job_end *from, *to;
     struct client_thread as;
-    bool query_if_unknown; /* the pass goes by known names, but a path that the user has typed may be new */
+    bool query_if_unknown; /* the pass uses known names, but a path that the user has typed may be new */
     unsigned count;
     _Atomic unsigned taken;
     struct job_listed paths[BATCH_PATHS];
-    uint32_t names[BATCH_PATHS]; /* that remain in the path's directory, with it */
+    uint32_t names[BATCH_PATHS]; /* the paths that remain in this path's directory, including it */
 };
 
 /* How many of the paths lie in each directory, by its hash. */
@@ -54,7 +54,7 @@ static uint32_t *names_beside(struct directories *d, const char *path)
     return &d->slots[at].names;
 }
 
-/* Without memory, the master only sees one name after the other. */
+/* Without memory, the requests only lack the hint of how many names follow. */
 static void directories_count(struct directories *d, struct text paths, uint32_t first)
 {
     char path[JOB_PATH_SIZE] = "";
@@ -112,7 +112,7 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
     b->as = client_thread;
     b->query_if_unknown = (job->kind == JOB_FREE || job->kind == JOB_UNPIN) && job->pass == JOB_PASS_WORK;
     struct directories directories cleanup(directories_fini) = {0};
-    if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) { /* only files will do, and a HEAD finds those */
+    if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) { /* only files count, and a HEAD finds those */
         b->as.head_flags |= OP_WANTS_FILE;
         directories_count(&directories, paths, job->cursor_path);
     }
@@ -126,7 +126,8 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
         l->number = number;
         l->after = number == job->cursor_path ? after : "";
         memcpy(l->path, path, strlen(path) + 1);
-        /* The first path goes alone: a crowd on its way would make the master list the directories above it. */
+        /* The first path goes alone, because many concurrent lookups would make the master list the directories above
+         * it. */
         if (b->count == BATCH_PATHS || (directories.capacity && number == job->cursor_path))
             r = batch_run(p, b, each);
     }
@@ -153,7 +154,8 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
     item->is_file = true;
     item->inode = e->inode;
     item->in_catalog = in_read_only_tree && kind == JOB_LOAD;
-    item->bytes = kind == JOB_FREE || kind == JOB_UNPIN ? 0 : range.end - range.begin; /* those count what was cached */
+    /* Free and unpin count the cached bytes instead. */
+    item->bytes = kind == JOB_FREE || kind == JOB_UNPIN ? 0 : range.end - range.begin;
     return job_run_add(p->run, item);
 }
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Load, pin and verify. Each block of a file is a part: its owner fetches it, or checks it. With JOB_EVERYWHERE a clean block is
- * a part for each worker. These parts follow each other, so the workers copy a block from each other while it is fetched.
+ * The jobs load, pin and verify. Each block of a file is a part: its owner fetches it, or checks it. With
+ * JOB_EVERYWHERE a clean block is a part for each worker. These parts follow each other, so the workers copy a block
+ * from each other while it is fetched.
  *
  * After a timeout, an ended session or a change of the leader, a load tries a block at least three times.
  */
@@ -19,15 +20,15 @@
 #define AGAIN_MS         1000
 #define CHUNK            (1u << 20)
 #define STEPS_PER_SECOND 8          /* under a limit a block is fetched in steps */
-#define LARGE_BYTES      (4u << 20) /* fewer of such blocks fill the line, and more would wait past their deadlines */
+#define LARGE_BYTES      (4u << 20) /* fewer large blocks saturate the network, and more would wait past their deadlines */
 #define TRIES            3
 
 /* The bytes [begin, end) of a block. */
 struct part {
     struct block_place place;
     uint32_t begin, end;
-    uint64_t worker; /* that is to have it; 0: its owner, or a replica */
-    bool counts;     /* its bytes are the file's */
+    uint64_t worker; /* that must get the block; 0: its owner, or a replica */
+    bool counts;     /* its bytes count towards the file's progress */
     int error;       /* of an attempt in a group, which began at requested_ms; 0: none counts */
     uint64_t requested_ms;
 };
@@ -55,7 +56,7 @@ static uint32_t chunks_of(uint32_t begin, uint32_t end)
     return (end + CHUNK - 1) / CHUNK - begin / CHUNK;
 }
 
-/* A failover can cause these. */
+/* Returns whether the error is transient. A failover can cause these. */
 static bool is_passing(int r)
 {
     return r == -CV_DEADLINE || r == -CV_SESSION_ENDED || r == -CV_NOT_LEADER;
@@ -84,7 +85,7 @@ static int add_part(const struct block_place *place, void *arg)
     struct splitting *c = arg;
     const struct rec_block *b = &place->block;
     const struct job_range range = job_range_of(c->pass->spec, b->file_bytes);
-    /* Written data is nowhere but in the cache: there is nothing to load, but something to verify. */
+    /* Written data exists only in the cache, so a load skips it, but a verify checks it. */
     const uint32_t length = place->written && c->pass->began.job.kind == JOB_VERIFY ? b->valid_length : b->base_length;
     const uint64_t start = (uint64_t)b->index * b->block_bytes;
     const uint64_t begin = max(range.begin, start), end = min(range.end, start + length);
@@ -97,7 +98,7 @@ static int add_part(const struct block_place *place, void *arg)
 
 static int add_parts(struct splitting *c, const struct job_item *item)
 {
-    static const struct cluster_map no_map; /* each part finds its owner when its turn comes */
+    static const struct cluster_map no_map; /* each part finds its owner when it runs */
     const struct job_layout known = job_layouts_find(c->pass, item), *l = &known;
     if (!l->base_version)
         return cluster_each_block(c->pass->cv, &no_map, item->inode, add_part, c);
@@ -132,10 +133,8 @@ static int split_file(void *pass, struct job_item *item)
 
 /* ---- load and pin ------------------------------------------------------------------------------------------------------------------- */
 
-/*
- * What is being fetched cannot make room for others, so a small cache takes fewer blocks at once than there are threads. A block
- * that finds no room closes a slot and is fetched again when others are done. Success opens the slots again.
- */
+/* A block that is being fetched cannot be evicted, so a small cache takes fewer blocks at once than there are threads.
+ * A block that finds no space closes a slot, and is fetched again when others are done. Successes open the slots again. */
 static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     int r;
@@ -167,7 +166,7 @@ static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_
     return r;
 }
 
-/* Until the job's deadline, which counts from the last progress. Adds to *fetched. */
+/* Retries until the job's deadline, which counts from the last progress. Adds to *fetched. */
 static int fill_patiently(struct job_pass *p, const struct part *part, const struct msg_block_fill *m,
                           uint64_t *fetched)
 {
@@ -176,7 +175,7 @@ static int fill_patiently(struct job_pass *p, const struct part *part, const str
         struct msg_block_fill_response a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
         const int r = !attempt && part->error ? part->error : fill_in_slot(p, part, &c);
-        *fetched += part->worker ? a.missed : a.filled; /* many wait for one fetch */
+        *fetched += part->worker ? a.missed : a.filled; /* several workers may wait for one fetch */
         moved_ms = r == -CV_STORE_WORKS ? clock_ms() : moved_ms;
         if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES))
             continue;
@@ -196,7 +195,7 @@ static struct msg_block_fill request_of(const struct job_pass *p, const struct p
                                             (part->worker ? BLOCK_HOST_COPY : 0) | tiers << BLOCK_TIERS_SHIFT};
 }
 
-static int fill(struct job_pass *p, struct job_item *item, const struct part *part, uint32_t begin, uint32_t end)
+static int fill_range(struct job_pass *p, struct job_item *item, const struct part *part, uint32_t begin, uint32_t end)
 {
     const struct msg_block_fill m = request_of(p, part, begin, end);
     const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, m.block.base_length - m.first * CHUNK) : 0;
@@ -221,12 +220,12 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
         const uint64_t limit = job_run_limit(p->run),
                        step_end = (at / CHUNK + limit / STEPS_PER_SECOND / CHUNK + 1) * CHUNK;
         end = limit && step_end < part->end ? (uint32_t)step_end : part->end;
-        r = fill(p, item, part, at, end);
+        r = fill_range(p, item, part, at, end);
     }
     return r;
 }
 
-/* After an error the item keeps its part. A lost or a full worker is then asked again without counting this attempt. */
+/* After an error, the item keeps its part. An attempt at a lost or full worker does not count. */
 static void take_response(struct job_pass *p, struct job_item *item, const struct client_question *q)
 {
     struct part *part = item->data;
@@ -267,7 +266,7 @@ static int load_group(void *pass, struct job_item **items, unsigned n)
     return r;
 }
 
-/* Count what the file adds to the pinned bytes against the room for them. */
+/* Charges the bytes that the file would newly pin to the job's pin budget. */
 static int admit_pin(struct job_pass *p, struct job_item *item)
 {
     uint64_t more = 0;
@@ -293,7 +292,7 @@ static int load_begin(void *pass, struct job_item *item)
     return r == 0 && p->began.job.kind == JOB_PIN ? admit_pin(p, item) : r;
 }
 
-/* The looks before and after tell the driver whether another pass is needed. */
+/* The cache's state before and after the pass shows whether another pass is needed. */
 static int load_walk(void *pass)
 {
     struct job_pass *p = pass;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside src/job: what the steps of one pass share. Each line calls those below it:
+ * Inside src/job: the state that the steps of one pass share. Each line calls those below it:
  *
- *      job_drive.c     passes, checkpoints, and what cv jobs asks for
+ *      job_drive.c     passes, checkpoints, and the commands of cv jobs
  *      job_load.c      load, pin, verify       job_free.c  free, unpin       job_copy.c  copy       job_export.c  export
- *      job_listed.c    from the listed paths to items                        job_pin.c   the room for pins
+ *      job_listed.c    from the listed paths to items                        job_pin.c   the budget for pins
  *      job_layouts.c   the layouts of files, from the leader's catalog
- *      job_workers.c   asking workers that may be lost                       job_walk.c  trees in the order of keys
+ *      job_workers.c   calls to workers that may be lost                       job_walk.c  trees in the order of keys
  *      job_run.c       the window and its threads                            job_end.c   the namespace or a store
- *      job_record.c    what the masters keep                                 job_paths.c lists, filters, ranges
+ *      job_record.c    the job's record                                 job_paths.c lists, filters, ranges
  */
 #pragma once
 
@@ -44,7 +44,7 @@ struct job_pass {
     unsigned slots_open, slots_used, slots_good;
     unsigned large_slots;        /* that are free for large blocks */
     uint64_t pin_space;          /* bytes that may still be pinned */
-    bool of_team;                /* its key is for a subtree */
+    bool of_team;                /* the job's key is for a subtree */
     uint64_t members, evictions; /* job_workers_query_cache() at the first start of the pass; 0: not known yet */
 
     pthread_mutex_t layouts_mutex; /* guards the next, also while a page is fetched */
@@ -70,7 +70,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
 struct job_listed {
     uint32_t number;
     char path[JOB_PATH_SIZE];
-    const char *after; /* the cursor below it, or "" */
+    const char *after; /* the cursor below this path, or "" */
     struct job_found {
         int error;
         char why[JOB_WHY_SIZE];
@@ -78,7 +78,7 @@ struct job_listed {
     } from, to;
 };
 
-/* Call each() for the listed paths from the cursor on, in order, with what the ends have there. `to` may be NULL. */
+/* Call each() for the listed paths from the cursor on, in order, with their entries at both ends. `to` may be NULL. */
 int job_listed_each(struct job_pass *p, struct text paths, const struct job_end *from, const struct job_end *to,
                     int (*each)(struct job_pass *p, const struct job_listed *l));
 
@@ -96,7 +96,7 @@ struct job_layout {
     uint8_t block_shift;
 };
 
-/* It may ask the leader. Any thread of the pass. */
+/* May send a request to the leader. Any thread of the pass. */
 struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item);
 
 /* --- job_workers.c -------------------------------------------------------------------------------------------------------------- */
@@ -105,7 +105,7 @@ int job_workers_refresh(struct job_pass *p);
 
 /* The first owner of the block that is up, or 0. */
 uint64_t job_workers_owner(struct job_pass *p, uint64_t inode, uint32_t index);
-/* Does this error say that the worker is away? */
+/* Returns whether this error means that the worker is lost. */
 bool job_workers_is_loss(int error);
 
 struct job_call {
@@ -121,11 +121,12 @@ static inline void job_call_fini(struct job_call *c)
     buf_fini(&c->body);
 }
 
-/* Ask this worker. If it is lost, wait until it is back or down. Errors: -CV_NO_WORKER it is down; -ECANCELED; the response's. */
+/* Calls this worker. If it is lost, waits until it is back or down. Errors: -CV_NO_WORKER it is down; -ECANCELED; the
+ * response's. */
 int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c);
 
-/* Ask the worker that a reader of this block would ask: its first owner that is up. *worker: the one to prefer while it is up, or 0;
- * it becomes the one that answered. */
+/* Calls the worker that a reader of this block would use: its first owner that is up. *worker is the one to prefer
+ * while it is up, or 0. It becomes the one that responded. */
 int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c);
 
 /* Call all workers that are up in parallel, and then each() for every response. */
@@ -141,7 +142,7 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
 
 /* --- job_pin.c ------------------------------------------------------------------------------------------------------------------ */
 
-/* Before the first item: job_workers_query_cache(), and find out how much the job may pin. */
+/* Call it before the first item. Runs job_workers_query_cache(), and computes how much the job may pin. */
 int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret);
-/* Take so many bytes of that room. Errors: -CV_NO_SPACE, with a note. */
+/* Takes so many bytes of that budget. Errors: -CV_NO_SPACE, with a note. */
 int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes);

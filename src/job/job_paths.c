@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Encodes a job's list of paths, and applies its filters and its byte range (job_paths.h). */
 #include "job/job_paths.h"
 
 #include <fnmatch.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which files a job means: its list of paths, its filters and its byte range. Pure.
+ * The selection of a job's files: its list of paths, its filters and its byte range. Pure.
  *
  * In the list each path is a u16 that counts the bytes it shares with the path before, then the rest and a zero. A sorted list of
  * a million paths takes some 10 MB that way.
@@ -24,7 +24,7 @@ int job_paths_add(struct job_paths *p, const char *path);
 /* Take the next path off an encoded list. `path` holds the one before, or "". Returns 1, 0 at the end, or -CV_BAD_MESSAGE. */
 int job_paths_next(struct text *rest, char path[JOB_PATH_SIZE]);
 
-/* Does a relative path stay below its directory on every store? It has no empty component, "." or "..". */
+/* Returns whether a relative path stays below its directory on every store: it has no empty component, "." or "..". */
 bool job_path_is_plain(const char *name);
 
 /* name is relative to the path that the job was given. A pattern with a '/' inside matches from there; any other matches a name

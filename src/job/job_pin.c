@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The room for pins. A team may pin half of what the others have left. Workers do not know whose a pin is, so its tree is walked. */
+/* The budget for pins. A team may pin half of the space that the others have left. Workers do not know who owns a pin,
+ * so the team's tree is walked. */
 #include <sys/stat.h>
 
 #include "base/bytes.h"
@@ -44,7 +45,7 @@ static int count_file(const struct tree_entry *e, void *arg)
     return c->count == array_size(c->inodes) ? count_batch(c) : 0;
 }
 
-/* It asks no store: a name that is not known yet has no pin. */
+/* Sends no request to a store, because a name that is not known yet has no pin. */
 static int count_pinned(struct job_pass *p, uint64_t subtree, uint64_t *ret)
 {
     static const struct curvine_caller root; /* as far as the key allows */
@@ -67,7 +68,8 @@ static int find_earlier(const struct rec_job *job, void *arg)
     return job->kind == JOB_PIN && job->state == JOB_RUNNING && job->id < p->began.job.id ? -EALREADY : 0;
 }
 
-/* Jobs that run at once would each take the whole room. A key for a subtree lists only its own. */
+/* Waits for earlier pin jobs, because concurrent ones would each take the whole budget. A key for a subtree lists only
+ * its own jobs. */
 static int wait_in_queue(struct job_pass *p)
 {
     int r;

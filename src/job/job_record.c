@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the records, specs and notes of jobs at the leader (job_record.h). */
 #include "job/job_record.h"
 
 #include "base/cleanup.h"
@@ -27,7 +28,8 @@ int job_record_set(struct job_record *r, const struct rec_job *job)
     return rec_job_decode(body.p, body.n, &r->job);
 }
 
-static int list(struct curvine *cv, uint64_t after, uint32_t max, struct buf *body, struct msg_job_list_response *ret)
+static int list_jobs(struct curvine *cv, uint64_t after, uint32_t max, struct buf *body,
+                     struct msg_job_list_response *ret)
 {
     struct msg_job_list m = {.head = client_thread_head(), .after = after, .max = max};
     int r = client_query(cv, MSG_job_list, msg_job_list_desc(), &m, REQUEST_MS, body);
@@ -38,7 +40,7 @@ int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_job_list_response a;
-    int r = list(cv, id - 1, 1, &body, &a);
+    int r = list_jobs(cv, id - 1, 1, &body, &a);
     if (r < 0)
         return r;
     rec_for_each (job, j, &a.jobs)
@@ -52,7 +54,7 @@ int job_record_each(struct curvine *cv, int (*each)(const struct rec_job *job, v
     struct msg_job_list_response a = {.more = 1};
     for (uint64_t after = 0; a.more;) {
         struct buf body cleanup(buf_fini) = {0};
-        int r = list(cv, after, 0, &body, &a);
+        int r = list_jobs(cv, after, 0, &body, &a);
         if (r < 0)
             return r;
         rec_for_each (job, j, &a.jobs) {
@@ -109,7 +111,8 @@ static int put_spec(struct curvine *cv, struct rec_job *job, const struct rec_jo
     int r = 0;
     for (uint32_t page = 0; r == 0 && page < job->spec_pages; page++) {
         const size_t at = (size_t)page * JOB_PAGE_BYTES;
-        job->driver = page + 1 < job->spec_pages ? random_u64() : driver; /* no worker claims it before it is whole */
+        /* So that no worker claims the job before its spec is complete. */
+        job->driver = page + 1 < job->spec_pages ? random_u64() : driver;
         r = job_record_put(cv, job, page, (struct text){encoded + at, (uint32_t)min(n - at, (size_t)JOB_PAGE_BYTES)});
     }
     return r;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Jobs as the masters keep them (wire/messages_jobs.def). Every call waits for the leader. Any thread. */
+/* Reads and writes the records of jobs, which the masters keep (wire/messages_jobs.def). Every call waits for the
+ * leader. Any thread. */
 #pragma once
 
 #include "client/curvine.h"
 #include "wire/job.h"
 
-/* A job with the memory of its texts. All zero is an empty one. */
+/* A job that owns the memory of its texts. All zero is an empty one. */
 struct job_record {
     struct rec_job job;
     struct buf body;

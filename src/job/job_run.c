@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the items of one pass on a pool of threads, and settles them in order (job_run.h). */
 #include "job/job_run.h"
 
 #include <assert.h>
@@ -74,7 +75,7 @@ static void resize(struct job_run *run, struct job_item *item, uint64_t bytes)
     item->bytes = bytes;
 }
 
-static void count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more)
+static void count_progress(struct job_run *run, struct job_item *item, const struct rec_job_counters *more)
 {
     assert(!item->ended);
     counters_add(&item->counters, more);
@@ -92,7 +93,7 @@ void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes)
 void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more)
 {
     pthread_mutex_lock(&run->mutex);
-    count(run, item, more);
+    count_progress(run, item, more);
     pthread_mutex_unlock(&run->mutex);
 }
 
@@ -137,7 +138,7 @@ static void settle(struct job_run *run, struct job_item *item)
     item_free(item);
 }
 
-/* The tally counts whole files: all bytes of one that is done, none of one that failed. */
+/* The counters count whole files: all bytes of one that is done, and none of one that failed. */
 static void item_end(struct job_run *run, struct job_item *item)
 {
     assert(!item->ended && item->parts_ended == item->parts_taken);
@@ -151,7 +152,7 @@ static void item_end(struct job_run *run, struct job_item *item)
         if (run->o.failed)
             run->o.failed(run->o.failed_arg, &note);
     }
-    count(run, item, &last);
+    count_progress(run, item, &last);
     item->ended = true;
     free(take(item->data));
     while (run->window_count && list_entry(run->window.next, struct job_item, link)->ended)

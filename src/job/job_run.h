@@ -5,9 +5,9 @@
  *      settled ... settled | ended, running or waiting ... | not found yet
  *                        cursor          the window
  *
- * An item is settled when it and all items before it have ended. Only then does it move the cursor and count in the tally that is
- * stored with the cursor. So a pass that continues from a stored cursor counts every file exactly once.
- * This file does no I/O: the steps of a kind do. Any thread may call, unless noted.
+ * An item is settled when it and all items before it have ended. Only then does it move the cursor and count in the
+ * counters that are stored with the cursor. So a pass that continues from a stored cursor counts every file exactly
+ * once. This file does no I/O: the steps of a kind do. Any thread may call, unless noted.
  */
 #pragma once
 
@@ -19,8 +19,8 @@ struct job_run;
 
 struct job_item {
     uint32_t path_number; /* in the job's list */
-    const char *listed;   /* the end of path from the listed path on */
-    const char *below;    /* the end of path that lies below the listed path; "": it is the listed path */
+    const char *listed;   /* the tail of `path`, from the listed path on */
+    const char *below;    /* the tail of `path` below the listed path; "": the item is the listed path */
     uint64_t inode;
     bool in_catalog; /* a page of the leader's catalog may have its layout */
     bool is_file;    /* it counts in the total of files */
@@ -38,7 +38,7 @@ struct job_item {
     char path[]; /* as the user reads it */
 };
 
-/* What a kind of job does. A negative result of walk() ends the pass; that of another step fails its items. */
+/* The steps of a kind of job. A negative result of walk() ends the pass; that of another step fails its items. */
 struct job_steps {
     int (*walk)(void *arg);
     int (*begin)(void *arg, struct job_item *item);
@@ -56,7 +56,7 @@ struct job_run_options {
     unsigned threads;
     unsigned grouped_max;       /* no group begins while so many items are in group(); 0: it is not used */
     struct client_thread as;    /* of all threads; give_up is the run's */
-    const struct rec_job *from; /* cursor, settled tally, limit, and how many notes are stored */
+    const struct rec_job *from; /* cursor, settled counters, limit, and how many notes are stored */
     void (*failed)(void *failed_arg, const struct rec_job_note *note); /* at once, on any thread; may be NULL */
     void *failed_arg;
 };
@@ -67,10 +67,10 @@ int job_run_start(const struct job_run_options *o, struct job_run **ret);
 /* Make the steps give up. Their items stay unsettled. error < 0: the whole pass has failed, for this reason. */
 void job_run_stop(struct job_run *run, int error, const char *why);
 
-/* Stop it and wait for its threads. Not from a step. */
+/* Stops the run, waits for its threads and frees it. Do not call it from a step. */
 struct job_run *job_run_free(struct job_run *run);
 
-/* Wait that long, or until the pass has ended or was stopped: then true. */
+/* Waits that long. Returns true, and earlier, if the pass has ended or was stopped. */
 bool job_run_wait(struct job_run *run, uint32_t ms);
 
 void job_run_set_limit(struct job_run *run, uint64_t bytes_per_second);
@@ -93,7 +93,8 @@ uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf 
 /* Its path is top, listed and below, joined by '/'. NULL: no memory, which job_run_add() reports. */
 struct job_item *job_item_new(uint32_t path_number, const char *top, const char *listed, const char *below);
 
-/* Give an item away; waits while the window is full. One with a note of an error ends at once. Errors: -ECANCELED; -ENOMEM. */
+/* Passes an item to the run, and waits while the window is full. An item with an error ends at once. Errors:
+ * -ECANCELED; -ENOMEM. */
 int job_run_add(struct job_run *run, struct job_item *item);
 
 /* For walk(): no more items follow; wait until all have ended. Errors: -ECANCELED. */
@@ -101,10 +102,10 @@ int job_run_drain(struct job_run *run);
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);
 
-/* Add to the item's tally. Its share of the total grows if the bytes pass it. */
+/* Adds to the item's counters. Its share of the total grows if the bytes exceed it. */
 void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more);
 
-/* Say why the item fails, or with error 0 what there is to tell about it. The first note counts. Returns error. */
+/* Records why the item fails, or with error 0 a remark about it. Only the first note counts. Returns error. */
 int job_run_note(struct job_run *run, struct job_item *item, int error, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 

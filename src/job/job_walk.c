@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Without order=sorted, a walk first lists all keys to check their order. It remembers only the first 320,000, so it
- * lists the others a second time.
+ * Walks the namespace or a store in the order of keys (job_walk.h). Without order=sorted, a walk first lists all keys
+ * to check their order. It remembers only the first 320,000, so it lists the others a second time.
  */
 #include "job/job_walk.h"
 
@@ -15,7 +15,7 @@
 #include "client/rpc/client_thread.h"
 
 #define KEPT_PAGES 64 /* of a listing whose order is being checked; later ones are listed twice */
-#define LIST_TRIES 20 /* the master goes on listing a huge directory of a bucket after our deadline */
+#define LIST_TRIES 20 /* the master keeps listing a huge directory of a bucket after our deadline */
 
 /* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
 
@@ -105,7 +105,8 @@ static int list_page(struct job_walk *w, struct ufs_cursor *c, int (*each)(const
     return job_end_list(w->end, w->prefix, w->start, c, (uint32_t)bound(job_page), each, w, w->why);
 }
 
-/* A copy deletes what its source has passed over. So the order must be known before the first name is used. */
+/* A copy deletes the names that its source's listing has skipped. So the order must be known before the first name is
+ * used. */
 static int list_and_check(struct job_walk *w)
 {
     struct ufs_cursor rest cleanup(ufs_cursor_fini) = {0};
@@ -144,7 +145,7 @@ static int store_step(struct job_walk *w)
     return r == -ERESTART ? -CV_UFS_FAILED : min(r, 0);
 }
 
-/* ---- either ----------------------------------------------------------------------------------------------------------------------- */
+/* ---- both ---- */
 
 int job_walk_init(struct job_walk *w, const struct job_end *end, const struct rec_job_spec *spec, const char *name,
                   uint64_t inode, const char *after)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Everything below a directory that is no directory itself, in the bytewise order of its path, as a bucket lists its keys. One
- * order for the namespace and for stores lets a cursor be a name, and lets a copy merge the walks of its two ends.
- * A bucket whose order is not known is listed to its end before the first name is given. Memory is bounded, unless its
- * directories have to be sorted. One thread.
+ * Walks all entries below a directory, except directories, in the bytewise order of their paths, as a bucket lists its
+ * keys. One order for the namespace and for stores lets a cursor be a name, and lets a copy merge the walks of its two
+ * ends. A bucket whose order is not known is listed to its end before the first name is given. Memory is bounded,
+ * unless its directories have to be sorted. One thread.
  */
 #pragma once
 
@@ -36,6 +36,6 @@ int job_walk_init(struct job_walk *w, const struct job_end *end, const struct re
                   uint64_t inode, const char *after);
 void job_walk_fini(struct job_walk *w);
 
-/* Returns 1, or 0 at the end. What disappears meanwhile is left out. After an error a walk of the namespace continues with
- * the next directory. */
+/* Returns 1, or 0 at the end. Entries that disappear meanwhile are left out. After an error a walk of the namespace
+ * continues with the next directory. */
 int job_walk_next(struct job_walk *w);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats the reason of a job's error (job_why.h). */
 #include "job/job_why.h"
 
 #include <stdarg.h>

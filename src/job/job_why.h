@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The reason of a job's error. Any thread. */
+/* Formats the reason of a job's error. Any thread. */
 #pragma once
 
 #include "wire/job.h"

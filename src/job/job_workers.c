@@ -10,7 +10,7 @@
 
 #define MAP_MS       1000 /* an older map is fetched again */
 #define AGAIN_MS     200
-#define LOST_MS      120000 /* for a worker that the master hears and we do not reach */
+#define LOST_MS      120000 /* for a worker that is up for the master, but unreachable for us */
 #define OWNERS_MAX   16
 #define RESPONSE_BIT 0x8000
 
@@ -18,7 +18,7 @@ int job_workers_refresh(struct job_pass *p)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     int r = cluster_map_get(p->cv, &map);
-    if (r == 0 && p->began.job.kind == JOB_PIN) /* its limit goes by the space of all workers */
+    if (r == 0 && p->began.job.kind == JOB_PIN) /* the pin budget depends on the space of all workers */
         r = cluster_map_settle(p->cv, &map);
     if (r < 0)
         return r;
@@ -31,7 +31,7 @@ int job_workers_refresh(struct job_pass *p)
     return 0;
 }
 
-/* One thread fetches a new map while the others go on with the old one. */
+/* One thread fetches a new map while the others continue with the old one. */
 static void lock_map(struct job_pass *p)
 {
     pthread_mutex_lock(&p->mutex);
@@ -51,8 +51,8 @@ static bool is_up(const struct cluster_map *m, uint64_t worker)
     return false;
 }
 
-/* The worker does not answer (0: none is up). Pause before the next try, or fail the pass. */
-static int bear_loss(struct job_pass *p, uint64_t worker, uint64_t *since_ms)
+/* Handles a worker that does not respond (0: none is up): pauses before the next try, or fails the pass. */
+static int wait_after_loss(struct job_pass *p, uint64_t worker, uint64_t *since_ms)
 {
     char why[JOB_WHY_SIZE];
     lock_map(p);
@@ -90,7 +90,7 @@ int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c)
             return wire_decode(message_desc(c->type | RESPONSE_BIT), c->body.p, c->body.n, c->response) ?: r;
         if (!job_workers_is_loss(r))
             return r ? r : wire_decode(message_desc(c->type | RESPONSE_BIT), c->body.p, c->body.n, c->response);
-        r = bear_loss(p, worker, &since_ms);
+        r = wait_after_loss(p, worker, &since_ms);
         if (r < 0)
             return r;
     }
@@ -111,7 +111,7 @@ int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, u
 {
     for (uint64_t since_ms = 0;; *worker = 0) {
         *worker = *worker ? *worker : job_workers_owner(p, inode, index);
-        int r = *worker ? job_workers_call(p, *worker, c) : bear_loss(p, 0, &since_ms);
+        int r = *worker ? job_workers_call(p, *worker, c) : wait_after_loss(p, 0, &since_ms);
         if (*worker ? r != -CV_NO_WORKER : r < 0)
             return r;
     }
@@ -160,7 +160,7 @@ int job_workers_call_all(struct job_pass *p, struct job_call *c,
 {
     for (uint64_t since_ms = 0;;) {
         int r = call_in_parallel(p, c, each, arg);
-        if (r != 0 || (r = bear_loss(p, 0, &since_ms)) < 0)
+        if (r != 0 || (r = wait_after_loss(p, 0, &since_ms)) < 0)
             return min(r, 0);
     }
 }
