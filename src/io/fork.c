@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Closes the marked descriptors in a forked child (fork.h). */
 #include "io/fork.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For a library in a program that calls fork(2) without exec. The child has copies of all descriptors and none of the threads. A
- * socket that stays open there hides the parent's end from its peer. So the child closes the descriptors that are marked here,
- * before fork() returns. Any thread.
+ * Closes descriptors in a forked child, for a library in a program that calls fork(2) without exec. The child has
+ * copies of all descriptors and none of the threads. A socket that stays open there hides the parent's end from its
+ * peer. So the child closes the descriptors that are marked here, before fork() returns. Any thread.
  */
 #pragma once
 
@@ -14,7 +14,7 @@ void fork_unlock(void);
 
 /* Under the lock. Errors: -ENOMEM. */
 int fork_mark(int fd);
-void fork_unmark(int fd); /* close it before the lock is released */
+void fork_unmark(int fd); /* close fd before the lock is released */
 
 /* Grows by one in each child. An object that noted another number belongs to an ancestor. Counts from the first fork_lock() on. */
 uint32_t fork_generation(void);

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Submitting and cancelling ops: the arguments go into the op, the op into the books and to the implementation.
- */
+/* Submits and cancels ops: stores the arguments in the op, registers it, and passes it to the backend. */
 #include "io/fork.h"
 #include "io/loop_internal.h"
 #include "io/net.h"

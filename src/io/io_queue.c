@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A queue of blocking calls, whose threads start on demand (io_queue.h). */
 #include "io/io_queue.h"
 
 #include <assert.h>
@@ -9,7 +10,7 @@
 
 #define UNCOUNTED_THREADS_MAX 512u
 
-/* Lock held, as in the next two. */
+/* The caller holds the lock, as for the next two functions. */
 static struct io_task *take_next(struct io_queue *q)
 {
     struct io_task *task = list_empty(&q->waiting) ? NULL : list_entry(q->waiting.next, struct io_task, link);

@@ -11,7 +11,7 @@
 
 #include "base/list.h"
 
-/* Embedded in what it serves. The fields are the queue's. */
+/* The caller embeds it. The fields are the queue's. */
 struct io_task {
     struct list link;
     bool begun;
@@ -22,7 +22,8 @@ struct io_queue_options {
     const char *name; /* of the threads */
     uint32_t limit;   /* tasks that run at once */
     void (*run)(struct io_task *task);
-    /* Next, on the same thread. The queue has forgotten the task, so this may free it or push it again. It must not block. */
+    /* Runs after run(), on the same thread. The queue has forgotten the task, so this may free it or push it again. It
+     * must not block. */
     void (*done)(struct io_task *task);
 };
 
@@ -44,11 +45,12 @@ void io_queue_fini(struct io_queue *q);
 
 /* Errors: -EAGAIN the queue has no thread, and cannot start one. */
 int io_queue_push(struct io_queue *q, struct io_task *task);
-/* The same, ahead of the others and beside the limit. For a caller that waits, and may hold what running tasks wait for. */
+/* The same, ahead of the other tasks and beyond the limit. It is for a caller that waits, and may hold a resource that
+ * running tasks need. */
 int io_queue_push_now(struct io_queue *q, struct io_task *task);
 
 /* Returns true if the task had not begun. Then it is the caller's again. */
 bool io_queue_cancel(struct io_queue *q, struct io_task *task);
 
-/* Ask is_stuck() about every task, under the queue's lock. A running task that is stuck no longer counts against the limit. */
+/* Calls is_stuck() for every task, under the queue's lock. A running task that is stuck no longer counts against the limit. */
 void io_queue_review(struct io_queue *q, bool (*is_stuck)(struct io_task *task, void *arg), void *arg);

@@ -21,7 +21,7 @@ static void watch_done(struct io_op *op, int result)
         w->stopped(w);
         return;
     }
-    if (result < 0 && result != -ECANCELED) { /* not pollable, or the loop stops: said once */
+    if (result < 0 && result != -ECANCELED) { /* not pollable, or the loop stops: reported once */
         w->ready(w, POLLERR);
         return;
     }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The part of the loop both implementations share: the turn, jobs, hooks, the books of ops in flight, stopping.
+ * The part of the loop that both backends share: the iteration, jobs, hooks, the list of ops in flight, and stopping.
  *
- * Waking: a poster pushes its job, then looks at asleep; the loop sets asleep, then looks at the jobs. Both steps are
- * sequentially consistent, so one of the two sees the other; whoever clears asleep makes the one write to wake_fd.
+ * Waking: a poster pushes its job, then reads `asleep`. The loop sets `asleep`, then reads the jobs. Both steps are
+ * sequentially consistent, so one of the two observes the other. The thread that clears `asleep` makes the one write to
+ * wake_fd.
  */
 #include "io/loop.h"
 
@@ -34,7 +35,7 @@ static _Thread_local struct {
     struct loop_job *deferred[4];
 } help;
 
-/* ---- making and ending ------------------------------------------------------------------------------------------ */
+/* ---- creating and ending ---- */
 
 int loop_backend_parse(const char *name, enum loop_backend *ret)
 {
@@ -47,7 +48,7 @@ int loop_backend_parse(const char *name, enum loop_backend *ret)
     return -EINVAL;
 }
 
-/* io_uring if it works here, else epoll, said once a process. */
+/* Uses io_uring if it works here, else epoll. A process logs the fallback once. */
 static int backend_new(enum loop_backend wanted, uint32_t entries, struct loop **ret)
 {
     const char *env = getenv("CV_LOOP");
@@ -56,7 +57,7 @@ static int backend_new(enum loop_backend wanted, uint32_t entries, struct loop *
     if (wanted == LOOP_EPOLL)
         return loop_epoll_new(entries, ret);
     int r = loop_uring_new(entries, ret);
-    /* (-ENOMEM: RLIMIT_MEMLOCK, which all rings of a user count against, since Linux 6.14 again) */
+    /* -ENOMEM falls back too: all rings of a user count against RLIMIT_MEMLOCK, again since Linux 6.14. */
     if (r >= 0 || wanted == LOOP_URING || r == -EMFILE || r == -ENFILE)
         return r;
     static atomic_flag said = ATOMIC_FLAG_INIT;
@@ -131,7 +132,7 @@ static void *loop_thread_main(void *arg)
     if (pthread_getcpuclockid(pthread_self(), &clock) == 0)
         loop->health.clock = clock;
     loop->thread_result = loop_run(loop);
-    if (loop->thread_result < 0) { /* whoever posts to it would wait for ever */
+    if (loop->thread_result < 0) { /* threads that post to the loop would wait for ever */
         log_error(loop->thread_result, "loop %s cannot continue, ending the process", loop->name);
         _exit(EXIT_FAILURE);
     }
@@ -141,7 +142,7 @@ static void *loop_thread_main(void *arg)
 
 int loop_start(struct loop *loop)
 {
-    atomic_store(&loop->owner, NOBODY); /* not ours any more, not the thread's yet */
+    atomic_store(&loop->owner, NOBODY); /* the loop has no owner until its thread runs */
     loop_health_begin(loop);
     int r = thread_spawn(loop->name, 0, loop_thread_main, loop, &loop->thread);
     if (r < 0) {
@@ -154,7 +155,7 @@ int loop_start(struct loop *loop)
 int loop_join(struct loop *loop)
 {
     pthread_join(loop->thread, NULL);
-    atomic_store(&loop->owner, pthread_self()); /* what is left to tidy up belongs to whoever joined */
+    atomic_store(&loop->owner, pthread_self()); /* the joining thread owns the loop for the cleanup */
     return loop->thread_result;
 }
 
@@ -269,7 +270,7 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg)
     pthread_mutex_init(&c.lock, NULL);
     pthread_cond_init(&c.finished, NULL);
     loop_post(loop, &c.job);
-    wake(loop); /* also for a helper */
+    wake(loop); /* a helper's post has woken nobody */
     pthread_mutex_lock(&c.lock);
     while (!c.done)
         pthread_cond_wait(&c.finished, &c.lock);
@@ -304,7 +305,7 @@ void loop_hook_cancel(struct loop *loop, struct loop_hook *hook)
     hook->queued = false;
 }
 
-/* Hooks queued from here on run next turn: the marker stands between. */
+/* A marker ends this round, so hooks that are queued meanwhile run in the next iteration. */
 static void run_hooks(struct loop *loop)
 {
     if (!loop->hooks)
@@ -319,7 +320,7 @@ static void run_hooks(struct loop *loop)
     loop_hook_cancel(loop, &marker);
 }
 
-/* ---- the turn --------------------------------------------------------------------------------------------------- */
+/* ---- the iteration ---- */
 
 void io_ready(struct loop *loop, struct io_op *op, int result)
 {
@@ -350,7 +351,7 @@ static void run_ready(struct loop *loop)
     }
 }
 
-/* Refuse what is new, cancel what is in flight. Cancelling only queues, so the list does not change under us. */
+/* Refuses new ops, and cancels those in flight. Cancelling only queues, so the list does not change meanwhile. */
 static void begin_stop(struct loop *loop)
 {
     loop->stopping = true;
@@ -392,7 +393,7 @@ static int iterate(struct loop *loop)
     run_jobs(loop);
     loop_timers_fire(loop);
     run_hooks(loop);
-    run_ready(loop); /* what could be done at once: saves a turn */
+    run_ready(loop); /* ops that finished at once; this saves an iteration */
     return 0;
 }
 
@@ -418,7 +419,7 @@ static bool has_work(struct loop *loop)
     return atomic_load(&loop->jobs) || loop->hooks || !list_empty(&loop->ready);
 }
 
-/* Lock held. Returns whether the loop has to wake up. */
+/* Runs the loop's work on a helper thread, which holds the lock. Returns whether the loop has to wake up. */
 static bool stand_in(struct loop *loop)
 {
     pthread_t owner = atomic_exchange(&loop->owner, pthread_self());
@@ -432,7 +433,7 @@ static bool stand_in(struct loop *loop)
     }
     atomic_fetch_add_explicit(&loop->health.helped_ns, clock_ns() - loop->now, memory_order_relaxed);
     atomic_store(&loop->owner, owner);
-    loop->helped = false; /* before the last look at the jobs: others leave theirs to us until now */
+    loop->helped = false; /* before the last check for jobs, since other helpers leave theirs to us until now */
     return loop->left_over || has_work(loop) || loop_timer_next(loop) < loop->wakes_at_ns;
 }
 

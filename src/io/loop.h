@@ -2,10 +2,10 @@
 /*
  * Event loop: one thread that owns objects and moves their input and output. One interface, two implementations
  * chosen at run time: io_uring (loop_uring.c), and epoll with a few file threads (loop_epoll.c) where io_uring is
- * forbidden (containers, kernel.io_uring_disabled). Callers cannot tell them apart.
+ * forbidden (containers, kernel.io_uring_disabled). They behave alike.
  *
- *      one turn:   submit everything queued and sleep: ONE system call -> done functions of finished ops
- *                  -> jobs posted by other threads -> timers due -> turn-end hooks (one writev per connection)
+ *      iteration:   submit everything queued and sleep: ONE system call -> done functions of finished ops
+ *                  -> jobs posted by other threads -> timers due -> end hooks (one writev per connection)
  *
  * The rules, the same for both implementations:
  *  - An io_op is embedded in the request it serves. Submitting never fails and never calls back: whatever happens
@@ -51,7 +51,7 @@ enum loop_backend {
 struct loop_options {
     const char *name;          /* for logs and the thread's name (15 bytes show); not copied; NULL: "loop" */
     enum loop_backend backend; /* all zero is good: LOOP_AUTO and defaults */
-    uint32_t queue_entries;    /* submissions a turn before an extra system call; 0: 1024 */
+    uint32_t queue_entries;    /* submissions in an iteration before an extra system call; 0: 1024 */
     uint32_t file_threads;     /* at most, started when first needed; 0: 4 */
     bool hidden_from_forks;    /* a forked child closes the loop's descriptors and those of loop_socket(): fork.h */
 };
@@ -62,10 +62,11 @@ int loop_new(const struct loop_options *options, struct loop **ret);
 struct loop *loop_free(struct loop *loop);
 DEFINE_CLEANUP(struct loop *, loop_free)
 
-/* Be the loop's thread until loop_stop() and nothing is in flight. Returns 0, or an error after which the loop cannot continue. */
+/* Runs the loop on this thread until loop_stop() was called and nothing is in flight. Returns 0, or an error after
+ * which the loop cannot continue. */
 int loop_run(struct loop *loop);
 
-/* Run it on a thread of its own; loop_join waits for the end. If loop_run fails there, the process ends. */
+/* Runs the loop on a new thread, for whose end loop_join() waits. If loop_run() fails there, the process ends. */
 int loop_start(struct loop *loop);
 int loop_join(struct loop *loop);
 
@@ -79,38 +80,40 @@ enum loop_backend loop_get_backend(const struct loop *loop);
 /* Read "auto", "uring" or "epoll" (configuration, CV_LOOP). Errors: -EINVAL. */
 int loop_backend_parse(const char *name, enum loop_backend *ret);
 
-/* Any thread: is this the loop's thread? */
+/* Returns whether the caller is the loop's thread. Any thread. */
 bool loop_is_here(const struct loop *loop);
 #define assert_on_loop(loop) assert(loop_is_here(loop))
 
-/* clock_ns() as of this turn: good enough for deadlines, costs nothing. */
+/* Returns clock_ns() as of this iteration, which is free and good enough for deadlines. */
 uint64_t loop_now(const struct loop *loop);
 
 /* Counted by the loop; read from it, or from any thread as approximate values. */
 struct loop_stats {
-    uint64_t iterations; /* loop turns */
-    uint64_t sleeps;     /* turns that found nothing to do and slept */
-    uint64_t enters;     /* system calls to submit or wait, and epoll's reads, writes and registrations */
-    uint64_t ops;        /* ops done */
-    uint64_t jobs;       /* jobs run */
-    uint64_t timers;     /* timers fired */
-    uint64_t wakes;      /* system calls made by other threads to wake the loop */
-    uint64_t works;      /* ops that went through the file threads */
-    uint64_t busy_ns;    /* time not asleep */
-    uint32_t inflight;   /* ops submitted and not done now */
+    uint64_t iterations;
+    uint64_t sleeps;   /* iterations that found nothing to do and slept */
+    uint64_t enters;   /* system calls to submit or wait, and epoll's reads, writes and registrations */
+    uint64_t ops;      /* ops done */
+    uint64_t jobs;     /* jobs run */
+    uint64_t timers;   /* timers fired */
+    uint64_t wakes;    /* system calls made by other threads to wake the loop */
+    uint64_t works;    /* ops that went through the file threads */
+    uint64_t busy_ns;  /* time not asleep */
+    uint32_t inflight; /* ops submitted and not done now */
 };
 void loop_get_stats(const struct loop *loop, struct loop_stats *ret);
 
 /* ---- jobs: into the loop from any thread ----------------------------------------------------------------------- */
 
-/* Embedded in what crosses threads; posting gives it away. All zero before the first post. */
+/* The caller embeds it in the state that crosses threads, and zeroes it before the first post. Posting passes it to the
+ * loop. */
 struct loop_job {
     struct loop_job *next;
     void (*run)(struct loop_job *job); /* on the loop; may free or post the job again */
 };
 
-/* Any thread (the loop's own too: it runs next turn). In order per posting thread; no lock; a system call only if
- * the loop sleeps. Jobs posted before loop_run returned are run, also while stopping; posting later is a mistake. */
+/* Posts a job from any thread. One from the loop's own thread runs in the next iteration. The jobs of one thread run in
+ * order. Posting takes no lock, and a system call only if the loop sleeps. Jobs that were posted before loop_run()
+ * returned still run, even while the loop stops. Posting later is a mistake. */
 void loop_post(struct loop *loop, struct loop_job *job);
 
 /* Any thread but the loop's: run fn(arg) on the loop, wait for it, return what it returned. For starting, stopping and
@@ -123,10 +126,11 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg);
 void loop_help_begin(void);
 void loop_help(void);
 
-/* On a loop. True: this thread only stands in for it, and runs the job itself when it has left. */
+/* Call it on a loop. Returns true if this thread is only a helper of the loop. It then runs the job itself after it has
+ * left the loop. */
 bool loop_help_defer(struct loop_job *job);
 
-/* ---- turn end: once, after everything that finished in this turn was handled ------------------------------------ */
+/* ---- hooks: they run once at the end of an iteration ---- */
 
 struct loop_hook {
     struct loop_hook *next;
@@ -139,11 +143,12 @@ static inline void loop_hook_init(struct loop_hook *hook, void (*run)(struct loo
     *hook = (struct loop_hook){.run = run};
 }
 
-/* Run the hook once at the end of this turn; asking again before that changes nothing. What it submits goes out with
- * this turn's system call. A hook that asks again runs in the next turn, which will not sleep. */
+/* Runs the hook once at the end of this iteration. A second call before that has no effect. The ops that the hook
+ * submits go out with the next system call. A hook that queues itself again runs in the next iteration, which will not
+ * sleep. */
 void loop_at_iteration_end(struct loop *loop, struct loop_hook *hook);
 
-/* Take it back (also when not queued). */
+/* Dequeues the hook, if it is queued. */
 void loop_hook_cancel(struct loop *loop, struct loop_hook *hook);
 
 /* ---- timers ---------------------------------------------------------------------------------------------------- */
@@ -161,10 +166,10 @@ static inline void loop_timer_init(struct loop_timer *timer, void (*fire)(struct
     *timer = (struct loop_timer){.fire = fire};
 }
 
-/* Fire at at_ns by clock_ns(); in the past: in the next turn. A running timer is moved. */
+/* Starts the timer for at_ns by clock_ns(). A time in the past fires in the next iteration. A running timer is moved. */
 void loop_timer_start(struct loop *loop, struct loop_timer *timer, uint64_t at_ns);
 
-/* Does not fire any more; fine when not running. */
+/* Stops the timer, if it runs. */
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer);
 
 static inline bool loop_timer_running(const struct loop_timer *timer)
@@ -174,7 +179,7 @@ static inline bool loop_timer_running(const struct loop_timer *timer)
 
 /* ---- ops ------------------------------------------------------------------------------------------------------- */
 
-/* All zero (or done with) before submission. Fields are the loop's. */
+/* Must be zeroed, or finished, before submission. The fields are the loop's. */
 struct io_op {
     void (*done)(struct io_op *op, int result); /* may free or submit op again */
     struct loop *loop;
@@ -211,7 +216,7 @@ static inline bool io_op_busy(const struct io_op *op)
     return op->state != 0;
 }
 
-/* Ask for an early end. done still runs, once, later. Nothing happens to an op that is not in flight. */
+/* Requests an early end. done still runs, once, later. The call has no effect on an op that is not in flight. */
 void io_cancel(struct io_op *op);
 
 /* Sockets. Streams: counts may be short, 0 from a receive is the peer's end. A peer that went away is -EPIPE or
@@ -230,8 +235,8 @@ void io_recvmsg(struct loop *loop, struct io_op *op, int fd, struct msghdr *mess
 void io_sendmsg(struct loop *loop, struct io_op *op, int fd, const struct msghdr *message, int flags,
                 void (*done)(struct io_op *, int));
 
-/* From a file into a socket without passing through our memory. What is in the page cache goes out from the loop,
- * the rest from a file thread, so a slow disk stalls nobody. Result: bytes, may be short; 0: end of file. */
+/* Sends from a file into a socket, without a copy in our memory. The loop sends the pages in the page cache, and a file
+ * thread the rest, so a slow disk stalls nobody. Result: the bytes sent, which may be fewer; 0: end of file. */
 void io_sendfile(struct loop *loop, struct io_op *op, int socket_fd, int file_fd, uint64_t offset, uint64_t n,
                  void (*done)(struct io_op *, int));
 
@@ -256,8 +261,8 @@ int loop_close(struct loop *loop, int fd);
 struct net_address;
 int loop_socket(struct loop *loop, const struct net_address *address, int *ret);
 
-/* Readiness of a descriptor that belongs to a library (libcurl's multi interface), level-triggered: ready() is called
- * again as long as the descriptor is. The library may close the descriptor right after io_watch_stop(). */
+/* Watches the readiness of a descriptor that belongs to a library (libcurl's multi interface), level-triggered: ready()
+ * is called again as long as the descriptor is. The library may close the descriptor right after io_watch_stop(). */
 struct io_watch {
     struct io_op op;
     struct loop *loop;
@@ -271,7 +276,7 @@ struct io_watch {
 void io_watch_start(struct loop *loop, struct io_watch *watch, int fd, uint32_t events,
                     void (*ready)(struct io_watch *watch, uint32_t events));
 
-/* Other events from now on; may be called from ready(). */
+/* Changes the watched events. May be called from ready(). */
 void io_watch_change(struct io_watch *watch, uint32_t events);
 
 /* ready() is not called any more. The memory is the caller's again when stopped(watch) has run, which is once, on the

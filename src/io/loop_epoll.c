@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The loop on epoll, for where io_uring is forbidden. A socket op is tried at once; if the socket is not ready the op
- * parks on the descriptor until epoll says so. A socket is registered once, edge-triggered for both directions, when
- * something first parks on it: after that waiting costs no system call. What is known about readiness saves tries that
- * would only answer EAGAIN: also a receive that brought less than its buffer holds left nothing behind (with recvmsg that
- * is not so, descriptors cut what it brings). File ops go to the file threads, but for reads the page cache can answer.
+ * The loop's backend on epoll, for hosts that forbid io_uring. A socket op is tried at once. If the socket is not
+ * ready, the op parks on the descriptor until epoll reports it. A socket is registered once, edge-triggered for both
+ * directions, when an op first parks on it. After that, waiting costs no system call. The cached readiness saves tries
+ * that would only return EAGAIN. A receive that did not fill its buffer has drained the socket, too. That is not so for
+ * recvmsg, whose result ends at passed descriptors. File ops go to the file threads, except reads from the page cache.
  *
- * A descriptor that is only polled (a library's) is registered while the poll waits and not a moment longer, since its
- * owner may close it without telling us. Late events of a descriptor number used again are told by their generation.
+ * A library's descriptor, which is only polled, is registered only while the poll waits, since its owner may close it
+ * without notice. A generation identifies the late events of a reused descriptor number.
  */
 #include "base/old_glibc.h"
 #include "io/loop_internal.h"
@@ -32,8 +32,8 @@ struct fd_state {
     uint32_t generation;
     bool known, registered;
     bool foreign;            /* registered for a poll only */
-    bool readable, writable; /* false: the last try drained or filled it, wait for an event */
-    bool ended;              /* the end of the stream was seen coming: it is behind the data, with no other event */
+    bool readable, writable; /* false: the last try drained or filled the socket, so wait for an event */
+    bool ended; /* epoll has reported the end of the stream, which follows the data without another event */
 };
 
 struct loop_epoll {
@@ -53,7 +53,7 @@ static struct loop_epoll *epoll_of(struct loop *loop)
 
 /* ---- descriptors ------------------------------------------------------------------------------------------------ */
 
-/* What we know of fd; NULL: nothing yet. */
+/* Returns the state of fd, or NULL if it has none yet. */
 static struct fd_state *fd_find(struct loop_epoll *e, int fd)
 {
     uint32_t chunk = (uint32_t)fd / CHUNK;
@@ -114,7 +114,8 @@ static void fd_unregister(struct loop_epoll *e, int fd, struct fd_state *f)
     f->readable = f->writable = true;
 }
 
-/* A number the kernel just gave out: what we knew of it is about a descriptor closed without loop_close(). */
+/* Resets the state of a number that the kernel has just issued. The old state is of a descriptor that was closed
+ * without loop_close(). */
 static void fd_is_new(struct loop_epoll *e, int fd)
 {
     struct fd_state *f = fd_find(e, fd);
@@ -149,7 +150,8 @@ static void unpark(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
         fd_unregister(e, op->fd, f);
 }
 
-/* arg says whether it has begun. A unix listener whose queue is full answers EAGAIN at once: that is the result. */
+/* op->arg says whether the connect has begun. A unix listener with a full queue returns EAGAIN at once, which is then
+ * the result. */
 static int try_connect(struct io_op *op)
 {
     if (!op->arg) {
@@ -219,7 +221,7 @@ static void try_op(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
         io_ready(&e->loop, op, r);
 }
 
-/* Reads the page cache can answer now, without a thread. */
+/* Tries to read from the page cache, without a thread. */
 static bool try_cached_read(struct io_op *op)
 {
     ssize_t r = preadv2(op->fd, &(struct iovec){op->p, op->n}, 1, (off_t)op->offset, RWF_NOWAIT);
@@ -290,7 +292,7 @@ static int epoll_wait_ns(struct loop_epoll *e, uint64_t timeout_ns)
 {
     if (!e->no_pwait2) {
         struct timespec t = {.tv_sec = (time_t)(timeout_ns / NS_PER_S), .tv_nsec = (long)(timeout_ns % NS_PER_S)};
-        /* glibc has it since 2.35, which Red Hat 9 has not. */
+        /* glibc has a wrapper since 2.35, but Red Hat 9 has an older glibc. */
         int r = (int)syscall(SYS_epoll_pwait2, e->epoll_fd, e->events, EVENTS_MAX, timeout_ns == UINT64_MAX ? NULL : &t,
                              NULL, 0);
         if (r >= 0 || errno == EINTR)
@@ -313,7 +315,7 @@ static int epoll_backend_wait(struct loop *loop, uint64_t timeout_ns)
     return r == -EINTR || r >= 0 ? 0 : r;
 }
 
-/* Try what waits on the descriptor for these events. Trying makes ops ready or parks them again, it runs nothing. */
+/* Tries the ops that wait on the descriptor. That makes them ready or parks them again, and runs no callback. */
 static void fd_event(struct loop_epoll *e, int fd, struct fd_state *f, uint32_t events)
 {
     bool gone = events & (EPOLLERR | EPOLLHUP);
@@ -353,7 +355,7 @@ static void epoll_forget(struct loop *loop, int fd)
         return;
     assert(list_empty(&f->waiting));
     if (f->registered)
-        fd_unregister(e, fd, f); /* also when others hold it open: a passed descriptor would go on telling us */
+        fd_unregister(e, fd, f); /* a descriptor that was passed on stays open, and would keep reporting events */
     f->readable = f->writable = true;
 }
 

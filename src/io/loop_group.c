@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts the loops of a group on demand, and balances transfers among them (loop_group.h). */
 #include "io/loop_group.h"
 
 #include <errno.h>
@@ -93,7 +94,8 @@ void loop_group_release(struct loop *owner, uint32_t index)
     owner->group->members[index - 1].transfers--;
 }
 
-/* Since the last look. The loop's own count lacks what the kernel does inside io_uring_enter, and a turn that has not ended. */
+/* Returns the loop's busy time since the last check. The loop's own count lacks the kernel's work inside
+ * io_uring_enter, and an iteration that has not ended. */
 static uint64_t busy_since(struct loop_group *g, uint32_t i, uint64_t span_ns)
 {
     const struct loop *loop = g->members[i].loop;

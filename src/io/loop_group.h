@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Loops that move bytes for one loop that decides. Each starts when all others have work. Owner: the loop that decides.
- */
+/* A group of loops that move bytes for one control loop. A further loop starts when all others have work. Owner: the
+ * control loop. */
 #pragma once
 
 #include "io/loop.h"
@@ -27,5 +26,5 @@ void loop_group_release(struct loop *owner, uint32_t index); /* any thread */
 /* For short transfers, of which many are under way even at a low rate. Start `least` loops, and double their number when they are busy
  * for more than a quarter of their time. Returns how many run. */
 uint32_t loop_group_grow(struct loop *owner, uint32_t least);
-/* As loop_group_take(), among count running loops from number first on, and around. Equal loops take turns. */
+/* As loop_group_take(), among count running loops from number first on, and around. Equal loops are chosen round robin. */
 struct loop_choice loop_group_take_among(struct loop *owner, uint32_t first, uint32_t count);

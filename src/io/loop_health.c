@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks that the loops of this process still run, and measures their processor time (loop_health.h). */
 #include "io/loop_health.h"
 
 #include <errno.h>
@@ -9,7 +10,8 @@
 #include "io/fork.h"
 #include "io/loop_internal.h"
 
-/* Loops, by health.link. fork_lock() guards the list, and that loops on it do not end: a forked child may start loops, too. */
+/* The loops, by health.link. fork_lock() guards the list and keeps its loops from ending, because a forked child may
+ * start loops, too. */
 static struct list running = LIST_INIT(running);
 
 static void has_run(struct loop_job *job)

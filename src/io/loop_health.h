@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Do the loops of this process still turn? A daemon asks before it feeds the service manager's watchdog: then a thread
- * that hangs (a deadlock, a call that blocks) ends in a restart, not only a process that hangs as a whole.
+ * Checks that the loops of this process still run. A daemon does that before it feeds the service manager's watchdog.
+ * So a single thread that hangs, in a deadlock or a blocking call, also leads to a restart.
  *
- * Each question posts a job to every loop that loop_start() started; the next question sees whether it has run. Nothing
- * happens between questions, so idle loops sleep on.
+ * Each check posts a job to every loop that loop_start() started, and the next check finds whether it has run. Nothing
+ * happens between checks, so idle loops keep sleeping.
  */
 #pragma once
 

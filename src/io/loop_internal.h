@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What loop.c shares with its two implementations, the timers and the file threads. Nobody else includes this.
+ * The state that loop.c shares with its two backends, the timers and the file threads. Nobody else includes this.
  *
  * The life of an op; io_finish() is the only way out, so done runs once:
  *
@@ -8,7 +8,7 @@
  *        |                 |  result known away from the kernel's queue (refused, cancelled, a file thread's)
  *        +--> READY <------+
  *               |          |
- *               +--> done <+     from the loop's turn, never from submit or cancel
+ *               +--> done <+     from the loop's iteration, never from submit or cancel
  */
 #pragma once
 
@@ -59,7 +59,7 @@ struct loop_vtable {
     int (*hide)(struct loop *loop); /* leave its mappings out of forks; returns its descriptor, or an error */
 };
 
-/* What loop_health.c keeps per loop that loop_start() started. */
+/* The state of loop_health.c for a loop that loop_start() started. */
 struct loop_health {
     struct list link;
     struct loop_job job;
@@ -80,7 +80,7 @@ struct loop {
     /* loop_help(). The loop holds the lock except while it sleeps in the kernel. */
     pthread_mutex_t lock;
     _Atomic(bool) helped; /* any thread, atomic: a helper has the lock */
-    bool left_over;       /* it met something that only the loop's thread can do */
+    bool left_over;       /* the helper has left work that only the loop's thread can do */
     uint64_t wakes_at_ns; /* the first timer when the loop fell asleep */
 
     struct list all;   /* every op in flight, by all */
@@ -95,7 +95,7 @@ struct loop {
     pthread_t thread;         /* loop_start */
     int thread_result;
 
-    int wake_fd; /* eventfd: written to end a sleep, never read: both implementations see each write */
+    int wake_fd; /* eventfd: written to end a sleep, never read; each write is one event in both backends */
     _Alignas(64) _Atomic(struct loop_job *) jobs; /* any thread, atomic: newest first */
     _Atomic(bool) asleep;                         /* any thread, atomic: whoever clears it writes wake_fd */
     _Atomic(bool) stop;                           /* any thread, atomic */
@@ -112,7 +112,7 @@ int loop_epoll_new(uint32_t entries, struct loop **ret);
 
 void io_submit(struct loop *loop, struct io_op *op, enum io_kind kind, int fd, void (*done)(struct io_op *, int));
 
-/* The op is done: leave the books and call done. Only from the turn. */
+/* Unregisters a finished op, and calls its done function. Only from the loop's iteration. */
 void io_finish(struct loop *loop, struct io_op *op, int result);
 
 /* The op's result is known, its done function runs in the next step. */
@@ -127,7 +127,7 @@ int io_call(struct io_op *op);
 /* One try of io_sendfile: the op becomes ready, or waits for a file thread, or for the socket (await_writable). */
 void io_sendfile_try(struct loop *loop, struct io_op *op);
 
-/* From now on, and no longer, loops_healthy() asks this loop. */
+/* Add the loop to those that loops_healthy() checks, and remove it. */
 void loop_health_begin(struct loop *loop);
 void loop_health_end(struct loop *loop);
 

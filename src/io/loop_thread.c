@@ -18,7 +18,7 @@
 
 #define SENDFILE_PIECE (1u << 20) /* bytes a try sends at most, so that one connection does not starve the others */
 
-static int restart(ssize_t r)
+static int result_or_errno(ssize_t r)
 {
     return r < 0 ? -errno : (int)r;
 }
@@ -26,11 +26,11 @@ static int restart(ssize_t r)
 int io_call(struct io_op *op)
 {
     switch (op->kind) {
-    case IO_READ: return restart(pread(op->fd, op->p, op->n, (off_t)op->offset));
+    case IO_READ: return result_or_errno(pread(op->fd, op->p, op->n, (off_t)op->offset));
     case IO_WORK: return op->work(op->work_arg);
     case IO_SENDFILE: {
         off_t offset = (off_t)op->file_offset;
-        return restart(sendfile(op->fd, op->file_fd, &offset, min(op->file_n, (uint64_t)SENDFILE_PIECE)));
+        return result_or_errno(sendfile(op->fd, op->file_fd, &offset, min(op->file_n, (uint64_t)SENDFILE_PIECE)));
     }
     default: assert(!"a call of the file threads");
     }
@@ -52,7 +52,7 @@ void io_sendfile_try(struct loop *loop, struct io_op *op)
         io_ready(loop, op, r);
 }
 
-/* Back on the loop. */
+/* Runs on the loop, after a file thread has made the op's call. */
 static void thread_job_done(struct loop_job *job)
 {
     struct io_op *op = container_of(job, struct io_op, job);
@@ -87,7 +87,7 @@ void io_to_thread(struct loop *loop, struct io_op *op)
     op->state = IO_STATE_THREAD;
     LOOP_COUNT(loop, works, 1);
     int r = io_queue_push(&loop->threads, &op->task);
-    if (r < 0) { /* slow is better than wrong */
+    if (r < 0) { /* blocking the loop is better than failing the op */
         log_warn(r, "loop %s: cannot start a file thread, calling from the loop", loop->name);
         io_ready(loop, op, io_call(op));
     }

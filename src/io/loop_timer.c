@@ -100,7 +100,7 @@ uint64_t loop_timer_next(const struct loop *loop)
 
 void loop_timers_fire(struct loop *loop)
 {
-    uint64_t started = loop->timer_sequence; /* those started from here on wait for the next turn */
+    uint64_t started = loop->timer_sequence; /* timers that start from here on wait for the next iteration */
     while (loop->timers && loop->timers->at_ns <= loop->now && loop->timers->sequence < started) {
         struct loop_timer *timer = loop->timers;
         loop_timer_stop(loop, timer);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The loop on io_uring. Ops become SQEs as they are submitted; one io_uring_enter a turn submits them, sleeps and
- * brings completions; they are drained in batches. The ring is made disabled and enabled by the loop's thread, which
- * is what SINGLE_ISSUER with DEFER_TASKRUN asks for (completions are then worked on only inside our enter, not by
- * interrupting us); older kernels get the flags they know.
+ * The loop's backend on io_uring. Ops become SQEs as they are submitted. One io_uring_enter per iteration submits them,
+ * sleeps and brings completions, which are drained in batches. The ring is created disabled, and the loop's thread
+ * enables it, as SINGLE_ISSUER with DEFER_TASKRUN requires. The kernel then processes completions only inside our
+ * enter, without interrupting us. Older kernels get the flags that they know.
  *
- * Sockets are non-blocking for sendfile's sake. The kernel arms a poll for them all the same; should one answer EAGAIN,
- * a poll SQE stands in (IO_STATE_AWAIT) and the op is tried again.
+ * Sockets are non-blocking for sendfile's sake. The kernel arms a poll for them all the same. If one still returns
+ * EAGAIN, a poll SQE stands in (IO_STATE_AWAIT), and the op is tried again.
  */
 #include "io/loop_internal.h"
 
@@ -22,7 +22,7 @@
 #include "base/error.h"
 
 #define BATCH       64
-#define CANCEL_MARK 0 /* user data of what nobody waits for */
+#define CANCEL_MARK 0 /* user data of an SQE that nobody waits for */
 
 struct loop_uring {
     struct loop loop;
@@ -37,7 +37,7 @@ static struct loop_uring *uring_of(struct loop *loop)
     return container_of(loop, struct loop_uring, loop);
 }
 
-/* A free SQE, after a submission in the middle of the turn if need be. NULL: the kernel takes no more now. */
+/* Returns a free SQE, after an early submission if necessary. NULL: the kernel takes no more now. */
 static struct io_uring_sqe *get_sqe(struct loop_uring *u)
 {
     if (u->loop.helped) { /* the ring belongs to the thread that sleeps in it */
@@ -68,7 +68,7 @@ static void prepare(struct io_uring_sqe *sqe, struct io_op *op)
     }
 }
 
-/* Give the op to the kernel, or false. */
+/* Puts the op into an SQE. Returns false if none is free. */
 static bool push(struct loop_uring *u, struct io_op *op)
 {
     struct io_uring_sqe *sqe = get_sqe(u);
@@ -127,7 +127,7 @@ static void arm_wake(struct loop_uring *u)
 {
     struct io_uring_sqe *sqe = get_sqe(u);
     if (!sqe)
-        return; /* the turn is short then (see wait) and comes back here */
+        return; /* uring_wait() then sleeps briefly, and tries again */
     io_uring_prep_poll_multishot(sqe, u->loop.wake_fd, POLLIN);
     io_uring_sqe_set_data64(sqe, LOOP_WAKE_MARK);
     u->wake_armed = true;
@@ -145,13 +145,13 @@ static int uring_enter(struct loop *loop)
             return r;
         u->enabled = true;
     }
-    io_uring_register_ring_fd(&u->ring); /* saves a descriptor look-up a turn; fine without */
+    io_uring_register_ring_fd(&u->ring); /* optional; saves a descriptor lookup in each iteration */
     return 0;
 }
 
 static void uring_leave(struct loop *loop)
 {
-    io_uring_unregister_ring_fd(&uring_of(loop)->ring); /* it belongs to the thread, not to the ring */
+    io_uring_unregister_ring_fd(&uring_of(loop)->ring); /* the registration belongs to the thread, not to the ring */
 }
 
 /* A helper cannot use the ring, but a socket is mostly writable. */
@@ -219,7 +219,7 @@ static int uring_wait(struct loop *loop, uint64_t timeout_ns)
         pthread_mutex_lock(&loop->lock);
     }
     LOOP_COUNT(loop, enters, 1);
-    /* EBUSY and EAGAIN: completions must be drained first, or memory is short: the next turn submits again. */
+    /* EBUSY and EAGAIN: completions must be drained first, or memory is short: the next iteration submits again. */
     return r >= 0 || r == -ETIME || r == -EINTR || r == -EBUSY || r == -EAGAIN ? 0 : r;
 }
 

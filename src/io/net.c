@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses addresses, creates sockets, and passes descriptors (net.h). */
 #include "io/net.h"
 
 #include <arpa/inet.h>

@@ -22,8 +22,8 @@ struct net_address {
 
 #define NET_TEXT_MAX (sizeof(struct sockaddr_un) + 8)
 
-/* Read an address without asking DNS: numbers, "localhost", "*" and unix paths. default_port is used when the text has
- * none; 0: a port is required (but "host:0" may be asked for: any free port).
+/* Read an address without DNS: numbers, "localhost", "*" and unix paths. default_port is used when the text has
+ * none; 0: a port is required (but "host:0" is allowed: any free port).
  * Errors: -EINVAL malformed; -ENAMETOOLONG a unix path of more than 107 bytes; -EADDRNOTAVAIL a name: net_resolve. */
 int net_parse(const char *text, uint16_t default_port, struct net_address *ret);
 
@@ -31,7 +31,7 @@ int net_parse(const char *text, uint16_t default_port, struct net_address *ret);
  * Returns how many, at least 1. Errors: those of net_parse; -CV_UNREACHABLE no such name or no response. */
 int net_resolve(const char *text, uint16_t default_port, struct net_address *ret, int limit);
 
-/* As net_parse reads it; out has NET_TEXT_MAX bytes. Returns out. */
+/* Formats the address as net_parse() reads it. out has NET_TEXT_MAX bytes. Returns out. */
 char *net_text(const struct net_address *address, char *out);
 
 bool net_is_unix(const struct net_address *address);
@@ -50,11 +50,11 @@ int net_socket(const struct net_address *address, int *ret);
 /* A connected pair of unix stream sockets. */
 int net_pair(int ret[2]);
 
-/* Where a socket is bound, what it is connected to. */
+/* Return a socket's local address, and its peer's. */
 int net_local(int fd, struct net_address *ret);
 int net_peer(int fd, struct net_address *ret);
 
-/* Who is at the other end of a unix socket, as of its connect. Errors: -ENOTSUP not a unix socket. */
+/* The credentials of a unix socket's peer, as of its connect. Errors: -ENOTSUP not a unix socket. */
 struct net_credentials {
     pid_t pid;
     uid_t uid;
@@ -66,10 +66,10 @@ int net_credentials(int fd, struct net_credentials *ret);
  * -ERANGE more than limit. */
 int net_groups(int fd, gid_t *groups, unsigned limit);
 
-/* Kill a TCP peer that is silent and gone: probes after idle_s, given up after about idle_s more. */
+/* Enables TCP keepalive: probes begin after idle_s, and the connection breaks after about idle_s more. */
 int net_keepalive(int fd, int idle_s);
 
-/* Break a TCP connection when what was sent is not acknowledged for so long (after net_keepalive, which sets it too). */
+/* Break a TCP connection when sent data is not acknowledged for so long (after net_keepalive, which sets it too). */
 int net_give_up(int fd, uint32_t unacknowledged_ms);
 
 /* Descriptors over a unix socket (SCM_RIGHTS). net_put_fds makes message carry n descriptors, for io_sendmsg; control
