@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- *      The uploader (ufs_upload.h). Its steps:
+ * The uploader (ufs_upload.h). Its steps:
  *
  *      small:   PUT or COPY
  *      large:   stat the key -> BEGIN -> parts -> stat the base -> COMPLETE
