@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The accounts of a gateway: one libcurvine session for each client key in use (account.h). */
 #include "gateway/account.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@
 struct accounts {
     struct gateway *gateway;
     struct curvine *_Atomic own;
-    bool may_fetch; /* the masters have accepted the role of our key */
+    bool may_fetch; /* the masters have accepted the role of the gateway's key */
     uint8_t map_digests[WORKER_MAP_DIGEST_BYTES];
     pthread_mutex_t lock;
     struct list list;
@@ -70,7 +71,7 @@ uint32_t accounts_count(struct accounts *all)
 
 /* ---- housekeeping ---- */
 
-/* Any question would do. With the digests, the response names only workers that have changed. */
+/* Probes the leader. Any request would do. Because of the digests, the response lists only workers that have changed. */
 static int query_leader(struct accounts *all, struct curvine *cv)
 {
     const struct msg_workers m = {.digests = {(const char *)all->map_digests, sizeof(all->map_digests)}};
@@ -97,7 +98,7 @@ int accounts_reach(struct accounts *all)
     r = query_leader(all, cv);
     if (r < 0 || all->may_fetch)
         return r;
-    r = client_key_fetch(cv, TEXT(""), 0, &none); /* nobody holds this one */
+    r = client_key_fetch(cv, TEXT(""), 0, &none); /* no key has the empty id */
     all->may_fetch = r == 0 || r == -CV_KEY_REVOKED;
     return all->may_fetch ? 0 : r;
 }
@@ -141,8 +142,8 @@ void accounts_tick(struct accounts *all)
 
 /* ---- one account ---- */
 
-/* With `key`, it is added if it is not there. */
-static struct account *look_up(struct accounts *all, const char *id, const struct auth_key *key)
+/* Returns the account with a new reference. If the account is missing and `key` is given, it is added. */
+static struct account *find_or_add_account(struct accounts *all, const char *id, const struct auth_key *key)
 {
     struct account *found = NULL;
     pthread_mutex_lock(&all->lock);
@@ -162,7 +163,7 @@ static struct account *look_up(struct accounts *all, const char *id, const struc
     return found;
 }
 
-/* Who has just started the gateway need not wait for it. */
+/* Waits a few seconds for the first connection, so that a client can send requests as soon as the gateway has started. */
 static struct curvine *gateway_handle(const struct accounts *all)
 {
     const struct gateway *g = all->gateway;
@@ -177,17 +178,17 @@ int account_find(struct accounts *all, const char *id, struct account **ret)
     struct auth_key key cleanup(auth_key_wipe);
     if (!auth_id_is_valid(text_of(id)) || auth_id_is_cluster(text_of(id)))
         return -CV_KEY_REVOKED;
-    struct account *a = look_up(all, id, NULL);
+    struct account *a = find_or_add_account(all, id, NULL);
     struct curvine *own = a ? NULL : gateway_handle(all);
     int r = a ? 0 : own ? client_key_fetch(own, text_of(id), 0, &key) : -CV_UNREACHABLE;
-    if (r < 0) /* a refusal may be about our own key */
+    if (r < 0) /* a refusal may concern the gateway's key */
         return r == -CV_KEY_NEEDED || r == -EPERM || (auth_is_refusal(r) && all->gateway->trouble) ? -CV_UNREACHABLE
                                                                                                    : r;
-    *ret = a ? a : look_up(all, id, &key);
+    *ret = a ? a : find_or_add_account(all, id, &key);
     return 0;
 }
 
-/* If all sessions are taken, the one that was unused for longest ends. */
+/* If all sessions are in use, the least recently used idle one is closed. */
 static int take_session(struct accounts *all)
 {
     struct account *oldest = NULL;
@@ -215,7 +216,7 @@ static int open_handle(struct account *a)
     int r = take_session(g->accounts);
     if (r < 0)
         return r;
-    snprintf(program, sizeof(program), "cv-gateway %.10s", a->key.id); /* tells the rows of cv top apart */
+    snprintf(program, sizeof(program), "cv-gateway %.10s", a->key.id); /* distinguishes the rows of cv top */
     const struct curvine_options o = {.masters = g->config.masters,
                                       .program = program,
                                       .config = g->config.config_path,

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The arena allocator and the string helpers of the gateway (arena.h). */
 #include "gateway/arena.h"
 
 #include <ctype.h>

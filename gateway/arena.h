@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Memory that is freed all at once, and small tools for texts. Nothing here fails: without memory the process ends. */
+/* An arena allocator, whose memory is freed all at once, and string helpers. Nothing here returns an allocation error:
+ * the process exits when memory runs out. */
 #pragma once
 
 #include "base/cleanup.h"
@@ -8,7 +9,7 @@
 void must(int r);
 void *must_have(void *p);
 
-/* Append to a buffer. A zero follows what put() and put_text() append. */
+/* put() and put_text() append to a buffer, and terminate it with a zero byte. */
 #define put(b, ...) must(buf_printf(b, __VA_ARGS__))
 void put_text(struct buf *b, struct text t);
 
@@ -28,13 +29,13 @@ static inline bool equals(const char *s, const char *other)
     return s && strcmp(s, other) == 0;
 }
 
-/* Decimal digits and nothing else, up to INT64_MAX. s may be NULL. */
+/* Accepts only decimal digits, up to INT64_MAX. s may be NULL. */
 bool parse_number(const char *s, uint64_t *ret);
 bool is_utf8(const char *s);
-/* Two hex digits follow each percent sign. */
+/* Returns whether two hex digits follow each percent sign. */
 bool is_percent_encoded(const char *s);
 
-/* All zero is empty. One thread at a time. */
+/* A zeroed arena is empty. Only one thread may use it at a time. */
 struct arena {
     struct arena_block *last;
 };
@@ -43,12 +44,12 @@ void arena_release(struct arena *a);
 void *arena_take(struct arena *a, size_t n); /* zeroed */
 char *arena_copy(struct arena *a, struct text t);
 char *arena_printf(struct arena *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Percent-encoded, but for the letters, digits and - . _ ~ */
+/* Percent-encodes everything except letters, digits and - . _ ~ */
 char *arena_encode(struct arena *a, const char *s, bool keep_slashes);
-/* Decoded; in a form '+' is a space. NULL: it holds a zero. */
+/* Decodes percent-encoding. In a form, '+' is a space. Returns NULL if the result contains a zero byte. */
 char *arena_decode(struct arena *a, struct text t, bool form);
 
-/* Names with values, in an arena. They borrow both. */
+/* A list of names and values in an arena. The strings are borrowed. */
 struct fields {
     struct field {
         const char *name, *value;
@@ -59,9 +60,9 @@ struct fields {
 #define fields_for_each(f, all) for (const struct field *f = (all)->items; f && f < (all)->items + (all)->n; f++)
 
 void fields_add(struct fields *all, struct arena *a, const char *name, const char *value);
-/* Replaces the first of that name. value NULL: removes it. */
+/* Replaces the first field of that name. A NULL value removes it. */
 void fields_set(struct fields *all, struct arena *a, const char *name, const char *value);
-/* The first value, or NULL. */
+/* Returns the first value of that name, or NULL. */
 const char *fields_get(const struct fields *all, const char *name);
-/* Add those of "a=1&b". False: one holds a zero. */
+/* Adds the fields of a query such as "a=1&b". Returns false if one contains a zero byte. */
 bool fields_parse_query(struct fields *all, struct arena *a, const char *query);

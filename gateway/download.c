@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads a file for the body of a response, and finds the local files that sendfile() can use (download.h). */
 #include "gateway/download.h"
 
 #include <errno.h>
 
-#define SENDFILE_MIN (128u << 10) /* below it a copy is cheaper than the descriptor and the pin */
-#define PIECES_MIN   (17u << 20)  /* it costs the connection, which clients keep for their ranges of 8 or 16 MiB */
-#define PIECE_BYTES  (1u << 20)   /* no block is smaller */
+#define SENDFILE_MIN (128u << 10) /* below this size, a copy is cheaper than the descriptor and the pin */
+/* sending by pieces closes the connection, which clients reuse for their ranges of 8 or 16 MiB. */
+#define PIECES_MIN  (17u << 20)
+#define PIECE_BYTES (1u << 20) /* no block is smaller */
 
 int download_parse_range(struct arena *arena, const char *header, uint64_t size, struct download_range *range)
 {
@@ -54,7 +56,7 @@ static bool find_piece(struct download *d, uint64_t at, uint32_t n)
     return true;
 }
 
-/* What is found counts as read. So one byte tells first whether the block is on this host. */
+/* Bytes that find_piece() finds count as read. So a probe of one byte first checks whether the block is on this host. */
 bool download_find_piece(struct download *d, uint64_t at)
 {
     const uint64_t n = min(PIECE_BYTES - (d->offset + at) % PIECE_BYTES, d->length - at);

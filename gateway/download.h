@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A range of a file as the body of a response. In a read-only attachment, the kernel sends what lies in files of a local worker. Other
- * pages could still change in the socket. So the rest is copied a buffer at a time, and a slow client holds one buffer.
- */
+/* A download is a range of a file that is sent as the body of a response. In a read-only attachment, sendfile() sends
+ * the bytes that lie in files of a local worker. Other pages could still change while they are in the socket. All other
+ * bytes are therefore copied one buffer at a time, and a slow client holds one buffer. */
 #pragma once
 
 #include "client/cache/client_stamp.h"
@@ -10,16 +9,16 @@
 
 enum download_way {
     DOWNLOAD_COPY,
-    DOWNLOAD_ONE_FILE, /* `piece` is all of it */
-    DOWNLOAD_PIECES,   /* it is long, and `piece` is its beginning */
+    DOWNLOAD_ONE_FILE, /* `piece` is the whole range */
+    DOWNLOAD_PIECES,   /* the range is long, and `piece` is its beginning */
 };
 
-/* All zero: there is none. */
+/* A zeroed struct means that there is no download. */
 struct download {
     struct curvine_file *file;
     uint64_t offset, length;
     enum download_way way;
-    void *pin; /* keeps the worker from using the file of `piece` for other content */
+    void *pin; /* keeps the worker from reusing the file of `piece` for other content */
     struct curvine_piece piece;
     struct client_stamp stamp;
 };
@@ -29,19 +28,21 @@ struct download_range {
     bool partial;
 };
 
-/* The header Range, or NULL. One that is not one range of bytes asks for everything: then *range stays.
- * Errors: -ERANGE it begins after the end. */
+/* Parses the Range header, which may be NULL. A header that is not a single byte range requests the whole file, and
+ * leaves *range unchanged. Errors: -ERANGE the range begins after the end. */
 int download_parse_range(struct arena *arena, const char *header, uint64_t size, struct download_range *range);
 
-/* Takes the file. It reads the first bytes, so that most errors come before the status. may_sendfile: not with TLS. Waits. */
+/* Takes ownership of the file. Reads the first byte, so that most errors occur before the status is sent. may_sendfile
+ * must be false with TLS. Blocks. */
 int download_init(struct download *d, struct curvine_file *file, uint64_t offset, uint64_t length, bool may_sendfile);
-/* Waits if it has a file. */
+/* Blocks if the download has a file. */
 void download_fini(struct download *d);
 
-/* Keep the rest of the piece, or set piece and pin to some bytes from position `at` of the range on. False: no local file has them now.
- * Never waits. */
+/* Keeps the rest of the current piece, or sets `piece` and `pin` to some bytes from position `at` of the range. Returns
+ * false if no local file has those bytes now. Never blocks. */
 bool download_find_piece(struct download *d, uint64_t at);
-/* The first n bytes of the piece have been read. */
+/* Consumes the first n bytes of the piece. */
 void download_advance(struct download *d, uint32_t n);
-/* Up to n bytes from position `at` of the range. Errors: -EAGAIN only with waiting; -ENODATA the file has become shorter. */
+/* Reads up to n bytes from position `at` of the range. Errors: -EAGAIN the read would block; -ENODATA the file has
+ * become shorter. */
 int64_t download_read(const struct download *d, uint64_t at, void *p, size_t n, bool may_wait);

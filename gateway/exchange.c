@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* One HTTP request and its response, independent of the HTTP library (exchange.h). */
 #include "gateway/exchange.h"
 
 #include <ctype.h>
@@ -11,8 +12,8 @@
 #include "base/this_cluster.h"
 #include "client/rpc/client_query.h"
 
-#define PARAM_BYTES 16u    /* that a parameter counts beside its text: it takes memory, also if it is empty */
-#define FREE_BYTES  16384u /* of documents: as much as a connection has anyway */
+#define PARAM_BYTES 16u    /* counted for each parameter beside its text, because an empty one takes memory too */
+#define FREE_BYTES  16384u /* documents up to this size do not count: a connection takes as much anyway */
 
 void exchange_init(struct exchange *x, struct gateway *g, const char *target)
 {
@@ -122,7 +123,7 @@ void exchange_reset(struct exchange *x)
     }
 }
 
-/* Clusters of 0.4 and before do not name themselves. */
+/* Clusters of 0.4 and before do not send CLUSTER_HEADER, so only their user agent identifies them. */
 void exchange_begin(struct exchange *x)
 {
     const char *named = header_of(x, CLUSTER_HEADER);

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One request and its response. The server fills in the request and calls the protocol, always on a helper thread and one call at a time:
+ * An exchange is one HTTP request and its response. The server fills in the request and calls the protocol, always on a
+ * helper thread and one call at a time:
  *
- *      begin()     the head has come. It answers, or sets `receive` and `end`
- *      receive()   a piece of the body. It may answer: then the rest is dropped
- *      end()       the body is complete, or there is none. It answers
- *      produce()   if it is set: for more of a response whose length is not known
- *      fini()      if it is set: at the end, however the request went
+ *      begin()     the head has arrived. The protocol responds, or sets `receive` and `end`
+ *      receive()   a piece of the body has arrived. If the protocol responds, the rest is dropped
+ *      end()       the body is complete, or there is none. The protocol must respond
+ *      produce()   optional: generates more of a response whose length is unknown
+ *      fini()      optional: runs at the end, whatever the outcome
  *
- * To answer is to set the status.
+ * A protocol responds by setting the status.
  */
 #pragma once
 
@@ -27,46 +28,47 @@ struct exchange {
     const char *path;              /* decoded; NULL: the target is malformed */
     struct fields params, headers; /* decoded; names of headers in lower case, repeated ones joined by commas */
     size_t head_bytes;
-    uint64_t length;    /* of the body; LENGTH_UNKNOWN: it is chunked */
+    uint64_t length;    /* of the body; LENGTH_UNKNOWN: the body is chunked */
     const char *origin; /* of a web page that may read the response, or NULL */
     bool secure;
-    bool of_peer; /* another cluster sends it, whose store we are */
+    bool of_peer; /* the sender is another cluster, which uses this gateway as its store */
 
     enum gateway_op op;
     struct account *account; /* a reference, or NULL */
     uint64_t losses;         /* client_losses_reported() before the request's first change */
     uint64_t held_bytes;
-    void *call; /* the protocol's */
+    void *call; /* the protocol's state */
     void (*receive)(struct exchange *x, const uint8_t *p, size_t n);
     void (*end)(struct exchange *x);
-    bool (*produce)(struct exchange *x); /* appends to the emptied body; false: that was the last */
+    bool (*produce)(struct exchange *x); /* appends to the emptied body; returns false after the last piece */
     void (*fini)(struct exchange *x);
 
     unsigned status;
-    struct fields reply; /* its headers */
+    struct fields reply; /* the headers of the response */
     struct buf body;
     struct download download; /* in place of the body */
     uint64_t head_length;     /* the Content-Length of a response to HEAD */
 };
 
-/* target: as in the first line of the request. */
+/* `target` is the request target, as it stands in the first line of the request. */
 void exchange_init(struct exchange *x, struct gateway *g, const char *target);
 void exchange_add_header(struct exchange *x, const char *name, const char *value);
-/* Hand it to its protocol, unless it comes from our own cluster. */
+/* Passes the request to its protocol, unless it comes from this same cluster. */
 void exchange_begin(struct exchange *x);
-/* Waits if it has fini() or a download. */
+/* Blocks if the exchange has fini() or a download. */
 void exchange_fini(struct exchange *x);
 
-/* Connect x->account. Errors: those of account_connect(). */
+/* Connects x->account. Errors: those of account_connect(). */
 int exchange_connect(struct exchange *x);
-/* The request keeps so many bytes of documents from now on, for as long as its client likes. Small ones do not count.
- * Errors: -CV_BUSY all requests, or those of its key, would have more than gateway.document_bytes allows. */
+/* Sets the memory that the request holds for documents, which it may hold for as long as its client likes. Small
+ * documents do not count. Errors: -CV_BUSY all requests together, or those of this key, would exceed their share of
+ * gateway.document_bytes. */
 int exchange_hold(struct exchange *x, uint64_t bytes);
-/* When its work is done and synced. Errors: -CV_ACK_LOST another request of the key was told that changes may be lost; -CV_BUSY
- * there is no memory for the response to a read. */
+/* Call this when the request's work is done and synced. Errors: -CV_ACK_LOST another request of the key has received
+ * the report that changes may be lost; -CV_BUSY there is no memory for the response to a read. */
 int exchange_confirm(struct exchange *x);
 
-/* NULL: it is not there. */
+/* Returns NULL if the header is absent. */
 static inline const char *header_of(const struct exchange *x, const char *name)
 {
     return fields_get(&x->headers, name);
@@ -77,12 +79,12 @@ static inline const char *param_of(const struct exchange *x, const char *name)
     return fields_get(&x->params, name);
 }
 
-/* Set a header of the response. It borrows both; value NULL: there is no such header. */
+/* Sets a header of the response. Both strings are borrowed. A NULL value removes the header. */
 void exchange_reply(struct exchange *x, const char *name, const char *value);
-/* Forget what there is of a response. */
+/* Discards the response that has been built so far. */
 void exchange_reset(struct exchange *x);
 
-/* "Tue, 15 Nov 1994 08:12:31 GMT" */
+/* Formats an HTTP date: "Tue, 15 Nov 1994 08:12:31 GMT". */
 const char *exchange_date(struct exchange *x, uint64_t ns);
-/* The same, or ISO 8601. text may be NULL. */
+/* Parses an HTTP date or an ISO 8601 date. text may be NULL. */
 bool parse_date(const char *text, int64_t *ret_s);

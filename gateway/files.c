@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Blocking wrappers of libcurvine calls that follow no symlink (files.h). */
 #include "gateway/files.h"
 
 #include <errno.h>
@@ -39,7 +40,7 @@ const char *files_path_fault(struct text path)
     return NULL;
 }
 
-/* ESTALE: it was removed between two steps. */
+/* ESTALE means that the inode was removed between two steps. */
 bool files_is_missing(int r)
 {
     return r == -ENOENT || r == -ENOTDIR || r == -ESTALE;

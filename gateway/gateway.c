@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts and stops the gateway, and runs its housekeeping thread (gateway.h). */
 #include "gateway/gateway.h"
 
 #include <stdio.h>
@@ -34,7 +35,7 @@ int gateway_ready(const struct gateway *g, char *why, size_t why_size)
     return r;
 }
 
-static void *keep_house(void *arg)
+static void *housekeeping_thread(void *arg)
 {
     struct gateway *g = arg;
     char why[256];
@@ -67,7 +68,7 @@ int gateway_start(const struct gateway_config *config, struct gateway **ret)
     g->helpers = helpers_new();
     g->accounts = accounts_new(g);
     int r = server_start(g, &g->server);
-    if (r == 0 && (r = thread_spawn("housekeeping", 0, keep_house, g, &g->housekeeper)) < 0)
+    if (r == 0 && (r = thread_spawn("housekeeping", 0, housekeeping_thread, g, &g->housekeeper)) < 0)
         log_error(r, "start a thread");
     g->has_housekeeper = r == 0;
     if (r < 0) {

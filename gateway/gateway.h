@@ -1,21 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The gateway: S3, WebHDFS and a model hub in front of the namespace. It keeps no state. Its files, from the top down:
+ * The gateway serves the namespace through S3, WebHDFS and the API of a model hub. It is stateless. Its files, from the
+ * top down:
  *
  *      s3/, webhdfs/, hub/
- *                      the protocols. Their code waits, on a helper thread
- *      gateway.c       start and stop; once a second: reach the cluster, close idle sessions, let go of sent files
+ *                      the protocols. Their code blocks, and runs on helper threads
+ *      gateway.c       start and stop; once a second: probe the cluster, close idle sessions, unpin sent files
  *      server.c        libmicrohttpd. Its network threads never wait for the cluster: they suspend a connection and call a helper
- *      pinned_pages.c          the files of workers that sockets still refer to
+ *      pinned_pages.c  the files of workers that sockets still refer to
  *      exchange.c      one request and its response, without the HTTP library
  *      download.c      the content of a file as the body of a response
  *      record_cache.c  the ETags and headers of objects that a key has read
  *      account.c       the keys of clients, each with a handle of libcurvine, so that the masters enforce its rights
- *      files.c         waiting calls that follow no symlink
+ *      files.c         blocking calls that follow no symlink
  *      helpers.c       the helper threads
- *      arena.c         memory and texts that last as long as a request
+ *      arena.c         memory and strings that last as long as a request
  *
- * When memory runs out the process ends: clients repeat their requests, and nothing is lost.
+ * The process exits when memory runs out. Clients retry their requests, so nothing is lost.
  */
 #pragma once
 
@@ -32,33 +33,33 @@ struct gateway_config {
     const char *masters, *config_path; /* as in curvine_options */
     uint64_t memory_bytes;             /* of each key's handle */
     struct metrics *metrics;
-    void (*begin)(struct exchange *x); /* a request has come (exchange.h) */
-    void (*tidy)(struct account *a);   /* now and then for each key in use, on a helper thread */
+    void (*begin)(struct exchange *x); /* called for each new request (exchange.h) */
+    void (*tidy)(struct account *a);   /* called periodically for each key in use, on a helper thread */
 };
 
-/* Any thread. The fields do not change while it runs, but for the atomic ones. */
+/* Any thread may read this. Only the atomic fields change while the gateway runs. */
 struct gateway {
     struct gateway_config config;
     const struct gateway_options *options;
-    char root[1025]; /* without a slash at its end: "" for all of the namespace */
+    char root[1025]; /* without a trailing slash; "" for the whole namespace */
     uint32_t umask;
     struct gateway_metrics *counts;
     struct helpers *helpers;
     struct accounts *accounts;
     struct server *server;
     _Atomic uint64_t held_bytes; /* exchange_hold() */
-    _Atomic int trouble;         /* why it cannot serve, or 0 */
-    _Atomic uint64_t
-        undescribed_until_ms[64]; /* by the inode of a bucket: its store does not answer, so it is not asked */
+    _Atomic int trouble;         /* the error that keeps the gateway from serving, or 0 */
+    _Atomic uint64_t undescribed_until_ms
+        [64]; /* by the inode of a bucket: its store does not respond, so it gets no requests until then */
     _Atomic bool stopping;
     pthread_t housekeeper;
     bool has_housekeeper;
 };
 
-/* Listen and serve. The cluster may be down. Errors are logged. */
+/* Starts to listen and serve, even if the cluster is down. Errors are logged. */
 int gateway_start(const struct gateway_config *config, struct gateway **ret);
-/* Requests under way get some seconds to end. */
+/* Requests in progress get a few seconds to finish. */
 struct gateway *gateway_stop(struct gateway *g);
 
-/* 0, or a negative code with the reason in why. */
+/* Returns 0 if the gateway can serve, or else a negative code with the reason in `why`. */
 int gateway_ready(const struct gateway *g, char *why, size_t why_size);

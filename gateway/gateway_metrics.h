@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a gateway counts: rows in gateway/gateway_metrics.def. All threads share one block. */
+/* The metrics of a gateway. The rows are in gateway/gateway_metrics.def. All threads share one block. */
 #pragma once
 
 #include "conf/metrics.h"
@@ -20,7 +20,7 @@ enum gateway_op {
 };
 extern const char *const gateway_op_names[GATEWAY_OPS];
 
-#define GATEWAY_STATUSES 5 /* cut, then 2xx to 5xx */
+#define GATEWAY_STATUSES 5 /* "cut", then 2xx to 5xx */
 extern const char *const gateway_status_names[GATEWAY_STATUSES];
 
 #define METRICS_DEF "gateway/gateway_metrics.def"

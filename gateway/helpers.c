@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The pool of helper threads (helpers.h). */
 #include "gateway/helpers.h"
 
 #include "base/log.h"
@@ -13,7 +14,7 @@ struct helpers {
     _Atomic bool give_up;
 };
 
-static void help(struct thread_task *task)
+static void run_helper_job(struct thread_task *task)
 {
     static const struct curvine_caller root = {0};
     struct helper_job *job = container_of(task, struct helper_job, task);
@@ -25,7 +26,7 @@ void helpers_post(struct helpers *h, struct helper_job *job, void (*run)(struct 
 {
     job->helpers = h;
     job->run = run;
-    thread_pool_post(&h->pool, &job->task, help);
+    thread_pool_post(&h->pool, &job->task, run_helper_job);
 }
 
 struct helpers *helpers_new(void)

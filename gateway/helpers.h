@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Threads for work that waits for the cluster. They never wait for a client. One is started when none is idle, so a slow bucket delays
- * only its own requests; idle ones end. They ask the cluster as root: the key of the handle decides what that means. Any thread.
- */
+/* The helper threads run work that waits for the cluster. They never wait for a client. A thread is started when none
+ * is idle, so a slow bucket delays only the requests for that bucket. Idle threads exit. Helpers call the cluster as
+ * root, and the key of the handle determines which rights that gives. Any thread may call these functions. */
 #pragma once
 
 #include "base/thread_pool.h"
@@ -19,7 +18,7 @@ struct helpers *helpers_new(void);
 /* Waits for all jobs. */
 void helpers_free(struct helpers *h);
 
-/* Jobs begin in the order in which they come. */
+/* Jobs start in the order in which they are posted. */
 void helpers_post(struct helpers *h, struct helper_job *job, void (*run)(struct helper_job *job));
-/* From now on their calls of libcurvine are cancelled. */
+/* Cancels the current and all future libcurvine calls of the helpers. */
 void helpers_give_up(struct helpers *h);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the files of workers pinned while sockets refer to their pages (pinned_pages.h). */
 #include "gateway/pinned_pages.h"
 
 #include <fcntl.h>
@@ -20,9 +21,9 @@ struct lent {
 struct pinned_pages {
     struct list link;
     struct account *account;
-    struct buf pins; /* struct lent each, oldest first */
-    int socket;      /* a copy of one that we have closed first, or -1 */
-    int queued;      /* bytes in it, when they last became fewer */
+    struct buf pins; /* an array of struct lent, oldest first */
+    int socket;      /* a duplicate of a socket that the gateway has closed first, or -1 */
+    int queued;      /* bytes in the socket's send queue when it last shrank */
     uint64_t idle_ms, due_ms;
 };
 
@@ -33,7 +34,7 @@ struct pinned_pages *pinned_pages_new(struct account *a)
     return l;
 }
 
-static void give_back_until(struct pinned_pages *l, uint64_t position)
+static void unpin_until(struct pinned_pages *l, uint64_t position)
 {
     struct lent *all = (struct lent *)l->pins.p;
     size_t n = 0;
@@ -45,7 +46,7 @@ static void give_back_until(struct pinned_pages *l, uint64_t position)
 
 static void pinned_pages_free(struct pinned_pages *l)
 {
-    give_back_until(l, UINT64_MAX);
+    unpin_until(l, UINT64_MAX);
     buf_fini(&l->pins);
     close_fd(l->socket);
     account_unref(l->account);
@@ -63,10 +64,10 @@ void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
         must(buf_append(&l->pins, &(struct lent){pin, end}, sizeof(struct lent)));
     }
     if (end > UNREAD_MAX)
-        give_back_until(l, end - UNREAD_MAX);
+        unpin_until(l, end - UNREAD_MAX);
 }
 
-/* A client that has closed, or asks again and has acknowledged everything, has read it. */
+/* A client has read the response if it has closed, or if it has sent another request and has acknowledged every byte. */
 static bool may_be_unread(int socket, bool closing)
 {
     struct tcp_info info;
@@ -98,8 +99,9 @@ void pinned_backlog_init(struct pinned_backlog *all)
     list_init(&all->list);
 }
 
-/* A client that still takes bytes gets more time. One that does not is reset: the kernel would go on sending without the pins. */
-static bool lasts(struct pinned_pages *l, uint64_t now_ms)
+/* A client that still reads gets more time. Any other is reset, because the kernel would keep sending pages that are
+ * not pinned. */
+static bool must_stay_pinned(struct pinned_pages *l, uint64_t now_ms)
 {
     int queued;
     if (l->socket >= 0 && !may_be_unread(l->socket, true))
@@ -120,7 +122,7 @@ void pinned_backlog_collect(struct pinned_backlog *all, uint64_t now_ms)
     pthread_mutex_lock(&all->lock);
     list_for_each_safe (e, &all->list) {
         struct pinned_pages *l = list_entry(e, struct pinned_pages, link);
-        if (now_ms != UINT64_MAX && lasts(l, now_ms))
+        if (now_ms != UINT64_MAX && must_stay_pinned(l, now_ms))
             continue;
         list_remove(e);
         pinned_pages_free(l);

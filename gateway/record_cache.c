@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* As in the catalog, a full cache replaces only what lies unused: in a shuffled epoch, one record is as good as another. */
+/* The cache of object records (record_cache.h). Like the catalog, a full cache evicts only idle entries, because in a
+ * shuffled epoch one record is as useful as another. */
 #include "gateway/record_cache.h"
 
 #include <pthread.h>
@@ -14,7 +15,7 @@
 #include "client/client_options.h"
 #include "wire/objects.h"
 
-#define TEXT_MAX        (17u << 10) /* enough for the checksums of parts. Longer records are asked for each time */
+#define TEXT_MAX        (17u << 10) /* enough for the checksums of parts; longer records are fetched each time */
 #define SHARDS          16u
 #define IDLE_MS         3600000u
 #define IDLE_IF_FULL_MS 60000u
@@ -81,7 +82,7 @@ char *record_cache_get(struct record_cache *c, const struct curvine_attr *attr, 
     return text;
 }
 
-/* A few at a time, since readers wait for the lock. */
+/* Drops only a few entries at a time, because readers wait for the lock. */
 static void drop_idle(struct shard *s, uint64_t now_ms)
 {
     unsigned left = 16;
@@ -112,7 +113,7 @@ void record_cache_put(struct record_cache *c, const struct curvine_attr *attr, c
     pthread_mutex_lock(&s->lock);
     drop(s, find(s, attr->inode));
     drop_idle(s, now_ms);
-    const bool fits = all_bytes < bytes_max() || !s->records.count; /* a new key gets a few in any case */
+    const bool fits = all_bytes < bytes_max() || !s->records.count; /* a new key may always cache a few records */
     if (fits) {
         struct cached_record *r = must_have(malloc(bytes_of(text)));
         *r = (struct cached_record){

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A network thread gathers the body of a request in a buffer. To have it taken, it suspends the connection and posts a job; the helper
- * resumes the connection. So a visit belongs to one thread at a time, and a slow client holds a buffer but no thread.
- */
+/* The HTTP server of the gateway, on libmicrohttpd. A network thread collects the body of a request in a buffer. To
+ * pass the buffer to the protocol, it suspends the connection and posts a job, and the helper resumes the connection.
+ * So a request (struct visit) belongs to one thread at a time, and a slow client holds a buffer but no thread. */
 #include "gateway/server.h"
 
 #include <assert.h>
@@ -25,23 +24,23 @@
 #include "gateway/exchange.h"
 #include "gateway/pinned_pages.h"
 
-#define CONNECTION_BYTES     (32u << 10) /* libmicrohttpd's, for the head and for reading */
+#define CONNECTION_BYTES     (32u << 10) /* libmicrohttpd's memory per connection, for the head and for reading */
 #define BUFFER_SMALL         (16u << 10)
-#define DOWNLOAD_MAX         (256u << 10) /* of a buffer: it stays in the processor's cache */
-#define UPLOAD_MAX           (1u << 20)   /* each costs a helper and a request */
-#define DROP_MAX             (16u << 20) /* of a refused body: we read so much, or the client would miss the response */
-#define PIECES_PER_ITERATION 16          /* then other connections have their turn */
+#define DOWNLOAD_MAX         (256u << 10) /* a buffer of this size stays in the processor's cache */
+#define UPLOAD_MAX           (1u << 20)   /* each buffer costs a helper job and a request */
+#define DROP_MAX             (16u << 20)  /* so much of a refused body is read, or the client would miss the response */
+#define PIECES_PER_ITERATION 16           /* then other connections are served */
 #define DRAIN_MS             10000u
 
 struct server {
     struct gateway *gateway;
     struct MHD_Daemon *daemon;
-    _Atomic int quiet_fd;                 /* the listening socket, once it takes no connections */
-    struct http_certificate *certificate; /* NULL: in clear */
+    _Atomic int quiet_fd;                 /* the listening socket, once it accepts no connections */
+    struct http_certificate *certificate; /* NULL: no TLS */
     _Atomic uint32_t connections, visits, suspended;
     _Atomic uint64_t buffer_bytes; /* of all visits */
     pthread_mutex_t lock;
-    struct list receiving; /* visits with a body, under the lock */
+    struct list receiving; /* the visits that have a body; protected by the lock */
     struct pinned_backlog pinned_backlog;
 };
 
@@ -65,8 +64,8 @@ struct visit {
     uint8_t *buffer; /* of the request's body */
     char *target;    /* libmicrohttpd's buffer for the response, while a helper reads into it */
     size_t n, capacity;
-    uint64_t at;       /* in the response */
-    uint64_t position; /* in a download that goes by pieces */
+    uint64_t at;       /* the position in the response */
+    uint64_t position; /* in a download that is sent by pieces */
     int64_t fetch;     /* the result of a helper's read */
 };
 
@@ -88,7 +87,8 @@ static void end_pinned_pages(struct server *s, struct MHD_Connection *c, struct 
         pinned_pages_end(take(p->pinned), &s->pinned_backlog, socket_of(c), closing, s->gateway->options->idle_ms);
 }
 
-/* libmicrohttpd misses the end of a connection that arrives together with its last bytes. This gives it another event. */
+/* libmicrohttpd misses the end of a connection if it arrives together with the last bytes. shutdown() raises another
+ * event. */
 static void notice_truncated_bodies(struct server *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -130,16 +130,16 @@ static void run_begin(struct helper_job *job)
     resume(v);
 }
 
-static void hand_over(struct visit *v)
+static void deliver_body(struct visit *v)
 {
     if (v->n && !v->x.status)
         v->x.receive(&v->x, v->buffer, v->n);
     v->n = 0;
 }
 
-static void run_take(struct helper_job *job)
+static void run_receive(struct helper_job *job)
 {
-    hand_over(visit_of(job));
+    deliver_body(visit_of(job));
     resume(visit_of(job));
 }
 
@@ -148,7 +148,7 @@ static void run_end(struct helper_job *job)
     struct visit *v = visit_of(job);
     if (!v->has_body)
         exchange_begin(&v->x);
-    hand_over(v);
+    deliver_body(v);
     free(take(v->buffer));
     if (!v->x.status)
         v->x.end(&v->x);
@@ -180,7 +180,7 @@ static void run_free(struct helper_job *job)
 
 /* ---- on a network thread ---- */
 
-/* False: the gateway stops, and libmicrohttpd cannot while a connection is suspended. */
+/* Returns false if the gateway is stopping, because libmicrohttpd cannot stop while a connection is suspended. */
 static bool call_helper(struct visit *v, void (*run)(struct helper_job *job))
 {
     struct server *s = v->server;
@@ -205,7 +205,7 @@ static size_t buffer_size(struct visit *v, uint64_t length, uint32_t most)
     return n;
 }
 
-/* A helper reads into the response's own buffer, which stays where it is. */
+/* A helper reads directly into libmicrohttpd's buffer for the response, which does not move. */
 static ssize_t read_download(void *arg, uint64_t at, char *p, size_t n)
 {
     struct visit *v = arg;
@@ -224,7 +224,8 @@ static ssize_t read_download(void *arg, uint64_t at, char *p, size_t n)
     return call_helper(v, run_fetch) ? 0 : MHD_CONTENT_READER_END_WITH_ERROR;
 }
 
-/* As much as the socket takes at once, and as local files have. Never the last byte: without it, a client knows that we have failed. */
+/* Sends as much as the socket accepts at once and local files have. The last byte is held back, so that a client can
+ * detect a failure. */
 static int send_local_pieces(struct visit *v)
 {
     struct download *d = &v->x.download;
@@ -247,11 +248,9 @@ static int send_local_pieces(struct visit *v)
     return 0;
 }
 
-/*
- * libmicrohttpd sends from one file only, and 128 KiB at a time, which is a third slower. It calls this when it has sent all that it was
- * given, so we may write to the socket ourselves. Then it gets the next byte, and waits for the socket as usual. It has counted too few
- * bytes, so the end closes the connection.
- */
+/* libmicrohttpd sends from one file only, and 128 KiB at a time, which is a third slower. It calls this function when
+ * it has sent all that it was given, so we may write to the socket directly. The library then gets the next byte, and
+ * waits for the socket as usual. It has counted too few bytes, so it closes the connection at the end. */
 static ssize_t send_pieces(void *arg, uint64_t counted, char *p, size_t n)
 {
     struct visit *v = arg;
@@ -300,7 +299,7 @@ static struct MHD_Response *response_of_download(struct visit *v)
 {
     struct download *d = &v->x.download;
     int fd = d->way == DOWNLOAD_ONE_FILE ? fcntl(d->piece.fd, F_DUPFD_CLOEXEC, 0) : -1;
-    if (fd >= 0 && descriptors_are_nearly_out(fd)) /* connections need them more */
+    if (fd >= 0 && descriptors_are_nearly_out(fd)) /* connections need the descriptors more */
         fd = close_fd(fd);
     v->sent_bytes = d->length;
     if (fd >= 0 || d->way == DOWNLOAD_PIECES)
@@ -326,7 +325,7 @@ static struct MHD_Response *response_of(struct visit *v)
     return MHD_create_response_from_buffer(x->body.n, x->body.p, MHD_RESPMEM_PERSISTENT);
 }
 
-/* libmicrohttpd leaves out a header with a line break. It would also leave out an empty one. */
+/* libmicrohttpd omits a header that has a line break. It would also omit an empty one, so that gets a space. */
 static enum MHD_Result respond(struct visit *v)
 {
     struct MHD_Response *response = must_have(response_of(v));
@@ -364,8 +363,8 @@ static void read_head(struct visit *v, const char *method)
     pthread_mutex_unlock(&v->server->lock);
 }
 
-/* The connection is suspended only with bytes left over: otherwise libmicrohttpd may call again at once. */
-static bool gather(struct visit *v, const char *p, size_t *left)
+/* The connection is suspended only while bytes are left over. Otherwise libmicrohttpd may call again at once. */
+static bool buffer_body(struct visit *v, const char *p, size_t *left)
 {
     size_t n = *left;
     if (!v->x.status) {
@@ -377,10 +376,10 @@ static bool gather(struct visit *v, const char *p, size_t *left)
     }
     counter_add_shared(&v->x.gateway->counts->received_bytes, n);
     *left -= n;
-    return !*left || call_helper(v, run_take);
+    return !*left || call_helper(v, run_receive);
 }
 
-/* A response before the end of the request closes the connection. */
+/* Responding before the end of the request closes the connection. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -398,21 +397,22 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const cha
                    : MHD_YES;
     case PHASE_BODY:
         if (*upload_size)
-            return gather(v, upload, upload_size) ? MHD_YES : MHD_NO;
+            return buffer_body(v, upload, upload_size) ? MHD_YES : MHD_NO;
         v->phase = PHASE_RESPONDED;
         return call_helper(v, run_end) ? MHD_YES : MHD_NO;
     default: return respond(v);
     }
 }
 
-/* The only place where libmicrohttpd shows the target as it was sent, and so as it was signed. */
+/* Only this callback gets the target as the client sent and signed it. */
 static void *on_target(void *arg, const char *target, struct MHD_Connection *c)
 {
     struct server *s = arg;
     struct visit *v = must_have(malloc(sizeof(*v)));
     *v = (struct visit){.server = s, .connection = c, .began_ns = clock_ns()};
     exchange_init(&v->x, s->gateway, target ? target : "");
-    /* The library splits the query next, in its own buffer. If that takes more than its memory, it never answers. We have our copy. */
+    /* libmicrohttpd splits the query next, in its buffer, and never responds if that exceeds its memory. The exchange
+     * has a copy, so the query is truncated here. */
     char *query = target ? strchr(target, '?') : NULL;
     if (query)
         query[1] = '\0';
@@ -421,7 +421,7 @@ static void *on_target(void *arg, const char *target, struct MHD_Connection *c)
     return v;
 }
 
-static void count(const struct visit *v, bool complete)
+static void count_request(const struct visit *v, bool complete)
 {
     const struct exchange *x = &v->x;
     struct gateway_metrics *m = x->gateway->counts;
@@ -441,7 +441,7 @@ static void on_completed(void *arg, struct MHD_Connection *c, void **state, enum
     struct visit *v = take(*state);
     if (!v)
         return;
-    count(v, how == MHD_REQUEST_TERMINATED_COMPLETED_OK);
+    count_request(v, how == MHD_REQUEST_TERMINATED_COMPLETED_OK);
     if (v->has_body) {
         pthread_mutex_lock(&s->lock);
         list_remove(&v->link);
@@ -472,7 +472,7 @@ static void on_connection(void *arg, struct MHD_Connection *c, void **state, enu
     s->connections--;
 }
 
-/* Most of its messages are about clients that misbehave. Those of its start say why it fails. */
+/* Most messages of libmicrohttpd are about clients that misbehave. Those during the start say why the start fails. */
 static __attribute__((format(printf, 2, 0))) void on_log(void *arg, const char *format, va_list args)
 {
     const struct server *s = arg;
@@ -481,7 +481,7 @@ static __attribute__((format(printf, 2, 0))) void on_log(void *arg, const char *
     (void)log_at(s->connections ? LOG_LEVEL_DEBUG : LOG_LEVEL_WARN, 0, "%.*s", (int)strcspn(line, "\n"), line);
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
 static int start_daemon(struct server *s)
 {

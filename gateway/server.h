@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The HTTP server of the gateway. It turns connections into exchanges (exchange.h). Any thread. */
+/* The HTTP server of the gateway. It makes an exchange (exchange.h) of each request. Any thread may call these
+ * functions. */
 #pragma once
 
 #include "gateway/gateway.h"
 
 /* Errors are logged. */
 int server_start(struct gateway *g, struct server **ret);
-/* Take no more connections, and wait some seconds for the requests under way. */
+/* Stops accepting connections, and waits a few seconds for the requests in progress. */
 void server_drain(struct server *s);
-/* After gateway.stopping is set. It leaves jobs for the helpers. */
+/* Call this after gateway.stopping is set. It leaves jobs that the helpers still have to run. */
 void server_stop(struct server *s);
 
-/* Once a second. */
+/* Call this once a second. */
 void server_tick(struct server *s);
 uint32_t server_connections(const struct server *s);
-/* When its certificate ends, in ns since 1970, if that is soon or past; else 0. */
+/* Returns the expiry of the certificate in ns since 1970 if that is soon or past, or else 0. */
 uint64_t server_certificate_due(const struct server *s);

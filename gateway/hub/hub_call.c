@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves the repository and commit of a Hub request, and reports its errors (hub_call.h). */
 #include "gateway/hub/hub_call.h"
 
 #include <fcntl.h>
@@ -53,7 +54,7 @@ int hub_refuse(struct hub_call *c, unsigned status, const char *code, const char
     return -ECANCELED;
 }
 
-/* Clients remember EntryNotFound for good, so no other error may look like it. */
+/* Clients cache EntryNotFound permanently, so no other error may be reported as that. */
 void hub_fail(struct hub_call *c, int r)
 {
     const int error = cv_error_errno(r);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET and HEAD of a file. The Hub would redirect; we send the bytes. */
+/* GET and HEAD of a file. The Hub would redirect, but the gateway sends the bytes itself. */
 #include <fcntl.h>
 #include <inttypes.h>
 

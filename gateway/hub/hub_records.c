@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clients act on many fields of the Hub's answers, so these are passed on. The attachment has them as files (ufs/hub/hub_key.h). */
+/* Serves the Hub's metadata of a repository. Clients act on many fields of the Hub's responses, so the gateway passes
+ * them on. The attachment has them as files (ufs/hub/hub_key.h). */
 #include <fcntl.h>
 #include <jansson.h>
 
@@ -23,7 +24,7 @@ static int read_place(struct hub_call *c, const char *place, struct text *ret)
     return (int)min(r, (int64_t)0);
 }
 
-/* Errors: -ENOENT the Hub has none, the leader is of release 0.5, or the bucket is no attachment of hf://. */
+/* Errors: -ENOENT the Hub has no such record, the leader is of release 0.5, or the bucket is no attachment of hf://. */
 static int read_record(struct hub_call *c, const char *what, struct text *ret)
 {
     struct buf place cleanup(buf_fini) = {0};
@@ -49,7 +50,8 @@ static bool needs_record(const struct hub_call *c)
     return hub_wants_field(c, "tags");
 }
 
-/* Without the record a download still works, also while the Hub is down. But a client that names a field must not miss it. */
+/* A download works without the record, even while the Hub is down. But a client that requests a field by name gets the
+ * error instead of a response without the field. */
 int hub_put_record(struct hub_call *c)
 {
     struct text text = TEXT("{}");
@@ -76,8 +78,8 @@ int hub_put_record(struct hub_call *c)
     return 0;
 }
 
-/* Without the Hub's list we know only main. That is all that llama.cpp looks for, so it gets a cached model while the Hub is down.
- * Other clients would conclude that the branches and tags are gone. */
+/* Without the Hub's list, only the branch main is known. llama.cpp needs no more, so it gets a cached model while the
+ * Hub is down. Other clients get the error, because they would conclude that the branches and tags are gone. */
 int hub_get_refs(struct hub_call *c)
 {
     struct text refs;
@@ -112,7 +114,7 @@ int hub_check_access(struct hub_call *c)
     return hub_respond_json(c);
 }
 
-/* The token is ours, so its user is the key. */
+/* The token is Curvine's, so the key is reported as its user. */
 int hub_get_user(struct hub_call *c)
 {
     const char *id = c->x->account->key.id;

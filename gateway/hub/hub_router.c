@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Authenticates a Hub request, and dispatches it to its operation (hub_router.h). */
 #include "gateway/hub/hub_router.h"
 
 #include "auth/auth_token.h"
@@ -19,7 +20,7 @@ static const struct route {
     {true, false, false, "refs", hub_get_refs},       {true, false, false, "auth-check", hub_check_access},
 };
 
-/* A client without a token shall learn here what it lacks. */
+/* A Hub client without a token is routed here too, so that it gets an error which names the missing token. */
 bool hub_router_is_meant(const struct exchange *x)
 {
     const char *authorization = header_of(x, "authorization"), *agent = header_of(x, "user-agent") ?: "";
@@ -28,7 +29,7 @@ bool hub_router_is_meant(const struct exchange *x)
     return (strstr(agent, "hf_hub/") || begins(agent, "llama-cpp")) && !strstr(x->raw_query ?: "", "Signature=");
 }
 
-/* Clients take a 401 for a repository that does not exist. */
+/* Refuses with 403, because clients interpret a 401 as a repository that does not exist. */
 static int authenticate(struct hub_call *c)
 {
     const char *header = header_of(c->x, "authorization");
@@ -57,7 +58,7 @@ static bool skip(const char **rest, const char *start)
     return has;
 }
 
-/* Decoded only now, since a revision may hold encoded slashes. */
+/* A segment is decoded only after the split, because a revision may contain encoded slashes. */
 static const char *take_part(struct hub_call *c, const char **rest)
 {
     const struct text part = {*rest, (uint32_t)strcspn(*rest, "/")};
@@ -65,7 +66,7 @@ static const char *take_part(struct hub_call *c, const char **rest)
     return arena_decode(&c->x->arena, part, false) ?: "";
 }
 
-/* With a name of so many parts. */
+/* Tries to match a route, assuming that the repository's name has `parts` segments. */
 static bool take_route(struct hub_call *c, bool of_api, const char *kind, const char *rest, int parts)
 {
     const char *name = take_part(c, &rest);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Revisions and directories. A response has all entries, as far as gateway.document_bytes allows. */
+/* Lists revisions and directories for Hub clients. A response has all entries, as far as gateway.document_bytes allows. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
@@ -22,7 +22,8 @@ static bool is_true(const char *value)
     return value && (strcasecmp(value, "true") == 0 || equals(value, "1"));
 }
 
-/* We do not know git's id of a directory or of a large file. Clients only compare these, so the commit and the SHA-256 do. */
+/* Git's id of a directory or of a large file is unknown here. Clients only compare these ids, so the commit and the
+ * SHA-256 stand in for them. */
 static int put_entry(struct walk *w, const struct curvine_attr *attr, const char *tag)
 {
     struct hub_call *c = w->c;

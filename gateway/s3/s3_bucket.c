@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Buckets: the directories in gateway.root. */
+/* The S3 operations on buckets. A bucket is a directory in gateway.root. */
 #include <arpa/inet.h>
 
 #include "base/error.h"
@@ -11,7 +11,7 @@
 #include "wire/objects.h"
 
 #define BUCKETS_PAGE_MAX 10000u
-#define REGION           "us-east-1" /* for clients that ask; signatures may name any */
+#define REGION           "us-east-1" /* for clients that query the region; signatures may name any */
 
 static void put_bucket(struct buf *out, const char *name, const struct curvine_attr *attr)
 {
@@ -21,8 +21,8 @@ static void put_bucket(struct buf *out, const char *name, const struct curvine_a
     put(out, "<BucketRegion>" REGION "</BucketRegion></Bucket>");
 }
 
-/* A key that is confined to a subtree sees the bucket of that. Returns whether it is such a key. */
-static bool put_own_bucket(struct call *c, const char *prefix, struct buf *out)
+/* A key that is confined to a subtree lists the bucket that contains the subtree. Returns whether the key is such a key. */
+static bool put_subtree_bucket(struct call *c, const char *prefix, struct buf *out)
 {
     const char *root = arena_printf(c->arena, "%s/", c->x->gateway->root),
                *subtree = account_subtree(c->x->account, c->arena);
@@ -64,7 +64,7 @@ int s3_list_buckets(struct call *c)
         put_bucket(&out, d.name, d.attr);
         memcpy(last, d.name, sizeof(last));
     }
-    if (r < 0 && cv_error_errno(r) == EACCES && put_own_bucket(c, prefix, &out))
+    if (r < 0 && cv_error_errno(r) == EACCES && put_subtree_bucket(c, prefix, &out))
         r = 0;
     put(&out, "</Buckets>");
     xml_put(&out, "ContinuationToken", r > 0 ? last : NULL);
@@ -118,8 +118,8 @@ static void show_nothing(struct walk *w, const char *key, const struct curvine_a
 {
 }
 
-/* What is no object goes with the bucket: uploads, implicit directories, and what a crash has left. Anything else stops it.
- * dry: only look for that. */
+/* Removes what is not an object together with the bucket: uploads, implicit directories, and the leftovers of a crash.
+ * Any other entry gives -ENOTEMPTY. With `dry`, the function only checks for such entries. */
 static int remove_leftovers(struct call *c, const char *path, uint64_t inode, bool dry)
 {
     struct client_listing d cleanup(client_listing_fini) = {
@@ -202,7 +202,7 @@ int s3_get_acl(struct call *c)
     return call_respond_xml(c, "AccessControlPolicy", &out);
 }
 
-/* Is it the list that s3_get_acl() gives? */
+/* Returns whether the policy equals the ACL that s3_get_acl() reports. */
 static bool is_private(struct call *c, const struct xml *policy, uint32_t owner)
 {
     const struct xml *grant = xml_child(xml_child(policy, "AccessControlList"), "Grant");
@@ -210,7 +210,7 @@ static bool is_private(struct call *c, const struct xml *policy, uint32_t owner)
            equals(xml_text(xml_child(grant, "Grantee"), "ID"), arena_printf(c->arena, "%u", owner));
 }
 
-/* The ACL is private already, so nothing changes. The router has refused the headers that ask for another one. */
+/* The ACL is private already, so nothing changes. The router has refused the headers that request another ACL. */
 int s3_put_acl(struct call *c)
 {
     const char *canned = call_header(c, "x-amz-acl");

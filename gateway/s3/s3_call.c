@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The parameters of an S3 request, its response, and the keep-alive for slow work (s3_call.h). */
 #include "gateway/s3/s3_call.h"
 
 #include <semaphore.h>
@@ -63,7 +64,7 @@ void call_put_owner(struct buf *out, const char *element, uint32_t uid)
     put(out, "<%s><ID>%u</ID></%s>", element, uid, element);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 int call_respond(struct call *c, unsigned status)
 {
@@ -133,7 +134,7 @@ struct patience {
     struct buf out;
     int result;
     sem_t done;
-    bool ended; /* the answering side has seen that */
+    bool ended; /* the responding thread has noticed that the work has ended */
 };
 
 static void run_work(struct helper_job *job)
@@ -145,16 +146,16 @@ static void run_work(struct helper_job *job)
     sem_post(&p->done);
 }
 
-static bool wait_a_while(struct patience *p)
+static bool wait_for_work(struct patience *p)
 {
     return p->ended = p->ended || thread_sem_wait(&p->done, clock_ns() + PATIENCE_S * NS_PER_S);
 }
 
-static bool produce(struct exchange *x)
+static bool produce_keep_alive(struct exchange *x)
 {
     struct call *c = x->call;
     struct patience *p = c->patience;
-    if (!wait_a_while(p))
+    if (!wait_for_work(p))
         put(&x->body, " ");
     else if (p->result < 0)
         put_error(c, p->result);
@@ -163,7 +164,7 @@ static bool produce(struct exchange *x)
     return !p->ended;
 }
 
-/* The work owns the arena while it runs, so the header is set before. */
+/* Only the work may use the arena while it runs, so the header is set beforehand. */
 int call_respond_patiently(struct call *c, const char *name, bool may_be_slow,
                            int (*work)(struct call *c, struct buf *out))
 {
@@ -172,8 +173,8 @@ int call_respond_patiently(struct call *c, const char *name, bool may_be_slow,
     sem_init(&p->done, 0, 0);
     begin_xml(c->x, 200);
     may_be_slow ? helpers_post(c->x->gateway->helpers, &p->job, run_work) : run_work(&p->job);
-    if (!wait_a_while(p))
-        c->x->produce = produce;
+    if (!wait_for_work(p))
+        c->x->produce = produce_keep_alive;
     else if (p->result == 0)
         put_element(&c->x->body, name, &p->out);
     return p->ended ? p->result : 0;
@@ -184,7 +185,7 @@ void call_end_patience(struct call *c)
     struct patience *p = c->patience;
     if (!p)
         return;
-    while (!wait_a_while(p))
+    while (!wait_for_work(p))
         ;
     sem_destroy(&p->done);
     buf_fini(&p->out);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One S3 request while it is served, on a helper thread. Its texts lie in the exchange's arena. */
+/* The state of one S3 request while a helper thread serves it. Its strings are allocated in the exchange's arena. */
 #pragma once
 
 #include "gateway/s3/s3_chunks.h"
@@ -12,12 +12,12 @@
 #define PART_BYTES_MIN (5ull << 20)
 #define PARTS_MAX      10000u
 
-/* What a key names. */
+/* The bucket and key of a request, and their paths in the namespace. */
 struct place {
     const char *bucket, *key;       /* NULL: the request names none */
     const char *bucket_path, *path; /* in the namespace, without the key's last slash */
     bool directory;                 /* the key ends with a slash */
-    const char *fault;              /* why the key is no path, if it has to be one */
+    const char *fault;              /* why the key is not a valid path, if it has to be one */
     struct curvine_attr bucket_attr;
 };
 
@@ -29,12 +29,12 @@ struct payload {
     struct chunks chunks;
     struct checksum sha256, md5, sum;
     enum checksum_kind kind;         /* of the checksum that is computed */
-    const char *given;               /* its value in a header, or NULL */
+    const char *given;               /* the checksum's value in a header, or NULL */
     struct checksum_value given_md5; /* n 0: none */
     struct curvine_file *file;       /* where the content goes, or NULL */
     uint64_t offset;
     struct buf xml;
-    char etag[ETAG_SIZE], checksum[CHECKSUM_TEXT_SIZE]; /* once it has ended; checksum may be empty */
+    char etag[ETAG_SIZE], checksum[CHECKSUM_TEXT_SIZE]; /* set when the body has ended; checksum may be empty */
 };
 
 struct call {
@@ -49,43 +49,41 @@ struct call {
     struct payload payload;
     struct curvine_file *source; /* of a copy */
     uint64_t source_offset;
-    const char *stored_etag;      /* that the bucket gave to what this call has published, or NULL */
-    const char *peer_mtime;       /* this and the next: see s3_peer.h */
-    bool has_new_rights;          /* so what it publishes does not keep those of the replaced file */
-    void *state;                  /* the operation's */
+    const char *stored_etag; /* the ETag that the bucket gave to the object that this call has published, or NULL */
+    const char *peer_mtime;  /* this and the next: see s3_peer.h */
+    bool has_new_rights;     /* the published file does not inherit the permissions of the replaced file */
+    void *state;             /* the operation's state */
     void (*undo)(struct call *c); /* runs at the end, if it is still set */
     struct patience *patience;
 };
 
 #define refuse(c, code, ...) s3_refuse(&(c)->fault, code, __VA_ARGS__)
 
-/* A header x-amz-*. A presigned link may have it among its parameters. NULL: it is not there. */
+/* Returns a header x-amz-*, or NULL if it is absent. A presigned link may have the header among its parameters. */
 const char *call_header(const struct call *c, const char *name);
-/* A parameter; "" if it is not there. */
+/* Returns a parameter, or "" if it is absent. */
 const char *call_param(const struct call *c, const char *name);
-/* A parameter that is a number up to INT32_MAX. If it is absent or empty, *value stays. */
+/* Parses a parameter that is a number up to INT32_MAX. If it is absent or empty, *value is unchanged. */
 int call_number(struct call *c, const char *name, uint64_t *value);
-/* <name>key</name>, percent-encoded if the parameter encoding-type asks for that. */
+/* Appends <name>key</name>. The key is percent-encoded if the parameter encoding-type requests that. */
 void call_put_key(struct call *c, struct buf *out, const char *name, const char *key);
 void call_put_common_prefix(struct call *c, struct buf *out, const char *prefix);
 int call_check_encoding(struct call *c);
 void call_put_owner(struct buf *out, const char *element, uint32_t uid);
 
-/* These answer, and return 0. */
+/* These functions set the response and return 0. */
 int call_respond(struct call *c, unsigned status);
 /* The body is one element of this name, around `inner`. */
 int call_respond_xml(struct call *c, const char *name, const struct buf *inner);
 
-/* Answer with the fault, or with that for r. */
+/* Responds with the call's fault, or else with the S3 error for r. */
 void call_fail(struct call *c, int r);
-void call_put_fault(struct call *c, int r, struct buf *out); /* Code and Message */
+void call_put_fault(struct call *c, int r, struct buf *out); /* appends Code and Message */
 
-/*
- * Answer with an element around what work() appends, as call_respond_xml(). If work that may be slow takes some seconds, the status 200
- * goes ahead, and spaces keep the client waiting. An error then comes in the body. Such work runs on another thread and leaves the
- * exchange's answer alone.
- */
+/* Responds like call_respond_xml(), with an element around what work() appends. If work that may be slow takes some
+ * seconds, the status 200 is sent ahead, and spaces keep the connection open. An error is then reported in the body.
+ * Such work runs on another thread and must not touch the exchange's response. */
 int call_respond_patiently(struct call *c, const char *name, bool may_be_slow,
                            int (*work)(struct call *c, struct buf *out));
-/* Waits for that work. */
+/* Waits for the work of call_respond_patiently(). */
 void call_end_patience(struct call *c);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes, combines, parses and formats the checksums of S3 (s3_checksum.h). */
 #include "gateway/s3/s3_checksum.h"
 
 #include <errno.h>
@@ -43,7 +44,7 @@ enum checksum_kind checksum_of_header(const char *s)
     return s && strncasecmp(s, start.p, start.n) == 0 ? checksum_named(s + start.n) : CHECKSUM_NONE;
 }
 
-/* ---- CRC-64/NVME, which older ISA-L lacks: sixteen bytes a step ---- */
+/* ---- CRC-64/NVME, which older ISA-L lacks: sixteen bytes per step ---- */
 
 static uint64_t crc64_table[16][256];
 static const EVP_MD *digests[CHECKSUM_KINDS]; /* fetched once: OpenSSL would look them up for each use */

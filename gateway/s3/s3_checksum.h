@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The checksums of S3. Their values travel in Base64, most significant byte first. */
+/* The checksums of S3. Their values are sent in Base64, most significant byte first. */
 #pragma once
 
 #include "base/text.h"
@@ -28,7 +28,7 @@ extern const struct checksum_info {
     uint64_t polynomial; /* of a CRC, reflected; otherwise 0 */
 } checksum_infos[CHECKSUM_KINDS];
 
-/* By its name or header, in any case; s may be NULL. */
+/* Find a kind by its name or by its header, ignoring case. s may be NULL. */
 enum checksum_kind checksum_named(const char *s);
 enum checksum_kind checksum_of_header(const char *s);
 
@@ -37,7 +37,7 @@ struct checksum_value {
     uint32_t n;
 };
 
-/* All zero computes nothing. */
+/* A zeroed struct computes nothing. */
 struct checksum {
     enum checksum_kind kind;
     uint64_t crc;
@@ -46,14 +46,14 @@ struct checksum {
 
 void checksum_init(struct checksum *c, enum checksum_kind kind);
 void checksum_add(struct checksum *c, const void *p, size_t n);
-/* Also frees it. */
+/* Returns the value, and frees the checksum. */
 struct checksum_value checksum_end(struct checksum *c);
 void checksum_fini(struct checksum *c);
 
-/* *sum becomes the CRC of its bytes followed by those of `next`, which are n. */
+/* Combines two CRCs: *sum becomes the CRC of its bytes followed by the n bytes whose CRC is `next`. */
 void checksum_join(enum checksum_kind kind, struct checksum_value *sum, const struct checksum_value *next, uint64_t n);
 
-/* False: it is no value of this kind. */
+/* Returns false if the text is not a value of this kind. */
 bool checksum_parse(enum checksum_kind kind, const char *base64, struct checksum_value *ret);
 char *checksum_format(const struct checksum_value *v, char out[CHECKSUM_TEXT_SIZE]);
 char *checksum_hex(const struct checksum_value *v, char *out); /* 2 * n + 1 bytes */

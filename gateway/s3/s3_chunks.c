@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The decoder of aws-chunked bodies (s3_chunks.h). */
 #include "gateway/s3/s3_chunks.h"
 
 #include <stdio.h>
@@ -38,7 +39,7 @@ static int take_size(struct chunks *c)
     return c->left ? 0 : check_signature(c, false, c->given);
 }
 
-/* Clients differ in the empty lines that they put between these. */
+/* Clients differ in the empty lines that they put between the lines of the trailer. */
 static int take_trailer(struct chunks *c)
 {
     char *value = c->line, signed_text[2 * CHUNKS_LINE_MAX];

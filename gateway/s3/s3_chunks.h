@@ -7,7 +7,7 @@
  *      x-amz-trailer-signature:HEX     if it is signed
  *      (an empty line)
  *
- * Content is handed on before its signature is known. So the caller shows it to nobody before chunks_end().
+ * Content is passed on before its signature is checked, so the caller must not publish it before chunks_end().
  */
 #pragma once
 
@@ -19,7 +19,7 @@
 /* Set the first fields and zero the rest. */
 struct chunks {
     struct signature *signature; /* NULL: chunks are not signed */
-    enum checksum_kind trailer;  /* that was announced */
+    enum checksum_kind trailer;  /* the kind that x-amz-trailer announces */
     struct s3_fault *fault;
     int (*content)(void *arg, const uint8_t *p, size_t n);
     void *arg;

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Completes a multipart upload (s3_staging.h). If the parts are equal but for the last, their data file is published under the key, after the
- * few parts that lie elsewhere are copied into it. Otherwise all parts are copied to a new file. A repeated request finds the upload's id
- * in the object's record, and succeeds again.
+ * Completes a multipart upload (s3_staging.h). If all parts but the last have the same size, their data file is
+ * published under the key, after the few parts that are stored elsewhere are copied into it. Otherwise all parts are
+ * copied to a new file. A repeated request finds the upload's id in the object's record, and succeeds again.
  *
- * All parts are also copied if a gateway died during a part, or if an attachment begins between the bucket's directory and the object. With
- * --rw, parts that a full cache has staged are copied by the bucket if they are equal, and otherwise sent again. The bucket gets the checksum
- * if the parts are equal, fit into the cache, and number at most 1,777 (CRC32), 1,230 (CRC64) or 355 (SHA-256).
+ * All parts are also copied if a gateway died during a part, or if an attachment begins between the bucket's directory
+ * and the object. With --rw, parts that a full cache has staged are copied by the bucket if their sizes are equal, and
+ * otherwise sent again. The bucket gets the checksum if the parts have equal sizes, fit into the cache, and number at
+ * most 1,777 (CRC32), 1,230 (CRC64) or 355 (SHA-256).
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -18,26 +19,26 @@
 #include "gateway/s3/s3_staging.h"
 #include "wire/meta_flags.h"
 
-#define PARTS_TEXT_MAX 16000u /* of FIELD_PARTS; an object with more different sizes does not tell its parts */
+#define PARTS_TEXT_MAX 16000u /* of FIELD_PARTS; an object with more different sizes does not record its parts */
 #define NOT_IN_PLACE   1
 #define RIVAL_MS       10000u
 #define RIVAL_POLL_MS  20u
 
 struct completion {
     const struct xml *listed;
-    const char *given; /* the checksum of the whole, or NULL */
+    const char *given; /* the checksum of the whole object, or NULL */
     enum checksum_kind given_kind;
     struct upload upload;
     struct condition condition;
     struct parts parts;
     const struct part **chosen;
     uint32_t count;
-    bool has_rival; /* another request has made the seal */
+    bool has_rival; /* another request has created the file "sealed" */
     uint64_t size;
     struct record record; /* of the object */
 };
 
-/* ---- which parts ---- */
+/* ---- choosing the parts ---- */
 
 static int check_listed_checksums(struct call *c, const struct xml *e, const struct part *p)
 {
@@ -58,7 +59,7 @@ static int check_listed_checksums(struct call *c, const struct xml *e, const str
     return differs ? refuse(c, InvalidPart, "part %u was uploaded with another checksum", p->number) : 0;
 }
 
-/* Returns how many there are. */
+/* Validates the list of parts, and returns their number. */
 static int check_list(struct call *c, const struct xml *root)
 {
     uint64_t number, before = 0;
@@ -149,7 +150,7 @@ static const char *sizes_of_parts(struct call *c, const struct completion *m)
     return text.n <= PARTS_TEXT_MAX ? arena_copy(c->arena, text_in(&text)) : NULL;
 }
 
-/* The bucket gets the same parts only if they are equal. */
+/* The attached bucket gets the same parts only if their sizes are equal. */
 static bool has_parts_for_bucket(const struct completion *m)
 {
     const uint64_t length = m->chosen[0]->size;
@@ -159,7 +160,7 @@ static bool has_parts_for_bucket(const struct completion *m)
     return m->upload.attr.flags & CURVINE_BUCKET_FIRST;
 }
 
-/* The sizes of equal parts are short. Other sizes share PARTS_TEXT_MAX with the checksums. */
+/* The text for equal sizes is short. Unequal sizes share PARTS_TEXT_MAX with the checksums. */
 static void record_parts(struct call *c, struct completion *m)
 {
     struct buf sums cleanup(buf_fini) = {0};
@@ -175,7 +176,7 @@ static void record_parts(struct call *c, struct completion *m)
                    arena_copy(c->arena, text_in(&sums)));
 }
 
-/* What the headers say of the whole. A composite checksum may come without its count. */
+/* Checks the headers that describe the whole object. A composite checksum may come without its count of parts. */
 static int check_whole(struct call *c, const struct completion *m, const char *checksum)
 {
     const char *size = header_of(c->x, "x-amz-mp-object-size"), *type = header_of(c->x, "x-amz-checksum-type");
@@ -199,7 +200,7 @@ static int check_whole(struct call *c, const struct completion *m, const char *c
     return 0;
 }
 
-static int plan(struct call *c, struct completion *m)
+static int plan_object(struct call *c, struct completion *m)
 {
     int r = choose_parts(c, m);
     if (r < 0)
@@ -215,7 +216,7 @@ static int plan(struct call *c, struct completion *m)
     return check_whole(c, m, checksum);
 }
 
-/* ---- its content ---- */
+/* ---- the object's content ---- */
 
 static int copy_part(struct call *c, const struct completion *m, const struct part *p, struct curvine_file *to,
                      uint64_t offset)
@@ -249,7 +250,7 @@ static int copy_all(struct call *c, const struct completion *m)
     return r < 0 ? r : object_publish(c, &file, &m->record, &m->condition);
 }
 
-/* If the parts are all of one object, the bucket copies that. */
+/* If the parts together are exactly one existing object, the bucket copies that object. */
 static int copy_in_store(struct call *c, const struct completion *m)
 {
     const struct part *first = m->chosen[0];
@@ -266,7 +267,7 @@ static int copy_in_store(struct call *c, const struct completion *m)
     return r == -EXDEV || r == -CV_SOURCE_CHANGED ? NOT_IN_PLACE : r;
 }
 
-/* A slot beyond the last part would be cut off, and the upload must stay whole if the completion fails. */
+/* A slot beyond the last part would be truncated, but the upload must stay intact in case the completion fails. */
 static bool fits_data_file(const struct completion *m)
 {
     const uint64_t length = m->chosen[0]->size;
@@ -321,7 +322,7 @@ static int complete_in_place(struct call *c, const struct completion *m)
     return r == -EXDEV ? NOT_IN_PLACE : r; /* an attachment begins between the bucket and the key */
 }
 
-/* Has an earlier request got as far as this path? */
+/* Returns whether an earlier request has already put this upload's object at `path`. */
 static bool is_result(struct call *c, const char *path, struct object *ret)
 {
     struct place at = {.path = path};
@@ -329,7 +330,8 @@ static bool is_result(struct call *c, const char *path, struct object *ret)
            equals(fields_get(&ret->record.fields, FIELD_UPLOAD), param_of(c->x, "uploadId"));
 }
 
-/* Only the first who completes may use the data file. It looks at the parts again, since slots were open until now. */
+/* Only the first request that completes the upload may use the data file. It reloads the parts, because slots could be
+ * taken until now. */
 static int assemble(struct call *c, struct completion *m)
 {
     const char *temporary = upload_temporary_path(c, &m->upload);
@@ -338,12 +340,13 @@ static int assemble(struct call *c, struct completion *m)
     m->has_rival = r == -EEXIST;
     if (r == -EEXIST && is_result(c, temporary, &o) && equals(o.record.tag, m->record.tag))
         return object_rename(c, temporary, &m->condition);
-    if (r == 0 && (r = plan(c, m)) == 0)
+    if (r == 0 && (r = plan_object(c, m)) == 0)
         r = fits_data_file(m) ? complete_in_place(c, m) : copy_in_store(c, m);
     return r == -EEXIST || r == NOT_IN_PLACE ? copy_all(c, m) : r;
 }
 
-/* Has another request done what failed with r? One that has taken the data file away may need a moment to give it the key. */
+/* Returns whether a concurrent request has completed the upload after this one failed with r. A request that has moved
+ * the data file away may need a moment to publish it under the key. */
 static bool rival_succeeds(struct call *c, const struct completion *m, int r, struct object *ret)
 {
     const uint64_t until_ms = m->has_rival && files_is_missing(r) ? clock_ms() + RIVAL_MS : 0;
@@ -378,7 +381,7 @@ static int complete(struct call *c, struct buf *out)
     int r = upload_find(c, &m->upload);
     const bool found = r == 0;
     bool done = is_result(c, c->at.path, &o);
-    if (found && !done && (r = plan(c, m)) == 0 && (r = object_condition(c, &m->condition)) == 0)
+    if (found && !done && (r = plan_object(c, m)) == 0 && (r = object_condition(c, &m->condition)) == 0)
         r = assemble(c, m);
     parts_fini(&m->parts);
     if (r < 0 && !done && !(done = rival_succeeds(c, m, r, &o)))

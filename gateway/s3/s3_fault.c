@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The S3 error codes, and how libcurvine errors map to them (s3_fault.h). */
 #include "gateway/s3/s3_fault.h"
 
 #include <stdarg.h>
@@ -57,7 +58,7 @@ static enum s3_code code_of(int r)
     case EAGAIN:
     case ECANCELED:
     case EHOSTUNREACH:
-    case ENOENT: /* something was removed under the request */
+    case ENOENT: /* something was removed during the request */
     case ENOTCONN:
     case ESHUTDOWN:
     case ESTALE:

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Why a request is refused, in S3's terms. Functions that have set a fault return -S3_REFUSED; other codes are those of libcurvine. */
+/* A fault is the S3 error with which a request is refused. A function that has set a fault returns -S3_REFUSED. Other
+ * codes are those of libcurvine. */
 #pragma once
 
 #include <errno.h>
@@ -21,7 +22,7 @@ struct s3_fault {
 void s3_fault_set(struct s3_fault *f, enum s3_code code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 #define s3_refuse(f, code, ...) (s3_fault_set(f, S3_##code, __VA_ARGS__), -S3_REFUSED)
 
-/* The fault for an error of libcurvine. One that is set stays. */
+/* Sets the fault for an error of libcurvine, unless a fault is already set. */
 void s3_fault_of(struct s3_fault *f, int r);
 
 const char *s3_code_name(enum s3_code code);

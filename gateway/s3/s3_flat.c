@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Azure and Google have no flat listing here. An access key that is not root pays a HEAD for each object dir/.
- * It lists through the cache instead while the cluster writes below the prefix.
- */
+/* The flat listing of an attached bucket (s3_flat.h). Azure and Google have none here. For an access key that is not
+ * root, each object dir/ costs a HEAD. Such a key lists through the cache instead while the cluster writes below the
+ * prefix. */
 #include "gateway/s3/s3_flat.h"
 
 #include <inttypes.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Reads the flat listing of an attached bucket, a page at a time. With --rw an import costs a LIST for each directory and a HEAD for each
- * object. So a walk takes from here the keys of directories that nobody has imported. Nothing of those is cached, so no GET shows an
- * older object than the listing did. On a helper thread.
- */
+/* Reads the flat listing of an attached bucket, one page at a time, on a helper thread. With --rw, an import costs a
+ * LIST for each directory and a HEAD for each object. So a walk gets the keys of directories that have not been
+ * imported from this listing. Nothing of those directories is cached, so no GET returns an older object than the
+ * listing did. */
 #pragma once
 
 #include "gateway/s3/s3_object.h"
@@ -24,7 +23,7 @@ struct flat {
     bool is_last_page;
 };
 
-/* Find the first key after this one, which never sinks from call to call. Returns 1, or 0 at the end.
- * Errors: -EOPNOTSUPP not in this attachment, or not for this caller; the store's. */
+/* Finds the first key after `after`, which must not decrease from call to call. Returns 1, or 0 at the end. Errors:
+ * -EOPNOTSUPP this attachment, or this caller, has no flat listing; those of the store. */
 int flat_seek(struct flat *f, const char *after);
 void flat_fini(struct flat *f);

@@ -17,7 +17,7 @@ static void listing_fini(struct listing *l)
     buf_fini(&l->prefixes);
 }
 
-static void show(struct walk *w, const char *key, const struct curvine_attr *attr, const char *tag_text)
+static void put_entry(struct walk *w, const char *key, const struct curvine_attr *attr, const char *tag_text)
 {
     struct listing *l = container_of(w, struct listing, walk);
     struct buf *out = &l->entries;
@@ -38,8 +38,8 @@ static void show(struct walk *w, const char *key, const struct curvine_attr *att
     put_text(out, l->versions ? TEXT("</Version>") : TEXT("</Contents>"));
 }
 
-/* Walks, and appends what all three answers have but the entries. */
-static int list(struct call *c, struct listing *l, const char *after, struct buf *out)
+/* Walks the bucket, and appends the elements that all three responses share, except the entries. */
+static int list_page(struct call *c, struct listing *l, const char *after, struct buf *out)
 {
     uint64_t limit = PAGE_MAX;
     struct walk *w = &l->walk;
@@ -51,7 +51,7 @@ static int list(struct call *c, struct listing *l, const char *after, struct buf
                        .delimiter = call_param(c, "delimiter"),
                        .after = after,
                        .limit = (uint32_t)min(limit, (uint64_t)PAGE_MAX),
-                       .show = show};
+                       .show = put_entry};
     r = walk_bucket(w);
     xml_put(out, "Name", c->at.bucket);
     call_put_key(c, out, "Prefix", w->prefix);
@@ -69,15 +69,15 @@ static int respond(struct call *c, const char *name, const struct listing *l, st
     return call_respond_xml(c, name, out);
 }
 
-/* The continuation token is the last key, percent-encoded so that any XML parser takes it. */
-static int list_second_kind(struct call *c, struct listing *l, struct buf *out)
+/* The continuation token is the last key, percent-encoded so that any XML parser accepts it. */
+static int list_page_v2(struct call *c, struct listing *l, struct buf *out)
 {
     const char *token = param_of(c->x, "continuation-token"), *start = call_param(c, "start-after");
     const char *after = arena_decode(c->arena, text_of(token), false);
     if (!after)
         return refuse(c, InvalidArgument, "the continuation token is not one of this gateway");
     l->owners = equals(param_of(c->x, "fetch-owner"), "true");
-    int r = list(c, l, strcmp(after, start) > 0 ? after : start, out);
+    int r = list_page(c, l, strcmp(after, start) > 0 ? after : start, out);
     xml_put_number(out, "KeyCount", l->walk.count);
     xml_put(out, "ContinuationToken", token);
     xml_put(out, "NextContinuationToken", l->walk.truncated ? arena_encode(c->arena, l->walk.last, true) : NULL);
@@ -90,7 +90,7 @@ int s3_list_objects(struct call *c)
     struct listing l cleanup(listing_fini) = {.owners = true};
     struct buf out cleanup(buf_fini) = {0};
     const bool second = equals(param_of(c->x, "list-type"), "2");
-    int r = second ? list_second_kind(c, &l, &out) : list(c, &l, call_param(c, "marker"), &out);
+    int r = second ? list_page_v2(c, &l, &out) : list_page(c, &l, call_param(c, "marker"), &out);
     if (r < 0)
         return r;
     if (!second) {
@@ -104,7 +104,7 @@ int s3_list_versions(struct call *c)
 {
     struct listing l cleanup(listing_fini) = {.owners = true, .versions = true};
     struct buf out cleanup(buf_fini) = {0};
-    int r = list(c, &l, call_param(c, "key-marker"), &out);
+    int r = list_page(c, &l, call_param(c, "key-marker"), &out);
     if (r < 0)
         return r;
     call_put_key(c, &out, "KeyMarker", l.walk.after);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Multipart uploads: all operations but completing one. */
+/* The operations on multipart uploads, except completion (s3_complete.c). */
 #include <strings.h>
 
 #include "gateway/s3/s3_operations.h"
@@ -11,7 +11,7 @@
 
 /* ---- beginning and aborting ---- */
 
-/* Only CRCs of parts can be joined to that of the whole. CRC64NVME has no other type. */
+/* Only the CRCs of parts can be combined into a checksum of the whole object. CRC64NVME has only that type. */
 static int choose_checksum(struct call *c, struct record *record)
 {
     const char *algorithm = call_header(c, "x-amz-checksum-algorithm"), *type = call_header(c, "x-amz-checksum-type");
@@ -132,7 +132,8 @@ int s3_copy_part(struct call *c)
     struct object *source = NULL;
     uint64_t length;
     const int opened = s3_find_source(c, false, &from, &source);
-    int r = c->fault.code == S3_InvalidArgument ? opened : upload_find(c, &u); /* the order of S3's complaints */
+    /* Errors come in the same order as at S3. */
+    int r = c->fault.code == S3_InvalidArgument ? opened : upload_find(c, &u);
     if (r < 0 || (r = opened) < 0 || (r = read_source_range(c, source->size, &c->source_offset, &length)) < 0)
         return r;
     if (store_may_copy(c, &u, &from, source)) {
@@ -149,7 +150,7 @@ int s3_copy_part(struct call *c)
 
 /* ---- listings ---- */
 
-static void put_about(struct buf *out, uint32_t uid, const struct record *record)
+static void put_upload_details(struct buf *out, uint32_t uid, const struct record *record)
 {
     call_put_owner(out, "Initiator", uid);
     call_put_owner(out, "Owner", uid);
@@ -173,7 +174,7 @@ int s3_list_parts(struct call *c)
     xml_put(&out, "Bucket", c->at.bucket);
     xml_put(&out, "Key", c->at.key);
     xml_put(&out, "UploadId", u.id);
-    put_about(&out, u.attr.uid, &u.record);
+    put_upload_details(&out, u.attr.uid, &u.record);
     xml_put_number(&out, "PartNumberMarker", after);
     xml_put_number(&out, "MaxParts", limit);
     while (i < parts.count && part_at(&parts, i)->number <= after)
@@ -207,7 +208,7 @@ static int by_key_and_id(const void *a, const void *b)
     return order ? order : strcmp(p->id, q->id);
 }
 
-/* Those of other users are not readable, and are left out. */
+/* The uploads of other users are not readable, and are left out. */
 static int gather_uploads(struct call *c, const char *home, const char *prefix, struct buf *all)
 {
     struct curvine_attr attr;
@@ -225,7 +226,7 @@ static int gather_uploads(struct call *c, const char *home, const char *prefix, 
     return files_is_missing(r) || curvine_errno(r) == EACCES ? 0 : r;
 }
 
-static int gather_along(struct call *c, const char *prefix, struct buf *all)
+static int gather_uploads_along_prefix(struct call *c, const char *prefix, struct buf *all)
 {
     int r = gather_uploads(c, c->at.bucket_path, prefix, all);
     for (const char *slash = prefix; r == 0 && (slash = strchr(slash, '/')); slash++) {
@@ -246,7 +247,7 @@ static void put_upload(struct call *c, struct buf *out, const struct found_uploa
     call_put_key(c, out, "Key", u->key);
     xml_put(out, "UploadId", u->id);
     xml_put_time(out, "Initiated", upload_began_ns(u->id));
-    put_about(out, u->uid, &u->record);
+    put_upload_details(out, u->uid, &u->record);
     put(out, "</Upload>");
 }
 
@@ -261,7 +262,7 @@ int s3_list_uploads(struct call *c)
     int r = call_number(c, "max-uploads", &limit);
     if (r == 0 && *after.key && *after.id && !upload_id_is_valid(after.id))
         r = refuse(c, InvalidArgument, "upload-id-marker is no id of an upload");
-    if (r < 0 || (r = call_check_encoding(c)) < 0 || (r = gather_along(c, prefix, &all)) < 0)
+    if (r < 0 || (r = call_check_encoding(c)) < 0 || (r = gather_uploads_along_prefix(c, prefix, &all)) < 0)
         return r;
     limit = min(limit, (uint64_t)PAGE_MAX);
     for (size_t i = 0; limit && i < all.n / sizeof(last); i++) {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps objects to files: records, ETags, lookups and publishing (s3_object.h). */
 #include "gateway/s3/s3_object.h"
 
 #include <ctype.h>
@@ -77,7 +78,7 @@ void record_describe(struct record *record, struct arena *a, const char *etag, e
     fields_set(&record->fields, a, FIELD_CHECKSUM, kind ? arena_copy(a, text_of(checksum)) : NULL);
 }
 
-/* aws-chunked is how the body came, not what it is. NULL: nothing is left. */
+/* Removes aws-chunked, which describes the transfer and not the content. Returns NULL if no encoding remains. */
 static const char *stored_encoding(struct arena *a, const char *header)
 {
     const char *kept = NULL;
@@ -138,7 +139,8 @@ int record_of_request(struct call *c, struct record *record)
 
 /* ---- ETags ---- */
 
-/* What other stores have in place of an ETag means nothing to clients. Returns what follows it; NULL: it is none of S3. */
+/* Copies an ETag of S3's form, and returns the text after it. Returns NULL for the ETags of other stores, which mean
+ * nothing to clients. */
 static const char *take_etag(const char *text, char out[ETAG_SIZE])
 {
     text += *text == '"';
@@ -244,7 +246,7 @@ bool place_escapes(const struct place *at)
     return at->bucket_attr.flags & (CURVINE_READ_ONLY | ATTR_IN_BUCKET);
 }
 
-/* Of the keys that are no paths, only those with empty parts can be written. */
+/* Among the keys that are not valid paths, only those with empty components can be written. */
 void place_escape(struct call *c, struct place *at)
 {
     struct buf escaped cleanup(buf_fini) = {0}, key cleanup(buf_fini) = {0};
@@ -255,7 +257,7 @@ void place_escape(struct call *c, struct place *at)
         files_path_fault(text_in(&escaped)))
         return;
     if (at->path && ufs_path_to_key(plain, &key) < 0 && files_stat(c->cv, at->path, &(struct curvine_attr){0}) == 0)
-        return; /* a mount has made this name, and it is its own key */
+        return; /* a mount has created this name, so the name is the key itself */
     at->path = arena_printf(c->arena, "%s/" TEXT_FMT, at->bucket_path, TEXT_ARG(text_in(&escaped)));
     if (!at->directory && !strstr(at->path, "/%~.") && !strstr(at->path, "/%~>"))
         at->fault = NULL;
@@ -301,8 +303,8 @@ int place_stat(struct call *c, struct place *at, struct curvine_attr *ret)
     return stat_as(c, at, OP_MAY_BE_OLD, ret);
 }
 
-static int look_up_as(struct call *c, uint32_t head_flags, uint64_t directory, const char *name,
-                      struct curvine_attr *ret)
+static int lookup_with_flags(struct call *c, uint32_t head_flags, uint64_t directory, const char *name,
+                             struct curvine_attr *ret)
 {
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = directory, .name = {name, (uint32_t)strlen(name)}};
     int r = files_run_as(c->cv, head_flags, &q);
@@ -318,9 +320,9 @@ bool place_refresh(struct call *c, const struct place *at)
     for (char *rest = arena_copy(c->arena, text_of(at->path + strlen(at->bucket_path) + 1)), *name;
          (name = strsep(&rest, "/"));) {
         const uint64_t directory = found.inode;
-        if (rest && look_up_as(c, OP_MAY_BE_OLD, directory, name, &found) == 0 && S_ISDIR(found.mode))
+        if (rest && lookup_with_flags(c, OP_MAY_BE_OLD, directory, name, &found) == 0 && S_ISDIR(found.mode))
             continue;
-        if (look_up_as(c, OP_MAY_BE_OLD | OP_QUERY_STORE, directory, name, &found) < 0)
+        if (lookup_with_flags(c, OP_MAY_BE_OLD | OP_QUERY_STORE, directory, name, &found) < 0)
             return false;
     }
     return true;
@@ -383,7 +385,8 @@ int object_sync_tags(struct call *c, struct object *o, const char *tags)
     return r == -CV_DIRTY || (r == -CV_DEADLINE && !o->tag.saved) ? object_refuse_unsaved(c) : r;
 }
 
-/* While the store is away, cached bytes are served without its headers. Errors: -ESTALE look again. */
+/* Fetches the object's headers from the store. While the store is down, cached bytes are served without them. Errors:
+ * -ESTALE repeat the lookup. */
 static int complete_record(struct call *c, const struct place *at, struct object *o, bool first)
 {
     struct gateway *g = c->x->gateway;
@@ -400,14 +403,14 @@ static int complete_record(struct call *c, const struct place *at, struct object
 
 enum find_mode { PEEK, FIND, OPEN };
 
-/* To read an object, nobody needs to know whether its key is a directory too. */
+/* A read of an object does not need to know whether its key is also a directory. */
 static uint32_t lookup_flags(const struct call *c, const struct place *at, enum find_mode how)
 {
     const bool reads = equals(c->x->method, "GET") || equals(c->x->method, "HEAD");
     return how == PEEK ? OP_MAY_BE_OLD : reads && !at->directory ? OP_WANTS_FILE | OP_AS_OBJECT : 0;
 }
 
-/* A file that is replaced between two steps is gone, but its key is not. */
+/* Retries, because a file that is replaced between two steps is gone although its key still exists. */
 static int find_object(struct call *c, struct place *at, enum find_mode how, struct object *ret)
 {
     for (int tries = 0; at->path && tries < PLACE_TRIES; tries++) {
@@ -461,7 +464,7 @@ int object_refuse_unsaved(struct call *c)
                   "the bucket must get an earlier change of this object first: retry, or see cv sync status");
 }
 
-/* A record that has lapsed cannot be replaced, so an old ETag never gets onto new content. */
+/* A record that a write has invalidated cannot be replaced, so new content never gets an old ETag. */
 int object_update(struct call *c, const struct object *o, const struct record *record)
 {
     int r = record_apply(c, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
@@ -470,7 +473,7 @@ int object_update(struct call *c, const struct object *o, const struct record *r
     return r == -ENODATA ? -ESTALE : r < 0 ? r : files_sync(c->cv, o->attr.inode);
 }
 
-/* ---- making ---- */
+/* ---- creating ---- */
 
 static int refuse_place(struct call *c, int r)
 {
@@ -607,7 +610,7 @@ int object_publish_copy(struct call *c, const struct curvine_attr *source, const
     return object_publish_by(c, &q, when);
 }
 
-/* The record holds for the content as it is committed when the record is set. */
+/* The record is valid for the content that is committed when the record is set. */
 int object_publish(struct call *c, struct curvine_file **file, const struct record *record,
                    const struct condition *when)
 {
@@ -627,7 +630,7 @@ int directory_prune(struct curvine *cv, const char *path)
                         &(struct curvine_request){.op = CURVINE_RMDIR, .path = path});
 }
 
-/* The look at the record is mostly answered from the caches, and spares the master a change that fails. */
+/* The record mostly comes from the caches, and checking it first saves the master a change that would fail. */
 void object_prune(struct account *a, const char *top, const char *path)
 {
     struct arena arena cleanup(arena_release) = {0};
@@ -644,7 +647,7 @@ void object_prune(struct account *a, const char *top, const char *path)
         const bool may_go = *record.tag ? equals(record.tag, TAG_IMPLICIT) : q.attr.flags & ATTR_IN_BUCKET;
         if (!may_go)
             return;
-        /* The master lists a parent before its first change, and may find then that the directory is gone. */
+        /* The master lists a parent before its first change, and may then find that the directory is gone. */
         r = directory_prune(a->cv, above);
         if (r < 0 && !files_is_missing(r))
             return;

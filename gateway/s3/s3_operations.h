@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The operations, for the table in s3_router.c. Each has found its bucket, and has its whole body, checked. It answers and returns 0, or
- * returns an error. A function *_begin runs before the body comes.
- */
+/* The S3 operations, for the table in s3_router.c. Before an operation runs, the router has found its bucket, and has
+ * received and checked its body. The operation responds and returns 0, or returns an error. A function *_begin runs
+ * before the body arrives. */
 #pragma once
 
 #include "gateway/s3/s3_object.h"
@@ -17,7 +16,7 @@ int s3_get_versioning(struct call *c);
 int s3_get_acl(struct call *c);
 int s3_put_acl(struct call *c);
 
-/* Directories that others have made may have any name. */
+/* Only new buckets need such a name. Directories that others have created may have any name. */
 bool s3_is_name_for_new_bucket(const char *name);
 
 /* s3_complete.c */
@@ -39,9 +38,10 @@ int s3_copy_object(struct call *c);
 int s3_delete_object(struct call *c);
 int s3_delete_objects(struct call *c);
 
-/* Find what x-amz-copy-source names, and hold it against the conditions. If it is opened, the call closes it at its end. */
+/* Finds the object that x-amz-copy-source names, and checks the conditions on it. If it is opened, the call closes it
+ * at its end. */
 int s3_find_source(struct call *c, bool opens, struct place *ret_at, struct object **ret);
-/* The rest of a <CopyObjectResult> or <CopyPartResult>. */
+/* Appends the content of a <CopyObjectResult> or <CopyPartResult>. */
 void s3_put_copied(struct buf *out, const char *etag, enum checksum_kind kind, const char *checksum);
 
 /* s3_tags.c */
@@ -49,7 +49,7 @@ int s3_get_tags(struct call *c);
 int s3_put_tags(struct call *c);
 int s3_delete_tags(struct call *c);
 
-/* Set FIELD_TAGS from the header x-amz-tagging, or from the <Tag> elements of a bucket's or an object's. */
+/* Set FIELD_TAGS from the header x-amz-tagging, or from the <Tag> elements of a bucket or an object. */
 int s3_tags_of_request(struct call *c, struct record *record);
 int s3_tags_of_xml(struct call *c, const struct xml *set, struct record *record);
 
@@ -61,7 +61,7 @@ int s3_list_versions(struct call *c);
 int s3_get_object(struct call *c); /* and HEAD */
 int s3_get_attributes(struct call *c);
 
-/* The status that the conditions in the headers PREFIXif-* give: 200, 304 or 412. */
+/* Evaluates the conditions in the headers PREFIXif-*. Returns the status 200, 304 or 412. */
 unsigned s3_judge_conditions(struct call *c, const char *prefix, const struct object *o);
-/* r, with -ENOENT as NoSuchKey. */
+/* Returns r, but maps -ENOENT to NoSuchKey. */
 int s3_need_object(struct call *c, int r);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Receives and verifies the body of an S3 request (s3_payload.h). */
 #include "gateway/s3/s3_payload.h"
 
 #include <assert.h>
@@ -53,7 +54,7 @@ static int read_checksums(struct call *c, bool in_trailer)
     return 0;
 }
 
-static int hold(struct call *c, uint64_t bytes)
+static int reserve_xml_memory(struct call *c, uint64_t bytes)
 {
     if (exchange_hold(c->x, bytes) < 0)
         return refuse(c, SlowDown, "other requests hold the memory for XML (gateway.document_bytes)");
@@ -74,7 +75,7 @@ static int take_content(void *arg, const uint8_t *bytes, size_t n)
     p->taken += n;
     if (p->file)
         return files_pwrite(p->file, bytes, n, p->offset + p->taken - n);
-    int r = p->is_xml ? hold(c, p->taken) : 0;
+    int r = p->is_xml ? reserve_xml_memory(c, p->taken) : 0;
     return r < 0 || !p->is_xml ? r : buf_append(&p->xml, bytes, n);
 }
 
@@ -193,7 +194,7 @@ int payload_end(struct call *c)
         return refuse(c, BadDigest, "the body has the %s %s, not %s", checksum_infos[p->kind].name, p->checksum, given);
     if (md5.n)
         checksum_hex(&md5, p->etag);
-    else if (p->file) /* the ending tells clients that it is no MD5 */
+    else if (p->file) /* the suffix "-1" shows clients that the ETag is not an MD5 */
         snprintf(p->etag, sizeof(p->etag), "%016llx%016llx-1", (unsigned long long)random_u64(),
                  (unsigned long long)random_u64());
     return 0;
@@ -214,7 +215,7 @@ int payload_xml(struct call *c, const char *root, const struct xml **ret)
 {
     const struct text document = text_in(&c->payload.xml);
     assert(c->payload.is_xml);
-    int r = hold(c, document.n + xml_tree_bytes(document));
+    int r = reserve_xml_memory(c, document.n + xml_tree_bytes(document));
     return r < 0 ? r : xml_parse(document, root, c->arena, &c->fault, ret);
 }
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps the object metadata of another cluster to modes, owners and times (s3_peer.h). */
 #include "gateway/s3/s3_peer.h"
 
 #include <ctype.h>
@@ -22,13 +23,14 @@ static uint32_t usual_permissions(const struct call *c, uint32_t mode)
     return (S_ISDIR(mode) ? ACCESSPERMS : DEFFILEMODE) & ~c->x->gateway->umask;
 }
 
-/* A peer keeps files under such keys at its top, where their directories do not protect them. */
+/* A peer stages files under such keys at the top of its store, where their directories do not protect them. */
 static bool is_set_aside(const struct call *c)
 {
     return strstr(c->at.path, "/" WRITEBACK_STAGING);
 }
 
-/* For a file with the wrong owners: the key keeps its access, and the rest get what everybody was to have. */
+/* Returns the permissions for a file that has the wrong owners. The access key keeps its access, and the others get
+ * what everybody was meant to have. */
 static uint32_t narrow_permissions(const struct call *c, uint32_t mode)
 {
     const uint32_t of_all = is_set_aside(c) ? 0 : mode & mode >> 3 & S_IRWXO;
@@ -46,7 +48,7 @@ bool peer_shows_directory(const struct call *c, const struct curvine_attr *attr,
     return c->x->of_peer && (!is_implicit || (attr->mode & ALLPERMS) != usual_permissions(c, attr->mode));
 }
 
-/* A peer passes on what s3fs has written in decimal, and rclone in octal without a zero. */
+/* A peer passes on modes that s3fs has written in decimal, and that rclone has written in octal without a leading zero. */
 uint32_t peer_mode(const struct call *c, const struct fields *fields)
 {
     const char *text = c->x->of_peer ? fields_get(fields, FIELD_MODE) : NULL;
@@ -58,13 +60,13 @@ uint32_t peer_mode(const struct call *c, const struct fields *fields)
     return 0;
 }
 
-static struct rights recorded(const struct call *c, const struct fields *fields)
+static struct rights recorded_rights(const struct call *c, const struct fields *fields)
 {
     return (struct rights){peer_mode(c, fields), (uint32_t)strtoul(fields_get(fields, FIELD_UID) ?: "", NULL, 10),
                            (uint32_t)strtoul(fields_get(fields, FIELD_GID) ?: "", NULL, 10)};
 }
 
-/* An ACL does not cross, and without it the other bits would allow too much. */
+/* An ACL is not sent to the peer, and without the ACL the bits of group and others would allow too much. */
 static struct rights rights_of(const struct curvine_attr *attr)
 {
     const uint32_t hidden = attr->flags & CURVINE_HAS_ACL ? S_IRWXG | S_IRWXO : 0;
@@ -95,8 +97,8 @@ void peer_reply(struct call *c, const struct curvine_attr *attr, const struct fi
 
 bool peer_needs_rights(const struct call *c, const struct fields *fields)
 {
-    return peer_mode(c, fields) &&
-           (is_set_aside(c) || !are_same(recorded(c, fields), (struct rights){S_IFREG | usual_permissions(c, 0)}));
+    return peer_mode(c, fields) && (is_set_aside(c) || !are_same(recorded_rights(c, fields),
+                                                                 (struct rights){S_IFREG | usual_permissions(c, 0)}));
 }
 
 /* Metadata of a bucket must not make a set-user-ID program. */
@@ -106,14 +108,14 @@ static int set_rights(struct call *c, uint64_t inode, struct rights wanted)
     int r = files_do(c->cv, .op = CURVINE_SETATTR, .inode = inode, .uid = wanted.uid, .gid = wanted.gid,
                      .mode = wanted.mode & bits,
                      .valid = CURVINE_SET_UID | CURVINE_SET_GID | (S_ISLNK(wanted.mode) ? 0 : CURVINE_SET_MODE));
-    if (r == 0 && ~wanted.mode & (S_IRUSR | S_IWUSR)) /* only root can go on with such a file */
+    if (r == 0 && ~wanted.mode & (S_IRUSR | S_IWUSR)) /* only root can continue with such a file */
         r = files_do(c->cv, .op = CURVINE_ACCESS, .inode = inode, .mode = R_OK | W_OK);
     return r;
 }
 
 int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields)
 {
-    const struct rights wanted = recorded(c, fields);
+    const struct rights wanted = recorded_rights(c, fields);
     struct curvine_attr there;
     if (!wanted.mode)
         return 0;
@@ -129,7 +131,7 @@ int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields)
                                                .mode = narrow_permissions(c, wanted.mode));
     if (r < 0)
         return r;
-    struct fields rest = {0}; /* a retry may still need the caller's */
+    struct fields rest = {0}; /* a retry may still need the caller's fields */
     fields_for_each (f, fields)
         if (!equals(f->name, FIELD_MODE) && !equals(f->name, FIELD_UID) && !equals(f->name, FIELD_GID))
             fields_add(&rest, c->arena, f->name, f->value);
@@ -137,7 +139,7 @@ int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields)
     return 0;
 }
 
-/* In an attached bucket this would cost a second write, and the object's metadata has the time. */
+/* Skipped in an attached bucket, where it would cost a second write and the object's metadata already has the time. */
 void peer_give_time(struct call *c, const struct curvine_attr *attr)
 {
     char *rest;
@@ -147,7 +149,7 @@ void peer_give_time(struct call *c, const struct curvine_attr *attr)
     uint64_t unit = NS_PER_S, ns = strtoull(c->peer_mtime + negative, &rest, 10) * unit;
     for (rest += *rest == '.'; isdigit((unsigned char)*rest); rest++)
         ns += (unit /= 10) * (uint64_t)(*rest - '0');
-    if (!*rest) /* only the owner may */
+    if (!*rest) /* the result is ignored, because only the owner may set the time */
         (void)files_do(c->cv, .op = CURVINE_SETATTR, .inode = attr->inode, .valid = CURVINE_SET_MTIME,
                        .mtime_ns = negative ? -ns : ns);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET and HEAD of an object, and its attributes. */
+/* GetObject, HeadObject and GetObjectAttributes. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -12,7 +12,7 @@
 #include "wire/freeze.h"
 
 #define PAGE_PARTS  1000u
-#define SMALL_BYTES (16u << 10) /* up to here one request of libcurvine opens, reads and closes */
+#define SMALL_BYTES (16u << 10) /* up to this size, one libcurvine request opens, reads and closes */
 
 int s3_need_object(struct call *c, int r)
 {
@@ -50,7 +50,8 @@ static int range_of_header(struct call *c, const struct object *o, struct downlo
     return refuse(c, InvalidRange, "the range begins after the object's %llu bytes", (unsigned long long)o->size);
 }
 
-/* Returns how many parts there are; 0: it was not uploaded in parts. *range: of this one, if there is such. */
+/* Returns the number of parts, or 0 if the object was not uploaded in parts. Sets *range to the part `number`, if that
+ * exists. */
 static uint64_t find_part(const struct object *o, uint64_t number, struct download_range *range)
 {
     const char *sizes = fields_get(&o->record.fields, FIELD_PARTS);
@@ -67,7 +68,8 @@ static uint64_t find_part(const struct object *o, uint64_t number, struct downlo
     return count;
 }
 
-/* Returns NULL if the record has no checksums for `count` parts. All have the same length, and a comma follows each. */
+/* Returns NULL if the record has no checksums for `count` parts. All checksums have the same length, and a comma
+ * follows each. */
 static const char *checksum_of_part(struct call *c, const struct object *o, uint64_t number, uint64_t count)
 {
     const char *sums =
@@ -102,7 +104,7 @@ static void reply_description(struct call *c, const struct object *o, bool whole
     exchange_reply(x, "content-type", type && !as_stored ? type : "binary/octet-stream");
     exchange_reply(x, "Accept-Ranges", "bytes");
     exchange_reply(x, FIELD_CLASS, o->tag.storage_class);
-    fields_for_each (f, &o->record.fields) /* anybody who may write the file can have set these */
+    fields_for_each (f, &o->record.fields) /* anybody who may write the file could have set these */
         if (object_header_is_kept(text_of(f->name)) && !(o->tag.saved && equals(f->name, FIELD_CLASS)))
             exchange_reply(x, f->name, f->value);
     peer_reply(c, &o->attr, &o->record.fields);
@@ -127,14 +129,14 @@ static void reply_description(struct call *c, const struct object *o, bool whole
     }
 }
 
-/* Sets status and headers. *ret: what the body is to have. */
+/* Sets status and headers. *ret receives the range for the body. */
 static int set_response_head(struct call *c, const struct object *o, struct download_range *ret)
 {
     struct download_range range = {.length = o->size};
     const unsigned status = s3_judge_conditions(c, "", o);
     if (status == 412)
         return refuse(c, PreconditionFailed, "the object is not as the condition says");
-    const char *match = header_of(c->x, "if-match"); /* clients compare the response with that, too */
+    const char *match = header_of(c->x, "if-match"); /* clients also compare the response's ETag with this header */
     exchange_reply(c->x, "ETag", arena_printf(c->arena, "\"%s\"", match ? object_etag_in(c, o, match) : o->tag.etag));
     exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o->tag.time_ns));
     *ret = (struct download_range){0};
@@ -153,7 +155,7 @@ static int set_response_head(struct call *c, const struct object *o, struct down
     return call_respond(c, range.partial ? 206 : 200);
 }
 
-/* False: it is not what was found any more. */
+/* Returns false if the file is no longer the object that was found. */
 static bool read_small(struct call *c, const struct object *o, struct download_range range)
 {
     struct buf *body = &c->x->body;

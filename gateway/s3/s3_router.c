@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Authenticates an S3 request, and dispatches it to its operation (s3_router.h). */
 #include "gateway/s3/s3_router.h"
 
 #include <strings.h>
@@ -12,20 +13,20 @@
 enum target { SERVICE, BUCKET, OBJECT };
 enum route_flag {
     COPY = 1,      /* the request has x-amz-copy-source */
-    MAKES = 2,     /* it makes its target: a bucket need not exist, a key must be able to */
-    OF_OBJECT = 4, /* its checksum headers are not about its body */
-    XML = 8,       /* it reads its body as XML */
+    MAKES = 2,     /* the request creates its target: a bucket need not exist, and a key must be a valid path */
+    OF_OBJECT = 4, /* the checksum headers do not describe the body */
+    XML = 8,       /* the body is XML */
 };
 
-/* The first row that fits counts. */
+/* The first matching row is used. */
 static const struct route {
     const char *method;
     enum target target;
-    const char *param; /* that the request has; NULL: none of `subresources` */
+    const char *param; /* a parameter that the request has; NULL: it has none of `subresources` */
     enum gateway_op op;
     int (*run)(struct call *c);
     unsigned flags;
-    int (*begin)(struct call *c); /* if the body is content */
+    int (*begin)(struct call *c); /* set if the body is content */
 } routes[] = {
     // clang-format off
     {"GET",    OBJECT,  NULL,         GATEWAY_GET,      s3_get_object},
@@ -63,7 +64,7 @@ static const struct route {
     // clang-format on
 };
 
-/* Parameters that make a request another operation. Taking one for a plain PUT or DELETE would destroy an object. */
+/* Parameters that select another operation. Mistaking such a request for a plain PUT or DELETE would destroy an object. */
 static const char *const subresources[] = {
     "abac",
     "accelerate",
@@ -107,7 +108,7 @@ static const char *const subresources[] = {
     "website",
 };
 
-/* Headers that ask for what the gateway cannot give. To ignore them would be a lie. */
+/* Headers that request features which the gateway lacks. Ignoring them would mislead the client. */
 static const struct {
     const char *start, *harmless[3];
 } unsupported[] = {
@@ -120,7 +121,7 @@ static const struct {
     {"x-amz-write-offset-bytes"},
 };
 
-/* ---- what is asked ---- */
+/* ---- parsing the request ---- */
 
 static int check_supported(struct call *c, const struct fields *all)
 {
@@ -135,7 +136,7 @@ static int check_supported(struct call *c, const struct fields *all)
     return 0;
 }
 
-/* The bucket in a Host of the form BUCKET.DOMAIN, or NULL. Resolvers take any name below localhost for this host. */
+/* Returns the bucket in a Host of the form BUCKET.DOMAIN, or NULL. Resolvers map any name below localhost to this host. */
 static const char *bucket_of_host(struct call *c)
 {
     const struct option_list *domains = &c->x->gateway->options->domains;
@@ -186,7 +187,7 @@ static int find_route(struct call *c, enum target target)
     return refuse(c, MethodNotAllowed, "S3 has no such operation");
 }
 
-/* It needs no key, and tells nothing of the cluster. */
+/* This step needs no key, and reveals nothing about the cluster. */
 static int read_target(struct call *c)
 {
     char *rest = arena_copy(c->arena, text_of(c->x->path + 1));
@@ -216,7 +217,7 @@ static int read_request(struct call *c)
     return c->at.bucket ? place_init(c, c->at.bucket, c->at.key, c->route->flags & MAKES, &c->at) : 0;
 }
 
-/* ---- who asks ---- */
+/* ---- authentication ---- */
 
 static int authenticate(struct call *c)
 {
@@ -243,7 +244,7 @@ static int authenticate(struct call *c)
     return r;
 }
 
-/* ---- web pages ---- */
+/* ---- CORS ---- */
 
 static void admit_origin(struct exchange *x)
 {
@@ -255,7 +256,7 @@ static void admit_origin(struct exchange *x)
     exchange_reset(x);
 }
 
-/* It has no signature. The request that follows needs one, so any method and header may pass. */
+/* A preflight request has no signature. The request that follows needs one, so any method and header may be allowed. */
 static int respond_to_preflight(struct call *c)
 {
     if (!header_of(c->x, "origin") || !header_of(c->x, "access-control-request-method"))
@@ -270,7 +271,7 @@ static int respond_to_preflight(struct call *c)
 
 /* ---- the exchange ---- */
 
-static void release(struct call *c)
+static void release_call(struct call *c)
 {
     if (c->undo)
         take(c->undo)(c);
@@ -281,11 +282,11 @@ static void release(struct call *c)
 static void on_fini(struct exchange *x)
 {
     call_end_patience(x->call);
-    release(x->call);
+    release_call(x->call);
 }
 
-/* Whatever a refused request has made is gone before its client hears of it. */
-static void settle(struct call *c, int r)
+/* Everything that a refused request has created is removed before the client gets the response. */
+static void finish_step(struct call *c, int r)
 {
     if (r < 0)
         call_fail(c, r);
@@ -297,7 +298,7 @@ static void settle(struct call *c, int r)
 
 static void on_body(struct exchange *x, const uint8_t *p, size_t n)
 {
-    settle(x->call, payload_take(x->call, p, n));
+    finish_step(x->call, payload_take(x->call, p, n));
     if (x->status) /* the rest of the body may take long */
         (void)exchange_hold(x, 0);
 }
@@ -316,7 +317,7 @@ static void on_end(struct exchange *x)
         r = find_bucket(c);
     if (r == 0 && (r = c->route->run(c)) == 0 && !c->patience)
         r = exchange_confirm(x);
-    settle(c, r);
+    finish_step(c, r);
 }
 
 static int begin(struct call *c)
@@ -354,7 +355,7 @@ void s3_begin(struct exchange *x)
     x->end = on_end;
     x->fini = on_fini;
     admit_origin(x);
-    settle(c, begin(c));
+    finish_step(c, begin(c));
 }
 
 void s3_tidy(struct account *a)
@@ -365,7 +366,7 @@ void s3_tidy(struct account *a)
     struct client_listing d cleanup(client_listing_fini) = {.cv = a->cv, .inode = root.inode};
     while (client_listing_next(&d) > 0) {
         struct arena arena cleanup(arena_release) = {0};
-        /* Without a subdirectory it has no uploads, and a look would list its store. */
+        /* A bucket without a subdirectory has no uploads, and a lookup would list its store. */
         if (S_ISDIR(d.attr->mode) && d.attr->nlink != 2 && !(d.attr->flags & CURVINE_READ_ONLY))
             staging_tidy(a, arena_printf(&arena, "%s/%s", a->gateway->root, d.name), false);
     }

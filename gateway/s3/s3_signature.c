@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and verifies AWS Signature Version 4 (s3_signature.h). */
 #include "gateway/s3/s3_signature.h"
 
 #include <ctype.h>
@@ -34,7 +35,7 @@ static int old_version(struct s3_fault *f)
                      "only Signature Version 4 is accepted (boto3: Config(signature_version='s3v4'))");
 }
 
-/* Only if it has exactly this form. */
+/* Accepts only a text that has exactly this format. */
 static bool parse_time(const char *text, const char *format, int64_t *ret_s)
 {
     struct tm tm = {0};
@@ -152,7 +153,7 @@ int signature_read(struct exchange *x, int64_t now_s, struct s3_fault *f, struct
                    : s3_refuse(f, AccessDenied, "sign the request with a key from: cv auth add");
     if ((header ? read_header(x, header, now_s, &s, f) : read_link(x, now_s, &s, f)) < 0)
         return -S3_REFUSED;
-    fields_for_each (h, &x->headers) /* or the holder of a link could make it a copy */
+    fields_for_each (h, &x->headers) /* otherwise the holder of a link could make the request a copy */
         if ((begins(h->name, "x-amz-") || equals(h->name, "host")) && !equals(h->name, "x-amz-content-sha256") &&
             !is_signed(&s, h->name))
             return s3_refuse(f, AccessDenied, "the header %s is not signed", h->name);
@@ -182,7 +183,7 @@ static void put_query(struct buf *out, struct exchange *x)
         put(out, "%s%s=%s", p == sorted.items ? "" : "&", p->name, p->value);
 }
 
-/* False: the names do not ascend. A name that came twice could make the text very long. */
+/* Returns false if the names do not ascend. A repeated name could make the text very long. */
 static bool put_headers(struct buf *out, struct exchange *x, const struct signature *s)
 {
     const char *before = "";
@@ -191,7 +192,7 @@ static bool put_headers(struct buf *out, struct exchange *x, const struct signat
         const char *value = header_of(x, name);
         if (strcmp(before, name) >= 0)
             return false;
-        if (!value) /* a proxy may have answered it */
+        if (!value) /* a proxy may have handled Expect and removed it */
             value = equals(name, "expect") ? "100-continue" : "";
         put_text(out, text_of(name));
         put_text(out, TEXT(":"));
@@ -206,7 +207,7 @@ static bool put_headers(struct buf *out, struct exchange *x, const struct signat
     return true;
 }
 
-/* lines: what follows date and scope. */
+/* `lines` is the part of the string to sign that follows date and scope. */
 static bool signs(const struct signature *s, const char *algorithm, const char *lines, const char *given)
 {
     char text[512], hex[SHA256_HEX + 1];
@@ -234,7 +235,7 @@ static bool signs_request(struct exchange *x, const struct signature *s, const c
     return signs(s, ALGORITHM, checksum_hex(&value, hash), s->last);
 }
 
-/* The key of a day takes four of the five HMACs, so each thread remembers its last. */
+/* Deriving the day's signing key takes four of the five HMACs, so each thread caches its last key. */
 static void derive_key(struct signature *s, const char *secret)
 {
     static _Thread_local char of[256];

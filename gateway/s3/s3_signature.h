@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* AWS Signature Version 4, in the header Authorization or in a presigned link. Any region will do. */
+/* Verifies AWS Signature Version 4, in the header Authorization or in a presigned link. Any region is accepted. */
 #pragma once
 
 #include "gateway/exchange.h"
@@ -7,7 +7,7 @@
 
 #define SHA256_HEX 64u
 
-/* Its texts lie in the exchange's arena. */
+/* The strings are allocated in the exchange's arena. */
 struct signature {
     bool presigned;
     const char *id, *day, *region, *date; /* date: "20240131T235959Z" */
@@ -16,11 +16,11 @@ struct signature {
     uint8_t key[32];
 };
 
-/* Read it, and check all that needs no secret. */
+/* Parses the signature, and checks everything that needs no secret. */
 int signature_read(struct exchange *x, int64_t now_s, struct s3_fault *f, struct signature *ret);
-/* secret: as the client has it. */
+/* `secret` is in the text form that the client has. */
 int signature_check(struct exchange *x, struct signature *s, const char *secret, struct s3_fault *f);
-/* Check the next chunk, or the trailer, by its SHA-256 in hex. */
+/* Checks the signature of the next chunk, or of the trailer, given its SHA-256 in hex. */
 int signature_check_next(struct signature *s, bool trailer, const char *hash, const char *given, struct s3_fault *f);
 
 bool is_sha256_hex(const char *s);

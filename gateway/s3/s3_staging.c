@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The staging directories of multipart uploads, and their parts (s3_staging.h). */
 #include "gateway/s3/s3_staging.h"
 
 #include <fcntl.h>
@@ -11,7 +12,7 @@
 
 #define GONE         "gone-"
 #define REFERS       "REFERS" /* in place of the kind of a checksum; INODE:VERSION:OFFSET follows */
-#define CREATE_TRIES 20       /* while others remove the empty staging directory */
+#define CREATE_TRIES 20       /* other requests may remove the empty staging directory */
 #define TIME_DIGITS  12u
 #define DEPTH_DIGITS 3u
 
@@ -33,7 +34,7 @@ static unsigned depth_of(const char *id)
     return (unsigned)strtoul(id + UPLOAD_ID_SIZE - DEPTH_DIGITS, NULL, 16);
 }
 
-/* So many directories below the bucket. NULL: the key has fewer. */
+/* Returns the directory `depth` levels below the bucket on the way to the key, or NULL if the key has fewer levels. */
 static char *home_of(struct call *c, unsigned depth)
 {
     const char *end = c->at.path + strlen(c->at.bucket_path);
@@ -64,7 +65,7 @@ const char *upload_temporary_path(struct call *c, const struct upload *u)
 
 /* ---- removing ---- */
 
-/* What a completion has left beside the key, if it failed or died between its two renames. */
+/* Removes the file that a completion has left beside the key if it failed or died between its two renames. */
 static int remove_temporary(struct account *a, const char *staging, const char *id, const struct curvine_attr *upload)
 {
     struct arena arena cleanup(arena_release) = {0};
@@ -83,7 +84,8 @@ static int remove_temporary(struct account *a, const char *staging, const char *
     return files_is_missing(r) ? 0 : r;
 }
 
-/* After an error the directory stays, for the next tidying. The temporary goes last: nothing can become one any more. */
+/* After an error, the directory stays for the next cleanup. The temporary file is removed last, when no file can be
+ * renamed to it any more. */
 static void remove_gone(struct account *a, const char *staging, const char *id)
 {
     struct arena arena cleanup(arena_release) = {0};
@@ -182,7 +184,7 @@ int upload_create(struct call *c, struct record *record, struct upload *ret)
 {
     struct curvine_file *probe cleanup(files_close_p) = NULL;
     const char *home;
-    int r = files_open_unnamed(c->cv, c->at.path, 0600, 0, &probe); /* may the client write there at all? */
+    int r = files_open_unnamed(c->cv, c->at.path, 0600, 0, &probe); /* checks that the client may write there */
     if (r < 0)
         return r;
     fields_set(&record->fields, c->arena, FIELD_KEY, arena_encode(c->arena, c->at.key, true));
@@ -191,7 +193,7 @@ int upload_create(struct call *c, struct record *record, struct upload *ret)
         ret->id =
             arena_printf(c->arena, "%012llx%05llx%012llx%03x", (unsigned long long)(clock_wall_ns() / NS_PER_MS),
                          (unsigned long long)(clock_wall_ns() % NS_PER_MS), (unsigned long long)(random >> 16), depth);
-        if (depth) /* s3_tidy() looks only into buckets */
+        if (depth) /* s3_tidy() cleans only the staging directories of buckets */
             staging_tidy(c->x->account, home, false);
         r = create_in(c, home, ret->id, record);
         if (cv_error_errno(r) != EACCES && cv_error_errno(r) != EROFS && r != -EPERM)
@@ -228,18 +230,18 @@ int upload_find(struct call *c, struct upload *ret)
 
 struct writing_part {
     const char *own_path, *slot_path;
-    uint64_t slot; /* its inode; 0: the part gets a file of its own */
+    uint64_t slot; /* the slot's inode; 0: the part gets a separate file */
 };
 
-/* After a failed close, writes may still arrive. Then the slot stays taken. */
-static void give_slot_back(struct call *c)
+/* After a failed close, writes may still arrive, so the slot stays taken. */
+static void release_slot(struct call *c)
 {
     const struct writing_part *w = c->state;
     if (curvine_file_close(take(c->payload.file)) == 0)
         (void)files_do(c->cv, .op = CURVINE_UNLINK, .path = w->slot_path);
 }
 
-/* 0 also if it is not to be had. */
+/* Also returns 0 if the slot is not available. */
 static int take_slot(struct call *c, const struct upload *u, uint32_t number, struct writing_part *w)
 {
     struct payload *p = &c->payload;
@@ -254,20 +256,18 @@ static int take_slot(struct call *c, const struct upload *u, uint32_t number, st
         return r == -EEXIST ? 0 : r;
     r = files_stat(c->cv, upload_path(c, u, "sealed"), &(struct curvine_attr){0});
     if (r != -ENOENT || (r = files_run(c->cv, &data)) < 0) {
-        give_slot_back(c);
+        release_slot(c);
         return r;
     }
     w->slot = slot.attr.inode;
     p->file = data.file;
     p->offset = (number - 1) * p->length;
-    c->undo = give_slot_back;
+    c->undo = release_slot;
     return 0;
 }
 
-/*
- * A data file that spills is stored with its holes. So a last part of another length gets none, and no part does once the upload has
- * three lengths. An empty data file records a length.
- */
+/* A data file that spills is stored with its holes. So a last part of another length gets no data file, and no part
+ * does once the upload has three lengths. An empty data file records a length. */
 static bool suits_data_file(struct call *c, const struct upload *u, uint32_t number)
 {
     struct client_listing d cleanup(client_listing_fini) = {
@@ -311,12 +311,12 @@ static int end_in_slot(struct call *c, const struct writing_part *w, const struc
     r = files_stat(c->cv, w->own_path, &(struct curvine_attr){0});
     if (r == 0)
         r = files_do(c->cv, .op = CURVINE_UNLINK, .path = w->own_path);
-    if (r == 0 || r == -ENOENT) /* is the upload still there? */
+    if (r == 0 || r == -ENOENT) /* checks that the upload still exists */
         r = files_stat(c->cv, w->slot_path, &(struct curvine_attr){0});
     return r < 0 ? r : files_sync(c->cv, 0);
 }
 
-static int end_in_own_file(struct call *c, const struct writing_part *w, const struct record *record)
+static int end_in_separate_file(struct call *c, const struct writing_part *w, const struct record *record)
 {
     struct curvine_file *file cleanup(files_close_p) = take(c->payload.file);
     int r = curvine_fsync(file);
@@ -331,7 +331,7 @@ int part_end(struct call *c)
     const struct payload *p = &c->payload;
     const struct record record = {.tag = arena_printf(c->arena, "%s %llu %s %s", p->etag, (unsigned long long)p->taken,
                                                       p->kind ? checksum_infos[p->kind].name : "", p->checksum)};
-    int r = w->slot ? end_in_slot(c, w, &record) : end_in_own_file(c, w, &record);
+    int r = w->slot ? end_in_slot(c, w, &record) : end_in_separate_file(c, w, &record);
     return files_is_missing(r) ? no_upload(c) : r;
 }
 
@@ -349,7 +349,7 @@ int part_refer(struct call *c, const struct upload *u, const struct curvine_attr
     const struct record record = {.tag = arena_printf(c->arena, "%s %s", checksum_hex(&value, c->payload.etag), range)};
     int r = files_open_unnamed(c->cv, w.own_path, 0600, 0, &c->payload.file);
     if (r == 0)
-        r = end_in_own_file(c, &w, &record);
+        r = end_in_separate_file(c, &w, &record);
     return files_is_missing(r) ? no_upload(c) : r;
 }
 

@@ -2,17 +2,19 @@
 /*
  * How multipart uploads are stored, so that any gateway can serve any request, and completing needs no copy.
  *
- *      HOME/.curvine-uploads/ID/    an upload. Its record has the key, and what the object is to get
+ *      HOME/.curvine-uploads/ID/    an upload. Its record has the key, and the metadata of the future object
  *          data-L                   sparse: part n of length L lies at (n - 1) * L
- *          00007.slot               empty: part 7 is being written into a data file; with a record: it is there
- *          00007.part               part 7 in a file of its own: it is small or of another length, or its slot was taken. It counts before the slot
- *                                   With --rw it may be empty, and name a range of another object, which the bucket will copy
- *          sealed                   somebody completes the upload: no more slots are taken
+ *          00007.slot               empty: part 7 is being written into a data file; with a record: the part is complete
+ *          00007.part               part 7 in a separate file: it is small or of another length, or its slot was taken.
+ *                                   This file overrides the slot. With --rw it may be empty, and name a range of another object,
+ *                                   which the bucket will copy
+ *          sealed                   a request is completing the upload: no more slots are taken
  *      HOME/.curvine-uploads/gone-ID/    completed or aborted, and being removed
  *
- * HOME is the bucket, or the first directory towards the key in which the client may write. The masters keep all this from attached
- * buckets (wire/objects.h). A writer takes its slot and then looks for the seal. Who completes makes the seal and then looks for slots
- * without a record. So a data file becomes the object only if nobody can write to it any more.
+ * HOME is the bucket, or the first directory towards the key in which the client may write. The masters write none of
+ * this to attached buckets (wire/objects.h). A writer takes its slot and then checks for "sealed". A completion creates
+ * "sealed" and then checks for slots without a record. So a data file becomes the object only if nobody can write to it
+ * any more.
  */
 #pragma once
 
@@ -33,37 +35,38 @@ struct upload {
     const char *type; /* of its checksum, or NULL */
 };
 
-/* For the call's key. Sets ret->id only. */
+/* Creates an upload for the call's key. Sets ret->id only. */
 int upload_create(struct call *c, struct record *record, struct upload *ret);
-/* That of the parameter uploadId, if it is for the call's key. Errors: NoSuchUpload. */
+/* Finds the upload that the parameter uploadId names, if it is for the call's key. Errors: NoSuchUpload. */
 int upload_find(struct call *c, struct upload *ret);
 const char *upload_path(struct call *c, const struct upload *u, const char *name);
 const char *upload_data_path(struct call *c, const struct upload *u, uint64_t part_length);
-/* Where the object waits for a moment if it cannot replace another in one step. It goes with the upload. */
+/* Returns the temporary name of an object that cannot replace another in one step. The name is removed with the upload. */
 const char *upload_temporary_path(struct call *c, const struct upload *u);
-/* From now on it is not found. Its files are removed now, or by another helper. */
+/* Ends the upload, so that it is no longer found. Its files are removed at once if `now`, or else by another helper. */
 int upload_end(struct call *c, const struct upload *u, bool now);
 
 bool upload_id_is_valid(const char *id);
 uint64_t upload_began_ns(const char *id);
 
-/* Remove what has expired in the staging directory of HOME; `all`: everything. */
+/* Removes the expired uploads in the staging directory of HOME, or everything if `all`. */
 void staging_tidy(struct account *a, const char *home, bool all);
 
-/* Set the payload's file and offset for a part of its length. The call's undo gives the slot back. */
+/* Sets the payload's file and offset for a part of the payload's length. The call's `undo` releases the slot. */
 int part_begin(struct call *c, const struct upload *u, uint32_t number);
-/* After payload_end(). */
+/* Call this after payload_end(). */
 int part_end(struct call *c);
 
-/* In place of both: the part is this range of an object, if that still is there at the end. Sets the payload's ETag. */
+/* Replaces part_begin() and part_end(): the part refers to this range of an object, which must be unchanged at
+ * completion. Sets the payload's ETag. */
 int part_refer(struct call *c, const struct upload *u, const struct curvine_attr *source, uint64_t offset,
                uint64_t length);
 
 struct part {
     uint32_t number;
     uint64_t size, time_ns;
-    uint64_t inode;     /* of its own file; 0: it is in its slot */
-    uint64_t slot_size; /* of what its slot holds; 0: nothing */
+    uint64_t inode;     /* of the part's separate file; 0: the part is in its slot */
+    uint64_t slot_size; /* the size of the data in its slot; 0: none */
     bool refers;        /* inode is that of another object, in this version */
     uint64_t version, offset;
     enum checksum_kind kind;
@@ -71,7 +74,7 @@ struct part {
 };
 
 struct parts {
-    struct buf all; /* struct part each, by number */
+    struct buf all; /* an array of struct part, sorted by number */
     uint32_t count;
     bool writing; /* a slot has no record */
 };

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tags of objects and buckets. A record has them as the header x-amz-tagging does. */
+/* The tags of objects and buckets. A record stores them in the format of the header x-amz-tagging. */
 #include <ctype.h>
 
 #include "base/error.h"
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
 
-#define ATTEMPTS_MAX    3 /* about an object that others keep replacing */
+#define ATTEMPTS_MAX    3 /* for an object that others keep replacing */
 #define OBJECT_TAGS_MAX 10u
 #define BUCKET_TAGS_MAX 50u
 #define TAG_KEY_MAX     128u /* characters */
@@ -80,7 +80,7 @@ static int find_tagged(struct call *c, struct object *ret)
     return record_get(c->x->account, &ret->attr, c->arena, &ret->record);
 }
 
-/* Finds the object, and asks its bucket. *ret_query_result: the result of object_sync_tags(). */
+/* Finds the object, and queries its bucket. *ret_query_result receives the result of object_sync_tags(). */
 static int find_and_query(struct call *c, const char *tags, struct object *ret, int *ret_query_result)
 {
     for (int tries = 0;; tries++) {
@@ -102,7 +102,7 @@ int s3_get_tags(struct call *c)
     struct buf out cleanup(buf_fini) = {0};
     struct fields tags = {0};
     struct object o;
-    int r = find_and_query(c, NULL, &o, &(int){0}); /* no listing shows that others have changed them */
+    int r = find_and_query(c, NULL, &o, &(int){0}); /* no listing shows that others have changed the tags */
     if (r < 0)
         return r;
     const char *text = fields_get(&o.record.fields, FIELD_TAGS);

@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* With --rw, an object dir/ that has objects below it is not listed if a mount made it, or, with attributes=none, if another program did. */
+/* Walks the keys of a bucket in S3's order (s3_walk.h). With --rw, an object dir/ that has objects below it is not
+ * listed if a mount created it, or, with attributes=none, if another program did. */
 #include "gateway/s3/s3_walk.h"
 
 #include "gateway/s3/s3_peer.h"
 #include "ufs/ufs_escape.h"
 
 #define ENOUGH 1
-#define ODD    "%~" /* begins an escaped name */
+#define ODD    "%~" /* the prefix of an escaped name */
 
-/* A directory whose keys are not due yet. The name of each begins the name of the next. */
+/* A directory whose keys come later in the order. The name of each held directory is a prefix of the next one's name. */
 struct held {
     struct curvine_attr attr;
     char name[FILES_NAME_MAX + 1], tag[FILES_NAME_MAX + 1];
 };
 
-/* One directory. w->key begins with its own key, of `at` bytes. */
+/* The state of one directory. The first `at` bytes of w->key are the directory's key. */
 struct level {
     struct walk *w;
     size_t at;
     struct buf held;
-    struct buf odd; /* struct held, with the names that the keys have; the first key is last */
+    struct buf odd; /* struct held for escaped names, unescaped, in descending order */
 };
 
 static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at);
@@ -60,7 +61,7 @@ static int compare_keys(const char *a, const struct curvine_attr *of_a, const ch
     return strcmp(keys[0], keys[1]);
 }
 
-/* First the odd keys that come before it. name NULL: only those, and all of them. */
+/* Visits a name, after the escaped keys that sort before it. With a NULL name, visits all remaining escaped keys. */
 static int visit(struct level *l, const char *name, const struct curvine_attr *attr, const char *tag)
 {
     int r = 0;
@@ -74,8 +75,8 @@ static int visit(struct level *l, const char *name, const struct curvine_attr *a
     return r == 0 && name ? visit_one(l, name, attr, tag) : r;
 }
 
-/* Is it an escaped name? Then `key` gets what it stands for. */
-static bool is_odd(const struct walk *w, const char *name, struct buf *key)
+/* Returns whether the name is escaped. If so, `key` receives the unescaped name. */
+static bool is_escaped(const struct walk *w, const char *name, struct buf *key)
 {
     return place_escapes(&w->call->at) && begins(name, ODD) && ufs_path_to_key(text_of(name), key) == 0;
 }
@@ -89,10 +90,10 @@ static bool is_key(const struct walk *w, const char *name, const struct curvine_
 static bool is_listed(const struct walk *w, const char *name, const struct curvine_attr *attr)
 {
     struct buf key cleanup(buf_fini) = {0};
-    return is_key(w, name, attr) && !is_odd(w, name, &key);
+    return is_key(w, name, attr) && !is_escaped(w, name, &key);
 }
 
-static void hold(struct buf *all, const char *name, const struct curvine_attr *attr, const char *tag)
+static void hold_back(struct buf *all, const char *name, const struct curvine_attr *attr, const char *tag)
 {
     struct held h = {.attr = *attr};
     strncpy(h.name, name, FILES_NAME_MAX);
@@ -100,8 +101,8 @@ static void hold(struct buf *all, const char *name, const struct curvine_attr *a
     must(buf_append(all, &h, sizeof(h)));
 }
 
-/* Visit those whose keys come before this name; NULL: all. */
-static int release(struct level *l, const char *name)
+/* Visits the held directories whose keys sort before this name, or all of them if the name is NULL. */
+static int visit_held(struct level *l, const char *name)
 {
     int r = 0;
     while (r == 0 && l->held.n) {
@@ -114,8 +115,8 @@ static int release(struct level *l, const char *name)
     return r;
 }
 
-/* A directory, by its key with the last slash. */
-static int look_up(struct walk *w, const char *key, struct curvine_attr *ret_attr, const char **ret_tag)
+/* Looks up a directory by its key, which includes the trailing slash. */
+static int lookup_directory(struct walk *w, const char *key, struct curvine_attr *ret_attr, const char **ret_tag)
 {
     struct record record;
     struct place at;
@@ -132,7 +133,8 @@ static int look_up(struct walk *w, const char *key, struct curvine_attr *ret_att
     return r;
 }
 
-/* The walk resumes at the name `first`. That, and its beginnings before a byte below '/', may be directories with keys still to come. */
+/* The walk resumes at the name `first`. That name, and each prefix of it that ends before a byte below '/', may be a
+ * directory whose keys are still to come. */
 static int hold_passed(struct level *l, struct text first, size_t least)
 {
     struct call *c = l->w->call;
@@ -144,16 +146,16 @@ static int hold_passed(struct level *l, struct text first, size_t least)
             (place_escapes(&c->at) && begins(first.p, ODD)))
             continue;
         const char *plain = arena_copy(c->arena, name);
-        int r = look_up(l->w, arena_printf(c->arena, "%.*s%s/", (int)l->at, l->w->key, plain), &attr, &tag);
+        int r = lookup_directory(l->w, arena_printf(c->arena, "%.*s%s/", (int)l->at, l->w->key, plain), &attr, &tag);
         if (r < 0 && !files_is_missing(r))
             return r;
         if (r == 0 && is_listed(l->w, plain, &attr))
-            hold(&l->held, plain, &attr, tag);
+            hold_back(&l->held, plain, &attr, tag);
     }
     return 0;
 }
 
-/* The last possible name before all those that begin with these n bytes. */
+/* Returns the last possible name before all names that begin with these n bytes. */
 static void name_before(const char *start, size_t n, char ret[FILES_NAME_MAX + 1])
 {
     memset(ret, 0xff, FILES_NAME_MAX);
@@ -163,7 +165,8 @@ static void name_before(const char *start, size_t n, char ret[FILES_NAME_MAX + 1
         ret[n - 1]--;
 }
 
-/* Sets the name after which the directory is read. start: what its names must begin with. Returns ENOUGH if all are passed. */
+/* Sets the name after which the directory is read. Its names must begin with `start`. Returns ENOUGH if the walk has
+ * passed them all. */
 static int find_start(struct level *l, const char *start, char ret[FILES_NAME_MAX + 1])
 {
     const struct walk *w = l->w;
@@ -191,13 +194,13 @@ static int begin_listing(struct walk *w, uint64_t directory)
     return r < 0 && !files_is_missing(r) ? r : 0;
 }
 
-static int last_first(const void *a, const void *b)
+static int compare_descending(const void *a, const void *b)
 {
     const struct held *p = a, *q = b;
     return compare_keys(q->name, &q->attr, p->name, &p->attr);
 }
 
-static int gather_odd(struct level *l, uint64_t directory, const char *start)
+static int gather_escaped(struct level *l, uint64_t directory, const char *start)
 {
     struct client_listing d cleanup(client_listing_fini) = {
         .cv = l->w->call->cv, .inode = directory, .flags = FILES_LIST_TAGS, .page_max = 16};
@@ -205,18 +208,18 @@ static int gather_odd(struct level *l, uint64_t directory, const char *start)
     name_before(ODD, strlen(ODD), d.name);
     while ((r = client_listing_next(&d)) > 0 && begins(d.name, ODD)) {
         struct buf key cleanup(buf_fini) = {0};
-        if (!is_key(l->w, d.name, d.attr) || !is_odd(l->w, d.name, &key))
+        if (!is_key(l->w, d.name, d.attr) || !is_escaped(l->w, d.name, &key))
             continue;
         must(buf_append(&key, "", 1));
         if (begins((const char *)key.p, start))
-            hold(&l->odd, (const char *)key.p, d.attr, d.tag);
+            hold_back(&l->odd, (const char *)key.p, d.attr, d.tag);
     }
     if (l->odd.n)
-        qsort(l->odd.p, l->odd.n / sizeof(struct held), sizeof(struct held), last_first);
+        qsort(l->odd.p, l->odd.n / sizeof(struct held), sizeof(struct held), compare_descending);
     return r < 0 && !files_is_missing(r) ? r : 0;
 }
 
-/* The directory's own key comes first. Without a tag it is an object only if it turns out to be empty. */
+/* The key of the directory itself comes first. Without a tag, the directory is an object only if it is empty. */
 static int walk_names(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     struct level l = {.w = w, .at = at};
@@ -235,19 +238,19 @@ static int walk_names(struct walk *w, const struct curvine_attr *attr, const cha
         r = begin_listing(w, attr->inode);
     more = r == 0 ? client_listing_next(&d) : 0;
     if (r == 0 && place_escapes(&w->call->at) && (resumes || (more > 0 && strncmp(d.name, ODD, strlen(ODD)) <= 0)))
-        r = gather_odd(&l, attr->inode, start);
+        r = gather_escaped(&l, attr->inode, start);
     for (; r == 0 && more > 0 && begins(d.name, start); more = r == 0 ? client_listing_next(&d) : more) {
         account_remove_leftover(w->call->x->account, &d);
         may_be_object &= files_name_is_reserved(text_of(d.name));
-        if (!is_listed(w, d.name, d.attr) || (r = release(&l, d.name)) != 0)
+        if (!is_listed(w, d.name, d.attr) || (r = visit_held(&l, d.name)) != 0)
             continue;
         if (S_ISDIR(d.attr->mode))
-            hold(&l.held, d.name, d.attr, d.tag);
+            hold_back(&l.held, d.name, d.attr, d.tag);
         else
             r = visit(&l, d.name, d.attr, d.tag);
     }
     if (r == 0)
-        r = more < 0 && !files_is_missing(more) ? more : release(&l, NULL);
+        r = more < 0 && !files_is_missing(more) ? more : visit_held(&l, NULL);
     if (r == 0)
         r = visit(&l, NULL, NULL, NULL);
     buf_fini(&l.held);
@@ -256,7 +259,7 @@ static int walk_names(struct walk *w, const struct curvine_attr *attr, const cha
     return r == 0 && more == 0 && may_be_object && !*tag ? show(w, attr, tag) : r;
 }
 
-/* The keys below w->key as the bucket lists them. Errors: -ENODATA there are none; those of flat_seek(). */
+/* Walks the keys below w->key in the bucket's flat listing. Errors: -ENODATA there are none; those of flat_seek(). */
 static int walk_flat(struct walk *w, const struct curvine_attr *attr, size_t at)
 {
     struct flat *f = &w->flat;
@@ -279,7 +282,7 @@ static int walk_flat(struct walk *w, const struct curvine_attr *attr, size_t at)
     return r < 0 ? r : any ? 0 : -ENODATA;
 }
 
-/* After a failure the names take over, and show() leaves out what was shown. */
+/* After a failure, walk_names() takes over, and show() skips the keys that were already shown. */
 static int walk_unlisted(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     int r = at && strlen(w->prefix) <= at && *tag && !equals(tag, TAG_IMPLICIT) ? show(w, attr, tag) : 0;
@@ -315,7 +318,7 @@ int walk_bucket(struct walk *w)
     if (strlen(w->prefix) > KEY_MAX || !w->limit || strncmp(w->prefix, w->after, strlen(w->prefix)) < 0)
         return 0;
     memcpy(w->key, w->prefix, at);
-    int r = at ? look_up(w, arena_copy(c->arena, (struct text){w->prefix, (uint32_t)at}), &attr, &tag) : 0;
+    int r = at ? lookup_directory(w, arena_copy(c->arena, (struct text){w->prefix, (uint32_t)at}), &attr, &tag) : 0;
     if (r == 0)
         r = walk_directory(w, &attr, tag, at);
     return r == ENOUGH || files_is_missing(r) ? 0 : r;

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The keys of a bucket in S3's order. The master lists names bytewise, but a directory's keys have a slash after its name: "a-b" and "a.c"
- * come before "a/x". So a directory is held back until a name sorts after its name and slash. A walk costs what it shows, wherever it begins.
- * The few escaped names of an attached store are read first, and take the places of their keys.
- */
+/* Walks the keys of a bucket in S3's order. The master lists names bytewise, but the keys in a directory have a slash
+ * after its name: "a-b" and "a.c" come before "a/x". So a directory is held back until a name sorts after its name and
+ * slash. The cost of a walk depends on what it returns, not on where it begins. The few escaped names of an attached
+ * store are read first, and are merged in at the positions of their keys. */
 #pragma once
 
 #include "gateway/s3/s3_flat.h"
@@ -13,13 +12,13 @@ struct walk {
     struct call *call;
     const char *prefix, *delimiter, *after; /* each may be empty */
     uint32_t limit;                         /* of keys and common prefixes together */
-    /* attr NULL: a common prefix. */
+    /* Called for each key. attr is NULL for a common prefix. */
     void (*show)(struct walk *w, const char *key, const struct curvine_attr *attr, const char *tag);
 
     uint32_t count;
     bool truncated;
-    char last[KEY_MAX + 1];                 /* that was shown */
-    char key[KEY_MAX + FILES_NAME_MAX + 2]; /* that is looked at */
+    char last[KEY_MAX + 1];                 /* the last key that was passed to show() */
+    char key[KEY_MAX + FILES_NAME_MAX + 2]; /* the current key */
     struct flat flat;                       /* of the highest directory with --rw that the walk is in */
     size_t flat_at;                         /* the length of that directory's key */
     bool flat_failed;

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * PUT, copy and delete. Content goes to a file without a name, which is published whole or vanishes with its session.
- * With --rw, a copy shows the Expires and the checksum of its source, although MinIO drops them.
- */
+/* PutObject, CopyObject and the deletes. Content goes to an unnamed file, which is either published whole or removed
+ * with its session. With --rw, a copy shows the Expires and the checksum of its source, although MinIO drops them. */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -15,12 +13,12 @@
 #include "gateway/s3/s3_peer.h"
 
 #define DELETES_MAX 1000u
-#define QUICK_BYTES (1u << 20) /* a copy of so much needs no thread of its own */
+#define QUICK_BYTES (1u << 20) /* a copy up to this size needs no separate thread */
 
 struct writing {
     struct record record;
     struct condition condition;
-    /* Of a copy. */
+    /* Only for a copy. */
     struct place from;
     struct object *source;
     enum checksum_kind kind;
@@ -29,8 +27,9 @@ struct writing {
 
 /* ---- PUT ---- */
 
-/* The leader purges a closed file only in the background. Until then its bytes would fill the quota for the next PUT. */
-static void give_space_back(struct call *c)
+/* The leader purges a closed file only in the background. Until then its bytes would count against the quota of the
+ * next PUT, so the file is truncated. */
+static void truncate_after_no_space(struct call *c)
 {
     enum { INSUFFICIENT_STORAGE = 507 };
     if (c->payload.file && c->x->status == INSUFFICIENT_STORAGE)
@@ -41,13 +40,13 @@ static int open_target(struct call *c)
 {
     const struct writing *w = c->state;
     const uint32_t mode = w->source ? object_copy_mode(&w->source->attr) : DEFFILEMODE;
-    c->undo = give_space_back;
+    c->undo = truncate_after_no_space;
     return c->at.directory ? 0
                            : files_open_replacement(c->cv, c->at.path, w->condition.inode, mode, c->x->gateway->umask,
                                                     &c->payload.file);
 }
 
-/* Errors: -ESTALE it was pruned before it had its record. */
+/* Errors: -ESTALE the directory was pruned before it got its record. */
 static int mark_directory(struct call *c, const struct record *record)
 {
     struct curvine_attr attr, after;
@@ -70,7 +69,7 @@ static int put_directory(struct call *c, const struct record *record)
     return r;
 }
 
-/* It replaces something by way of a temporary name. */
+/* Creates a symlink. To replace an existing object, it is created under a temporary name and renamed. */
 static int put_link(struct call *c, struct writing *w)
 {
     char target[PATH_MAX];
@@ -194,7 +193,7 @@ static int check_source_record(struct call *c, struct writing *w)
         return 0;
     if (same ? !w->new_metadata : may_lack_headers(o) && !(w->new_metadata && w->new_tags)) {
         int r = object_sync_tags(c, o, NULL);
-        const bool replaced = r == -CV_STALE_IDENTITY || (r == -ESTALE && !same); /* the copy itself finds that */
+        const bool replaced = r == -CV_STALE_IDENTITY || (r == -ESTALE && !same); /* the copy itself detects that */
         if (r < 0 && r != -ENODATA && !replaced)
             return r;
         if (same && may_lack_headers(o))
@@ -204,7 +203,7 @@ static int check_source_record(struct call *c, struct writing *w)
     return needs_xattrs && fields_get(fields, FIELD_OLD_XATTRS) ? object_refuse_unsaved(c) : 0;
 }
 
-/* The new object's record, from the request and the source as the directives say. */
+/* Builds the new object's record from the request and the source, according to the directives. */
 static int plan_copy(struct call *c, struct writing *w, bool opens)
 {
     const char *algorithm = call_header(c, "x-amz-checksum-algorithm");
@@ -233,7 +232,7 @@ static bool store_can_copy(const struct call *c, const struct writing *w)
            w->condition.when == CURVINE_ALWAYS && w->kind == o->tag.kind;
 }
 
-/* The copy of an object in parts is one piece, with an ETag that only the store knows. */
+/* The copy of a multipart object has a single part, and an ETag that only the store knows. */
 static int copy_in_store(struct call *c, struct writing *w, struct buf *out)
 {
     const struct object *o = w->source;
@@ -276,7 +275,7 @@ static int copy(struct call *c, struct buf *out)
 }
 
 /* A copy onto itself changes only the record. */
-static int describe_anew(struct call *c, struct buf *out)
+static int replace_record(struct call *c, struct buf *out)
 {
     struct writing *w = c->state;
     const struct object *o = w->source;
@@ -287,7 +286,7 @@ static int describe_anew(struct call *c, struct buf *out)
     int r = object_update(c, o, &w->record);
     if (r == 0 && c->peer_mtime)
         peer_give_time(c, &o->attr);
-    else if (r == 0) /* only the owner may */
+    else if (r == 0) /* the result is ignored, because only the owner may set the time */
         (void)files_do(c->cv, .op = CURVINE_SETATTR, .inode = o->attr.inode,
                        .valid = CURVINE_SET_MTIME | CURVINE_SET_MTIME_NOW);
     s3_put_copied(out, o->tag.etag, o->tag.kind, fields_get(&o->record.fields, FIELD_CHECKSUM));
@@ -295,7 +294,7 @@ static int describe_anew(struct call *c, struct buf *out)
     return r;
 }
 
-/* 1: REPLACE; 0: COPY. */
+/* Returns 1 for REPLACE and 0 for COPY. */
 static int read_directive(struct call *c, const char *header)
 {
     const char *value = call_header(c, header);
@@ -327,7 +326,7 @@ int s3_copy_object(struct call *c)
         !fields_get(&w->record.fields, FIELD_ENCRYPTION))
         return refuse(c, InvalidRequest, "a copy onto itself needs x-amz-metadata-directive: REPLACE");
     if (same && w->kind == o->tag.kind && !bucket_decides && !S_ISLNK(o->attr.mode))
-        return call_respond_patiently(c, "CopyObjectResult", false, describe_anew);
+        return call_respond_patiently(c, "CopyObjectResult", false, replace_record);
     if (c->at.directory && o->size)
         return refuse(c, DirectoryObjectContainsData,
                       "a key that ends with a slash is a directory, and has no content");
@@ -336,14 +335,14 @@ int s3_copy_object(struct call *c)
 
 /* ---- delete ---- */
 
-/* One that has keys below it stays for them, as an implicit one. */
+/* A directory that has keys below it stays, and becomes implicit. */
 static int delete_directory(struct call *c, const struct place *at, const struct object *o)
 {
     int r = files_run_as(c->cv, OP_AS_OBJECT, &(struct curvine_request){.op = CURVINE_RMDIR, .path = at->path});
     if (r != -ENOTEMPTY && r != -EBUSY)
         return r;
     r = record_put(c->cv, o->attr.inode, &(struct record){.tag = TAG_IMPLICIT}, 0);
-    if (r == 0) /* its last key may have gone meanwhile */
+    if (r == 0) /* its last key may have been deleted meanwhile */
         (void)directory_prune(c->cv, at->path);
     return r;
 }
@@ -366,13 +365,13 @@ static int find_to_delete(struct call *c, struct place *at, const char *match, s
     return files_is_missing(r) && place_refresh(c, at) ? place_stat(c, at, &o->attr) : r;
 }
 
-/* What is not there is deleted. match may be NULL. */
+/* Deleting a missing key succeeds. match may be NULL. */
 static int delete_key(struct call *c, struct place *at, const char *match)
 {
     struct object o = {0};
     int r = find_to_delete(c, at, match, &o);
     if (r == -ENOENT && at->path && at->directory && files_stat(c->cv, at->path, &o.attr) == 0 && S_ISDIR(o.attr.mode))
-        (void)directory_prune(c->cv, at->path); /* an implicit one that a mount has emptied */
+        (void)directory_prune(c->cv, at->path); /* an implicit directory that a mount has emptied */
     if (r == 0 && at->directory)
         r = delete_directory(c, at, &o);
     else if (r == 0 && peer_is_file(c, o.attr.mode))

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the XML of S3 requests with expat, and writes that of responses (s3_xml.h). */
 #include "gateway/s3/s3_xml.h"
 
 #include <expat.h>
@@ -18,7 +19,7 @@ struct reading {
     const char *fault;
 };
 
-static void stop(struct reading *r, const char *fault)
+static void stop_parser(struct reading *r, const char *fault)
 {
     r->fault = fault;
     XML_StopParser(r->parser, XML_FALSE);
@@ -28,7 +29,7 @@ static void on_start(void *arg, const char *name, const char **attributes)
 {
     struct reading *r = arg;
     if (r->depth == XML_DEPTH_MAX || ++r->elements > XML_ELEMENTS_MAX)
-        return stop(r, "it is deeper than 8 or has more than 100000 elements");
+        return stop_parser(r, "it is deeper than 8 or has more than 100000 elements");
     const char *colon = strchr(name, ':');
     struct xml *e = arena_take(r->arena, sizeof(*e));
     *e = (struct xml){.name = arena_copy(r->arena, text_of(colon ? colon + 1 : name)), .text = ""};
@@ -59,7 +60,7 @@ static void on_text(void *arg, const char *p, int n)
 
 static void on_doctype(void *arg, const char *name, const char *system, const char *public, int has_subset)
 {
-    stop(arg, "it has a document type");
+    stop_parser(arg, "it has a document type");
 }
 
 int xml_parse(struct text document, const char *root, struct arena *a, struct s3_fault *f, const struct xml **ret)
@@ -79,7 +80,7 @@ int xml_parse(struct text document, const char *root, struct arena *a, struct s3
     return 0;
 }
 
-/* An element takes its node, and what the arena adds to its two texts. */
+/* An element takes its node, plus the arena's padding for its two strings. */
 uint64_t xml_tree_bytes(struct text document)
 {
     uint64_t elements = 0;
@@ -146,7 +147,7 @@ void xml_put(struct buf *out, const char *name, const char *value)
     put_tag(out, TEXT("</"), name);
 }
 
-/* It ends before `end`, and has this many digits at least. Returns its beginning. */
+/* Writes a number of at least `least` digits that ends before `end`. Returns its beginning. */
 static char *digits(char *end, uint64_t value, int least)
 {
     for (; value || least > 0; value /= 10, least--)

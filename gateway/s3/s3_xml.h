@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The XML of S3: a small tree of a request's body, and text for answers. */
+/* The XML of S3: parses the body of a request into a small tree, and writes the elements of responses. */
 #pragma once
 
 #include "gateway/arena.h"
@@ -17,19 +17,19 @@ struct xml {
     struct xml *first, *next;
 };
 
-/* Its root must have this name. A document type is refused. */
+/* The root element must have the name `root`. A document type is refused. */
 int xml_parse(struct text document, const char *root, struct arena *a, struct s3_fault *f, const struct xml **ret);
-/* The most that xml_parse() takes from the arena. */
+/* Returns an upper bound of the memory that xml_parse() takes from the arena. */
 uint64_t xml_tree_bytes(struct text document);
-/* The first of that name at or after e; NULL: none. */
+/* Returns the first sibling of that name at or after e, or NULL. */
 const struct xml *xml_from(const struct xml *e, const char *name);
-/* Of the first child of that name; NULL: none. parent may be NULL. */
+/* Return the first child of that name, or its text; NULL if there is none. parent may be NULL. */
 const struct xml *xml_child(const struct xml *parent, const char *name);
 const char *xml_text(const struct xml *parent, const char *name);
 #define xml_for_each(e, parent, name)                                                                                  \
     for (const struct xml *e = xml_child(parent, name); e; e = xml_from(e->next, name))
 
-/* <name>value</name>. Bytes that are not UTF-8 become U+FFFD. value NULL: nothing. */
+/* Appends <name>value</name>, or nothing if value is NULL. Bytes that are not UTF-8 become U+FFFD. */
 void xml_put(struct buf *out, const char *name, const char *value);
 void xml_put_number(struct buf *out, const char *name, uint64_t value);
 void xml_put_time(struct buf *out, const char *name, uint64_t ns);

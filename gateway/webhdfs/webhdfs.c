@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Authenticates a WebHDFS request, and dispatches it to its operation (webhdfs.h). */
 #include "gateway/webhdfs/webhdfs.h"
 
 #include <strings.h>
@@ -105,7 +106,7 @@ static void on_fini(struct exchange *x)
     files_close_p(&((struct web_call *)x->call)->file);
 }
 
-static void settle(struct web_call *c, int r)
+static void finish_step(struct web_call *c, int r)
 {
     if (r < 0)
         web_fail(c, r);
@@ -116,7 +117,7 @@ static void settle(struct web_call *c, int r)
 static void on_body(struct exchange *x, const uint8_t *p, size_t n)
 {
     struct web_call *c = x->call;
-    settle(c, c->file ? files_pwrite(c->file, p, n, c->offset) : 0);
+    finish_step(c, c->file ? files_pwrite(c->file, p, n, c->offset) : 0);
     c->offset += c->file ? n : 0;
 }
 
@@ -125,8 +126,8 @@ static void on_end(struct exchange *x)
     struct web_call *c = x->call;
     int r = c->route->run(c);
     if (r == 0 && (r = exchange_confirm(x)) < 0)
-        x->status = 0; /* the response is taken back */
-    settle(c, r);
+        x->status = 0; /* the response is withdrawn */
+    finish_step(c, r);
 }
 
 static int begin(struct web_call *c)
@@ -153,5 +154,5 @@ void webhdfs_begin(struct exchange *x)
     x->receive = on_body;
     x->end = on_end;
     x->fini = on_fini;
-    settle(c, begin(c));
+    finish_step(c, begin(c));
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One WebHDFS request while it is served, on a helper thread. An operation answers and returns 0, or returns an error. */
+/* The state of one WebHDFS request while a helper thread serves it. An operation responds and returns 0, or returns an
+ * error. */
 #pragma once
 
 #include <errno.h>
@@ -7,7 +8,7 @@
 #include "gateway/exchange.h"
 
 #define WEBHDFS_PREFIX "/webhdfs/v1"
-#define WEBHDFS_BLOCK  (128ull << 20) /* that Hadoop splits its work by */
+#define WEBHDFS_BLOCK  (128ull << 20) /* the size by which Hadoop splits its work */
 
 #define JAVA_ARGUMENT "java.lang.IllegalArgumentException"
 #define JAVA_IO       "java.io.IOException"
@@ -15,33 +16,33 @@
 struct web_call {
     struct exchange *x;
     struct curvine *cv;
-    const char *name; /* as the client knows it */
+    const char *name; /* the path as the client sent it */
     const char *path; /* in the namespace */
     const struct web_route *route;
-    struct curvine_file *file; /* that takes the body */
+    struct curvine_file *file; /* receives the body */
     uint64_t offset;
     struct web_listing *listing;
-    uint32_t uid, gid; /* whose names these are: */
+    uint32_t uid, gid; /* the ids whose names are cached below */
     const char *user, *group;
 };
 
-/* These answer. web_throw() returns -ECANCELED, the others 0. */
+/* These functions set the response. web_throw() returns -ECANCELED, and the others return 0. */
 int web_throw(struct web_call *c, unsigned status, const char *java_class, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 int web_respond(struct web_call *c, unsigned status); /* with the JSON in the body, if there is any */
 int web_respond_boolean(struct web_call *c, bool value);
-/* With the exception for r, unless there is a response. */
+/* Responds with the exception for r, unless there is already a response. */
 void web_fail(struct web_call *c, int r);
 
-/* A parameter, in any case of its name. NULL: it is not there, or empty. */
+/* Returns a parameter, ignoring the case of its name. Returns NULL if it is absent or empty. */
 const char *web_param(const struct exchange *x, const char *name);
 bool web_flag(const struct web_call *c, const char *name, bool otherwise);
-/* If it is not there, or is a time of -1, *value stays. */
+/* Parses a numeric parameter. If it is absent, or is a time of -1, *value is unchanged. */
 int web_number(struct web_call *c, const char *name, int base, uint64_t limit, uint64_t *value);
-/* The path in the namespace for a client's. */
+/* Maps a client's path to a path in the namespace. */
 int web_path(struct web_call *c, const char *name, const char **ret);
 
-/* Of a file or directory. Errors: -ENOENT for anything else. */
+/* Looks up a file or directory. Errors: -ENOENT for any other type. */
 int web_stat(struct web_call *c, const char *path, struct curvine_attr *ret);
 void web_put_text(struct web_call *c, const char *s); /* as JSON */
 
@@ -59,7 +60,7 @@ int web_set_owner(struct web_call *c);
 int web_set_permission(struct web_call *c);
 int web_set_times(struct web_call *c);
 
-/* webhdfs_content.c. A function *_begin runs before the body comes. */
+/* webhdfs_content.c. A function *_begin runs before the body arrives. */
 int web_open_file(struct web_call *c);
 int web_create_begin(struct web_call *c);
 int web_create(struct web_call *c);

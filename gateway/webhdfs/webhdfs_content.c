@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading and writing. A created file appears whole when its request ends; what is appended shows as it comes. */
+/* The WebHDFS operations that read and write content. A created file appears whole when its request ends. Appended
+ * bytes become visible as they arrive. */
 #include <fcntl.h>
 
 #include "client/tree/tree_walk.h"
@@ -15,7 +16,7 @@ static int open_file(struct web_call *c, const char *path, uint32_t flags, struc
     return r < 0 ? r : files_open(c->cv, path, flags, ret, ret_attr);
 }
 
-/* Clients expect to be sent to a DataNode. They are sent here again, by the address that they used. */
+/* Clients expect a redirect to a DataNode. They are redirected to this gateway, at the address that they used. */
 static int redirect(struct web_call *c)
 {
     struct exchange *x = c->x;
@@ -44,7 +45,7 @@ int web_open_file(struct web_call *c)
         return r;
     if (web_flag(c, "noredirect", false) && !web_flag(c, "data", false))
         return redirect(c);
-    offset = min(offset, attr.size); /* after an error here, Hadoop's stream would take the whole file for empty */
+    offset = min(offset, attr.size); /* after an error here, Hadoop's stream would treat the whole file as empty */
     r = download_init(&c->x->download, take(c->file), offset, min(length, attr.size - offset), !c->x->secure);
     exchange_reply(c->x, "Content-Type", "application/octet-stream");
     return r < 0 ? r : web_respond(c, 200);
@@ -121,7 +122,7 @@ int web_concat(struct web_call *c)
         const char *path = "";
         if ((r = web_path(c, name, &path)) == 0 && (!*name || equals(path, c->path) || fields_get(&sources, path)))
             r = web_throw(c, 400, JAVA_ARGUMENT, "sources must name other files, each once");
-        if (r == 0) /* afterwards the target has their bytes, and a repetition would append them again */
+        if (r == 0) /* checked now: later the target has the sources' bytes, and a retry would append them again */
             r = tree_check_removal(c->cv, NULL, path, CURVINE_NO_SYMLINKS, &(struct curvine_attr){0});
         fields_add(&sources, &c->x->arena, path, name);
     }
@@ -171,7 +172,7 @@ static int put_location(uint64_t offset, uint64_t n, const char *const *hosts, u
     return 0;
 }
 
-/* Hadoop wants every byte in some block, also of a file that the master stores. */
+/* Hadoop expects every byte to be in some block, even for a file that the master stores. */
 int web_locations(struct web_call *c)
 {
     struct curvine_attr attr;

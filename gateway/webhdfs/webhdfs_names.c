@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Status, listings, and changes of names and attributes. */
+/* The WebHDFS operations for status, listings, and changes of names and attributes. */
 #include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
@@ -14,7 +14,7 @@
 
 /* ---- status ---- */
 
-/* Names are those of the gateway's host. An id without one is shown as its number. */
+/* User and group names are resolved on the gateway's host. An id without a name is shown as its number. */
 static void name_owners(struct web_call *c, const struct curvine_attr *attr)
 {
     char texts[LOOKUP_SIZE];
@@ -72,7 +72,7 @@ struct web_listing {
     bool any;
 };
 
-/* Returns whether more follow. */
+/* Returns whether more entries follow. */
 static int put_page(struct web_call *c, struct web_listing *l)
 {
     struct client_listing d cleanup(client_listing_fini) = {.cv = c->cv, .inode = l->inode, .page_max = PAGE + 1};
@@ -107,7 +107,7 @@ static int put_first_page(struct web_call *c, struct web_listing *l)
     return 0;
 }
 
-/* After an error the JSON stays open, so no client takes the listing for complete. */
+/* After an error the JSON stays open, so that no client treats the listing as complete. */
 static bool produce_listing(struct exchange *x)
 {
     struct web_call *c = x->call;
@@ -129,7 +129,7 @@ int web_list(struct web_call *c)
     return web_respond(c, 200);
 }
 
-/* Clients only ask whether any entries remain. */
+/* remainingEntries is 0 or 1, because clients only check whether any entries remain. */
 int web_list_batch(struct web_call *c)
 {
     struct web_listing l = {0};
@@ -197,7 +197,8 @@ int web_mkdirs(struct web_call *c)
     return r < 0 ? r : S_ISDIR(attr.mode) ? web_respond_boolean(c, true) : -EEXIST;
 }
 
-/* Without options, Hadoop's rename moves into a directory that exists, replaces nothing, and says false instead of why. */
+/* Without options, Hadoop's rename moves into an existing directory, replaces nothing, and returns false instead of an
+ * error. */
 int web_rename(struct web_call *c)
 {
     const char *to = web_param(c->x, "destination"), *options = web_param(c->x, "renameoptions");
@@ -221,7 +222,7 @@ int web_delete(struct web_call *c)
     const bool recursive = web_flag(c, "recursive", false);
     struct curvine_attr attr;
     int r = web_stat(c, c->path, &attr);
-    if (r == 0 && equals(c->path, c->x->gateway->root)) { /* it always stays */
+    if (r == 0 && equals(c->path, c->x->gateway->root)) { /* the root is never deleted */
         struct client_listing d cleanup(client_listing_fini) = {.cv = c->cv, .inode = attr.inode, .page_max = 1};
         return !recursive && client_listing_next(&d) > 0 ? -ENOTEMPTY : web_respond_boolean(c, false);
     }
