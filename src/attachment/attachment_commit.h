@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores with commits. The directories of a commit are *final*: once listed, they are never compared with the store again. */
+/* Constants for stores that have commits. The directories of a commit are *final*: once listed, they are never
+ * revalidated against the store. */
 #pragma once
 
-/* The parameter that fixes an attachment of hf:// to one commit. It cannot be changed. */
+/* The parameter that pins an attachment of hf:// to one commit. It cannot be changed. */
 #define ATTACHMENT_COMMIT "commit"
 
-/* What a store gives as the ETag of a final directory. */
+/* The ETag that a store returns for a final directory. */
 #define FINAL_ETAG "/final/"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The naming rules of each kind of store (attachment_key.h). */
 #include "attachment/attachment_key.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@ struct key_rules {
     const char *scheme; /* the start of the URI */
     uint32_t length_max;
     const char *forbidden;  /* NULL: any bytes are allowed, also those that are not UTF-8 */
-    bool counts_characters; /* and not bytes */
+    bool counts_characters; /* length_max counts characters, not bytes */
 };
 
 /* Each row follows the naming rules that the service publishes. The last row is for S3 and its imitations. */

@@ -4,12 +4,12 @@
 
 #include "base/text.h"
 
-/* The key of a directory has no final '/' here.
- * Errors: -EILSEQ it is not UTF-8; -EINVAL the store forbids one of its characters; -ENAMETOOLONG. */
+/* Checks that the store can hold a key. The key of a directory has no trailing '/' here. Errors: -EILSEQ the key is not
+ * UTF-8; -EINVAL the store forbids one of its characters; -ENAMETOOLONG. */
 int attachment_key_check(struct text uri, struct text key, bool directory);
-/* How many ASCII characters the store allows after this key. */
+/* Returns how many ASCII characters the store allows after this key. */
 uint32_t attachment_key_space(struct text uri, struct text key);
-/* Does every kind of store accept the characters of this name? */
+/* Returns whether every kind of store accepts the characters of this name. */
 bool attachment_name_is_portable(struct text name);
-/* Explains an error of attachment_key_check(), which is positive here. NULL for other errors. */
+/* Explains an error of attachment_key_check(), which is positive here. Returns NULL for other errors. */
 const char *attachment_key_problem(uint32_t error);

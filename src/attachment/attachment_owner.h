@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The attachment parameters uid, gid and umask: to whom everything in an attached store belongs here, and who may use it. */
+/* The attachment parameters uid, gid, umask, file_mode and dir_mode. They set the owner and the permissions that the
+ * files of an attached store have in the namespace. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,14 +9,14 @@
 #include "base/text.h"
 
 struct attachment_owner {
-    bool has_uid, has_gid, has_umask; /* false: what the store says, or the default */
+    bool has_uid, has_gid, has_umask; /* false: the store's value or the default applies */
     uint32_t uid, gid, umask;
-    uint32_t file_mode, dir_mode; /* where the store has none; 0: not given */
+    uint32_t file_mode, dir_mode; /* used where the store has no mode; 0: not given */
 };
 
-/* Take a parameter. Returns 1 if it is one of these, 0 if not.
- * Errors: -EINVAL: uid, gid: no number; others: not octal up to 777. */
+/* Applies a parameter. Returns 1 if it is one of these parameters, or else 0. Errors: -EINVAL uid or gid is not a
+ * number, or another value is not octal up to 777. */
 int attachment_owner_set(struct attachment_owner *o, struct text name, struct text value);
 
-/* Permission bits of a name. mode: in the store; 0: it has none. */
+/* Returns the permission bits of a file or directory. `mode` is its mode in the store, or 0 if it has none. */
 uint32_t attachment_owner_mode(const struct attachment_owner *o, uint32_t mode, bool directory);

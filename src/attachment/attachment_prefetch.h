@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The attachment parameter prefetch: may we fetch names and files that nobody has asked for yet? */
+/* The attachment parameter prefetch: whether names and files may be fetched before anybody requests them. */
 #pragma once
 
 #include "base/text.h"
 
 #define ATTACHMENT_PREFETCH "prefetch"
-#define PREFETCH_REST_BYTES (16u << 20) /* the rest of a smaller file is not guessed */
+#define PREFETCH_REST_BYTES (16u << 20) /* the rest of a smaller file is not prefetched */
 
-/* Both take any parameter. */
+/* Both functions accept any parameter. */
 static inline bool attachment_prefetch_is_off(struct text name, struct text value)
 {
     return text_equal(name, TEXT(ATTACHMENT_PREFETCH)) && text_equal(value, TEXT("no"));

@@ -5,7 +5,7 @@
 #include "base/text.h"
 
 struct attachment_replicas {
-    uint8_t count; /* 0: as the cluster */
+    uint8_t count; /* 0: the cluster's default */
     bool later;    /* writers make one replica, and repair adds the others */
 };
 
@@ -14,5 +14,5 @@ static inline bool attachment_is_replica_param(struct text name)
     return text_equal(name, TEXT("replicas")) || text_equal(name, TEXT("copy"));
 }
 
-/* Take one parameter. Returns 1 if it is "replicas" or "copy", else 0. Errors: -EINVAL. */
+/* Applies a parameter. Returns 1 if it is "replicas" or "copy", or else 0. Errors: -EINVAL. */
 int attachment_replicas_set(struct attachment_replicas *r, struct text name, struct text value);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The attachment parameter max_staleness: how old the names and contents of an attached store may be that people see. */
+/* The attachment parameter max_staleness: the greatest age of the names and contents of an attached store that clients
+ * may get. */
 #pragma once
 
 #include <stdint.h>
@@ -8,7 +9,7 @@
 
 #define ATTACHMENT_STALENESS         "max_staleness"
 #define ATTACHMENT_STALENESS_DEFAULT 60000u     /* ms */
-#define ATTACHMENT_STALENESS_NEVER   UINT64_MAX /* the store does not change: it is never asked again */
+#define ATTACHMENT_STALENESS_NEVER   UINT64_MAX /* the store does not change, so it is never revalidated */
 
-/* "never", or a duration: "60s", "5m", "0" (ask each time). Result in ms. Errors: -EINVAL. */
+/* Parses "never" or a duration into ms: "60s", "5m", "0" (revalidate each time). Errors: -EINVAL. */
 int parse_staleness_ms(struct text value, uint64_t *ret);

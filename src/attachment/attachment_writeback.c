@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the write-back parameters, and matches markers and staging keys (attachment_writeback.h). */
 #include "attachment/attachment_writeback.h"
 
 #include <errno.h>
@@ -33,7 +34,7 @@ static unsigned slashes_in(const char *s)
     return count;
 }
 
-/* Moves the first pattern of a list to out. False: it can match no name. */
+/* Moves the first pattern of a list to `out`. Returns false if the pattern can match no name. */
 static bool next_pattern(struct text *list, char out[NAME_MAX + 1])
 {
     const char *comma = memchr(list->p, ',', list->n), *first = list->p;
@@ -55,7 +56,7 @@ static bool take_patterns(struct text value, struct text *ret)
     return true;
 }
 
-/* The last names of a key: ends[n] has n directories before the file's name, or is NULL. */
+/* The last components of a key: ends[n] has n directories before the file's name, or is NULL. */
 struct key_ends {
     const char *ends[MARKER_NAMES_MAX];
     char text[MARKER_NAMES_MAX * (NAME_MAX + 1)];
@@ -72,7 +73,7 @@ static void key_ends_init(struct key_ends *k, struct text key)
             k->ends[found++] = k->text + at;
 }
 
-/* How many bytes at the end of the key match; 0: none. */
+/* Returns how many bytes at the end of the key match the pattern, or 0. */
 static size_t match(const struct key_ends *k, const char *pattern)
 {
     const char *end = k->ends[slashes_in(pattern)];
@@ -105,7 +106,7 @@ static const char *skip_any(const char *at, const char *end, const char *set)
     return at;
 }
 
-/* The time of the attachment in hex, and an inode: writeback_item_staging(). */
+/* A staging name ends with the time of the attachment in hex and an inode (writeback_item_staging()). */
 static bool ends_staging_name(const char *at, const char *end)
 {
     const char *dash = skip_any(at, end, "0123456789abcdef");

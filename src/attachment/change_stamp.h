@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ETag of a file in a directory store is its inode number and its mtime, and a program can keep both while it changes the bytes.
- * It cannot keep the ctime. So the store gives that as the file's version, after CHANGE_STAMP_MARK.
+ * The change stamp of a file in a directory store. The file's ETag is its inode number and its mtime, and a program can
+ * preserve both while it changes the bytes. It cannot preserve the ctime. So the store returns the ctime as the file's
+ * version, after CHANGE_STAMP_MARK.
  *
- * Only a frozen attachment stores it, because a chmod or a new link changes it too. A fetch then fails if it differs.
+ * Only a frozen attachment stores the stamp, because a chmod or a new link changes it too. A fetch then fails if the
+ * stamp differs.
  */
 #pragma once
 

@@ -14,20 +14,21 @@
 #include "base/hash.h"
 #include "base/text.h"
 
-#define DATE_FIXED_NS     (946684800 * NS_PER_S) /* 2000-01-01, where a store tells no time. ZIP files cannot hold 1970 */
-#define DATE_SIBLINGS_MAX 64u                    /* among more, a directory is not worth a request */
-#define DATE_DEPTH_MAX    4u /* a directory without objects takes its time from at most so far below */
+/* 2000-01-01, for a store that gives no time. ZIP files cannot hold 1970. */
+#define DATE_FIXED_NS     (946684800 * NS_PER_S)
+#define DATE_SIBLINGS_MAX 64u /* with more siblings, the date of a directory is not worth a request */
+#define DATE_DEPTH_MAX    4u  /* a directory without objects takes its time from at most so many levels below */
 #define DATE_DIGESTS      1000u
 #define DATE_DIGEST_NS    1000u
 
 struct directory_date {
-    uint64_t newest_ns; /* 0: it has no object */
+    uint64_t newest_ns; /* 0: the directory has no object */
     uint32_t digest, names, directories;
     bool is_known;
-    bool is_large; /* its names need more than one page, and newest_ns is that of the first */
+    bool is_large; /* the listing has more than one page, and newest_ns covers only the first */
 };
 
-/* name: within the directory; that of a subdirectory ends with '/'. The order does not matter. */
+/* Adds an entry, in any order. `name` is relative to the directory. The name of a subdirectory ends with '/'. */
 static inline void directory_date_add(struct directory_date *d, struct text name, const char *etag, uint64_t mtime_ns)
 {
     const bool is_directory = name.n && name.p[name.n - 1] == '/';
@@ -47,10 +48,10 @@ static inline int64_t directory_date_ns(const struct directory_date *d)
 /* A directory whose date a request waits for. */
 struct undated_directory {
     uint64_t inode;
-    struct text prefix; /* its key: "" or with a final '/' */
+    struct text prefix; /* its key: "" or with a trailing '/' */
 };
 
-/* A list of those. Errors: -ENOMEM. */
+/* Appends to a packed list of struct undated_directory. Errors: -ENOMEM. */
 static inline int undated_append(struct buf *list, uint64_t inode, struct text key)
 {
     const uint32_t n = key.n + (key.n > 0);
@@ -70,7 +71,7 @@ static inline bool undated_next(struct text *list, struct undated_directory *ret
     return true;
 }
 
-/* What the bucket has said of one of them. */
+/* The date that the bucket's listing has given for such a directory. */
 struct dated_directory {
     uint64_t inode;
     struct directory_date date;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the writer, the leader and the worker agree on for the upload of a file that is still open.
+ * The contract between the writer, the leader and the worker for the upload of a file that is still open.
  *
  * - Once the file is closed, the response to a report of an early attempt has its size in wanted_end. Older leaders leave that 0.
  * - A task with an upload id and without WRITEBACK_AGAIN follows an early attempt of the same worker. So the object is not complete, and
@@ -17,13 +17,15 @@
 #define EARLY_FIRST_GROWTHS 4u /* the first attempt is short: it may show that the store's ETags prove nothing */
 #define EARLY_LATER_GROWTHS 16u
 
-/* An upload begins when the file has this size. A writer also commits after such a growth. part_bytes 0: not known. */
+/* Returns the file size at which an upload begins. A writer also commits each time the file has grown by this size.
+ * part_bytes is 0 if unknown. */
 static inline uint64_t early_upload_start(uint64_t part_bytes)
 {
     return min(max(part_bytes, EARLY_PART_BYTES), (uint64_t)bound(writeback_early_bytes));
 }
 
-/* How far one attempt goes. done_bytes: what earlier ones have sent. is_sure: the file is closed, and the worker will recognise its parts. */
+/* Returns the offset at which one attempt ends. done_bytes: the bytes that earlier attempts have sent. is_sure: the
+ * file is closed, and the worker will recognise its parts. */
 static inline uint64_t early_upload_end(uint64_t done_bytes, bool is_sure)
 {
     return done_bytes +

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and rewrites the records of objects (object_record.h). */
 #include "attachment/object_record.h"
 
 #include <ctype.h>
@@ -10,12 +11,12 @@
 #define SUM_TEXT_MAX 64u
 #define CHECKSUM     "x-amz-checksum-"
 
-/* Numbers are stored: new names go to the end. */
+/* The indexes are stored, so new names go at the end. */
 static const char *const classes[] = {
     "STANDARD",   "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER",
     "GLACIER_IR", "DEEP_ARCHIVE",       "OUTPOSTS",    "SNOW",       "EXPRESS_ONEZONE"};
 
-/* Those that every store with checksums knows. */
+/* The algorithms that every store with checksums supports. */
 static const struct {
     const char *algorithm, *header;
 } checksums[] = {{"CRC32", CHECKSUM "crc32"},
@@ -58,7 +59,7 @@ bool object_header_is_kept(struct text name)
     return name.n >= meta.n && memcmp(name.p, meta.p, meta.n) == 0;
 }
 
-/* Takes the text up to the first separator, and that, too. */
+/* Removes the text up to the first separator from *rest and returns it. The separator is dropped. */
 static struct text split_off(struct text *rest, char separator)
 {
     if (!rest->n)
@@ -140,7 +141,7 @@ bool object_record_part_sums(struct text record, uint64_t parts, struct object_p
     return false;
 }
 
-/* Whoever may write a file may set its record, so a line must not become two. */
+/* Anybody who may write a file may set its record, so a value must not inject a second line. */
 static bool is_printable(struct text t)
 {
     for (uint32_t n = 0; n < t.n; n++)

@@ -7,26 +7,27 @@
  *      .tags:a=1&b=2             our own fields
  *
  * When the master shows the tag of a saved file, it appends its *facts*, which are never stored: FACTS_MARK, then the store's time,
- * the class, whether a HEAD would tell more, and the store's ETag, with spaces between them.
+ * the class, whether a HEAD would return more, and the store's ETag, with spaces between them.
  */
 #pragma once
 
 #include "base/text.h"
 
-#define FACTS_MARK        " @"
-#define FIELD_TAGS        ".tags"
-#define FIELD_COPIES_TAGS ".copies-tags" /* the copy that makes it takes the tags that its source has then */
+#define FACTS_MARK " @"
+#define FIELD_TAGS ".tags"
+/* the copy that creates the object takes the tags that its source has at that time. */
+#define FIELD_COPIES_TAGS ".copies-tags"
 #define FIELD_XATTRS      "x-amz-meta-xattr"
 #define FIELD_OLD_XATTRS  ".old-xattrs" /* FIELD_XATTRS lacks a change of the file's extended attributes */
 #define FIELD_INHERITED   ".inherited"  /* only in a task: the headers were given for earlier content */
 #define FIELD_CHECKSUM    ".checksum"
-#define FIELD_PARTS       ".parts"      /* "8388608*12,100*1": their sizes */
-#define FIELD_PART_SUMS   ".part-sums"  /* of equal parts: their checksums, each with a comma after it */
-#define FIELD_LOCAL_SUMS  ".local-sums" /* the same, where no bucket is to get them */
+#define FIELD_PARTS       ".parts"      /* "8388608*12,100*1": the sizes of the parts */
+#define FIELD_PART_SUMS   ".part-sums"  /* for equal parts: their checksums, each followed by a comma */
+#define FIELD_LOCAL_SUMS  ".local-sums" /* the same, but not sent to a bucket */
 
 #define OBJECT_PUT_MAX (5ull << 30) /* bytes that one request may carry */
 
-/* Does an object keep this header? The name is in lower case. */
+/* Returns whether this header is stored with an object. The name is in lower case. */
 bool object_header_is_kept(struct text name);
 
 /* Storage classes as the numbers in ufs_flags of an inode row. 0: STANDARD, or one that S3 does not have. */
@@ -35,7 +36,8 @@ const char *object_class_name(uint32_t number);
 uint32_t object_record_class(struct text record);
 bool object_record_has(struct text record, const char *field);
 
-/* The size of parts with which the store computes the record's ETag for an object of this size. 0: there is none. */
+/* Returns the part size with which the store computes the record's ETag for an object of this size, or 0 if there is
+ * none. */
 uint64_t object_record_part_bytes(struct text record, uint64_t size);
 
 /* The checksums that a client gave for its parts. They borrow from the record. */
@@ -44,20 +46,21 @@ struct object_part_sums {
     const char *values;
     uint32_t stride;
 };
-/* False: the record has none for so many parts. */
+/* Returns false if the record has no checksums for this number of parts. */
 bool object_record_part_sums(struct text record, uint64_t parts, struct object_part_sums *ret);
-/* number: from 1. */
+/* `number` counts from 1. */
 static inline struct text object_part_sum(const struct object_part_sums *s, uint32_t number)
 {
     return (struct text){s->values + (size_t)(number - 1) * s->stride, s->stride - 1};
 }
 
-/* These append to out. Errors: -ENOMEM. whole: the bytes go in one request, so the store can check their checksum. */
+/* These functions append to `out`. Errors: -ENOMEM. whole: the bytes are sent in one request, so the store can verify
+ * their checksum. */
 int object_record_to_description(struct text record, bool whole, struct buf *out);
 int object_record_of_description(struct text description, struct text etag, struct buf *out);
-/* The headers and tags of a record, for new content. */
+/* Appends the headers and tags that new content inherits from a record. */
 int object_record_inherit(struct text record, bool with_encoding, struct buf *out);
-/* The same record with the tags of another. */
+/* Appends the record with the tags of `other`. */
 int object_record_with_tags(struct text record, struct text other, struct buf *out);
-/* The same record with the extended attributes of another. are_old: it gets FIELD_OLD_XATTRS. */
+/* Appends the record with the extended attributes of `other`, and with FIELD_OLD_XATTRS if are_old. */
 int object_record_with_xattrs(struct text record, struct text other, bool are_old, struct buf *out);

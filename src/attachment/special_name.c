@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A prefix counts as a table if its top has only table files, directories such as day=1, and names that begin with '.'
- * or '_' (cli/sync/sync_removed.c).
+ * Matches keys against special_names.def. A prefix counts as a table if its top level has only table files, directories
+ * such as day=1, and names that begin with '.' or '_' (cli/sync/sync_removed.c).
  */
 #include "attachment/special_name.h"
 

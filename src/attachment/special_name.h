@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names of other programs' files that change what write-back does. special_names.def has all patterns. Any thread. */
+/* File names of other programs that change what write-back does. special_names.def has all patterns. Any thread may
+ * call this. */
 #pragma once
 
 #include "base/text.h"
@@ -24,5 +25,5 @@ struct special_name {
 
 extern const struct special_name special_names[];
 
-/* key: a name, or a path. A marker also has a scope, so attachment_key_is_marker() matches those. */
+/* `key` is a name or a path. Markers also have a scope, so attachment_key_is_marker() matches those instead. */
 bool special_name_is(enum special_name_kind kind, struct text key);

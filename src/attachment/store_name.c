@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether two URLs with their parameters name the same store (store_name.h). */
 #include "attachment/store_name.h"
 
 #include <ctype.h>
@@ -17,7 +18,8 @@ static const char *const spellings[][2] = {
 /* The first row of a scheme is its default. */
 static const struct cloud {
     const char *scheme, *domain;
-    /* How the service's label in a host begins. NULL: the first label is an account, with its own names of buckets. */
+    /* The prefix of the service's label in a host. NULL: the first label is an account, which has a separate bucket
+     * namespace. */
     const char *service;
 } clouds[] = {
     {"r2", ".r2.cloudflarestorage.com"},  {"s3", ".amazonaws.com", "s3"},
@@ -27,12 +29,12 @@ static const struct cloud {
     {"az", ".core.chinacloudapi.cn"},     {"az", ".core.usgovcloudapi.net"},
 };
 
-/* How the regions of Amazon's other partitions begin (partitions.json of botocore). */
+/* The prefixes of the regions in Amazon's other partitions (partitions.json of botocore). */
 static const char *const partitions[] = {"cn-north", "us-gov-", "eusc-", "us-iso-", "us-isob-", "us-isof-", "eu-isoe-"};
 
 /* ---- texts ---- */
 
-/* Takes what comes before the separator off the text, and the separator. */
+/* Removes the text up to the separator from *rest and returns it. The separator is dropped. */
 static struct text split(struct text *rest, char separator)
 {
     const char *at = rest->n ? memchr(rest->p, separator, rest->n) : NULL;
@@ -77,7 +79,7 @@ static bool begins(struct text t, const char *start)
     return t.n >= n && is((struct text){t.p, n}, start);
 }
 
-/* Empty if the text lacks the mark. */
+/* Returns the text after the mark, or an empty text if the mark is missing. */
 static struct text after(struct text t, const char *mark)
 {
     const uint32_t n = (uint32_t)strlen(mark);
@@ -140,10 +142,11 @@ bool store_aliases_are_valid(struct text value)
 
 /* ---- services ---- */
 
-/* A realm is a part of a cloud with its own names: a partition of Amazon, a domain of Azure, a jurisdiction of R2. */
+/* A realm is a part of a cloud with a separate namespace: a partition of Amazon, a domain of Azure, a jurisdiction of
+ * R2. */
 struct service {
     struct text endpoint;
-    const struct cloud *cloud;  /* NULL: none that we know, or the endpoint chooses the bucket */
+    const struct cloud *cloud;  /* NULL: an unknown cloud, or the endpoint selects the bucket */
     struct text realm, account; /* empty: not known */
     bool is_any;                /* a job has named no endpoint */
 };
@@ -169,7 +172,7 @@ static const struct cloud *default_cloud(const struct store_name *s)
     return NULL;
 }
 
-/* Takes off what comes before the service's label. false: that names another bucket, or an access point. */
+/* Strips the labels before the service's label. Returns false if they name another bucket or an access point. */
 static bool find_service(const struct cloud *c, struct text bucket, struct text *host)
 {
     struct text front = TEXT("");
@@ -182,7 +185,7 @@ static bool find_service(const struct cloud *c, struct text bucket, struct text 
     return !front.n || same_word(front, bucket) || begins(front, "bucket.vpce-");
 }
 
-/* Amazon's domain also has its customers' own servers, and services whose names are not those of buckets. */
+/* Amazon's domain also contains its customers' servers, and services whose names are not bucket names. */
 static bool is_of_s3(struct text host)
 {
     const struct text word = before(before(host, '.'), '-');
@@ -213,7 +216,8 @@ static void place_in_azure(const struct store_name *s, struct service *v)
         v->account = before(v->account, '-');
 }
 
-/* For OSS a job's URL comes before its settings. ABFS demands a host, so that of a public cloud is no endpoint. */
+/* For OSS, a job's URL takes precedence over its settings. ABFS requires a host, so the host of a public cloud does not
+ * count as an endpoint. */
 static struct text endpoint_of(const struct store_name *s)
 {
     const bool in_url = is(s->family, "oss") ? s->any_service : !s->endpoint.n && !cloud_at(address_of(s->host).host);
@@ -327,7 +331,7 @@ bool store_name_is_within(const struct store_name *s, const struct store_name *t
 
 /* ---- comparing ---- */
 
-/* Whoever gives aliases gives all of them. */
+/* A list of aliases is taken to be complete, so an address that is not in it belongs to another store. */
 static enum store_match match_by_aliases(const struct store_name *a, const struct store_name *b)
 {
     return a->aliases.n || b->aliases.n ? STORE_OTHER : STORE_UNSURE;
@@ -349,7 +353,7 @@ static enum store_match compare_hosts(const struct store_name *a, const struct s
     return match;
 }
 
-/* Two clusters may give their nameservices one name. A job's endpoint has the NameNodes that it means. */
+/* Two clusters may give their nameservices the same name. A job's endpoint lists the NameNodes that the job means. */
 static bool names_other_namenodes(const struct store_name *job, const struct store_name *s)
 {
     for (struct text hosts = job->endpoint; hosts.n;) {
@@ -367,7 +371,7 @@ static enum store_match compare_clusters(const struct store_name *a, const struc
                                                                                                : match;
 }
 
-static bool of_one_maker(const struct service *x, const struct service *y)
+static bool have_same_provider(const struct service *x, const struct service *y)
 {
     return x->cloud && is_of(y->cloud, x->cloud->scheme);
 }
@@ -378,7 +382,7 @@ static bool show_same_buckets(const struct service *x, const struct service *y)
     const bool same_account = x->account.n && same_word(x->account, y->account);
     if (lists(x->endpoint, y->endpoint, false))
         return true;
-    if (of_one_maker(x, y))
+    if (have_same_provider(x, y))
         return !differ(x->realm, y->realm) && (x->cloud->service || same_account);
     return x->realm.n && same_word(x->realm, y->realm) && same_account && /* a private cloud of Azure */
            text_equal(address_of(x->endpoint).port, address_of(y->endpoint).port);
@@ -399,7 +403,7 @@ static enum store_match compare_services(const struct store_name *a, const struc
 {
     const struct service x = service_of(a), y = service_of(b);
     if (differ(x.account, y.account) ||
-        (of_one_maker(&x, &y) ? differ(x.realm, y.realm) : !same_word(a->family, b->family)))
+        (have_same_provider(&x, &y) ? differ(x.realm, y.realm) : !same_word(a->family, b->family)))
         return STORE_OTHER;
     if (show_same_buckets(&x, &y) || has_alias(a, &y) || has_alias(b, &x) || (x.is_any && !x.account.n) ||
         (y.is_any && !y.account.n))
@@ -407,7 +411,7 @@ static enum store_match compare_services(const struct store_name *a, const struc
     if (x.is_any || y.is_any)
         return x.account.n && y.account.n && !differ(x.realm, y.realm) ? STORE_SAME : match_by_aliases(a, b);
     if (x.cloud && y.cloud)
-        return of_one_maker(&x, &y) ? match_by_aliases(a, b) : STORE_OTHER;
+        return have_same_provider(&x, &y) ? match_by_aliases(a, b) : STORE_OTHER;
     return x.endpoint.n || y.endpoint.n || differ(x.realm, y.realm) ? match_by_aliases(a, b) : STORE_SAME;
 }
 

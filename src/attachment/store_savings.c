@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A file of up to 1 MiB counts whole at each open. Only the high figure covers reads that the kernel's cache or passthrough has served. */
+/* Estimates the savings of the cache (store_savings.h). A file of up to 1 MiB counts whole at each open. Only the high
+ * figure covers reads that the kernel's cache or passthrough has served. */
 #include "attachment/store_savings.h"
 
 #include "base/cleanup.h"
@@ -32,7 +33,7 @@ static uint64_t cost_of_reads(const struct store_prices *prices, union store_usa
     return store_cost(prices, &u);
 }
 
-/* What no client has missed was loaded, guessed or listed. */
+/* Bytes that no client miss has caused come from loads, prefetching or listings. */
 static double share_of(const union store_usage *usage, const struct rec_served *all, const struct rec_served *part)
 {
     const double fetched = (double)max(max(usage->downloaded, all->fetched_bytes), (uint64_t)1);

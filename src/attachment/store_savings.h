@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the reads of an attachment would have cost without the cache. We see opens, jumps and bytes, but not which program would have
- * read them, or how. So there are three figures:
+ * Estimates what the reads of an attachment would have cost without the cache. We count opens, jumps and bytes, but do
+ * not know which program would have read them, or how. So there are three figures:
  *
  *      low      a GET for each open, and the bytes that were read, less a kernel's read-ahead at each jump
  *      direct   a GET for each open and each jump, a LIST for each 1,000 opens, and the bytes that were read
- *      high     twice those GETs and one for each MiB, a HEAD for each open, the cache's own LISTs, and all bytes of the opened files
+ *      high     twice those GETs and one for each MiB, a HEAD for each open, the cache's LISTs, and all bytes of the opened files
  *
  * Uploads cost the same either way, so they count on neither side.
  */
@@ -16,6 +16,7 @@
 
 void store_served_add(struct rec_served *to, const struct rec_served *more);
 
-/* Of a part of all that was served. It pays for its own misses, and for the rest of the usage by its share of the bytes read. */
+/* Returns the savings of `part`, a subset of `all`. The part is charged for its misses, and for the rest of the usage
+ * by its share of the bytes read. */
 struct rec_savings store_savings(const struct store_prices *prices, const union store_usage *usage,
                                  const struct rec_served *all, const struct rec_served *part);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A time of a file in a store: signed ns since 1970 in a uint64_t, where 0 means "none". So 1970 itself has a value of its own. */
+/* The time of a file in a store: signed ns since 1970 in a uint64_t, where 0 means "none". So the epoch itself needs a
+ * special value. */
 #pragma once
 
 #include <stdint.h>

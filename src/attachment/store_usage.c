@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts and prices the requests to a store (store_usage.h). */
 #include "attachment/store_usage.h"
 
 #include <errno.h>
@@ -84,7 +85,7 @@ void store_months_roll_over(struct store_months *m, uint32_t month)
 
 /* ---- prices ---- */
 
-/* Takes the text up to a separator from the front of rest, without blanks around it. */
+/* Removes the text up to a separator from *rest, and returns it without surrounding blanks. */
 static struct text next_word(struct text *rest, char separator)
 {
     const char *end = rest->n ? memchr(rest->p, separator, rest->n) : NULL;

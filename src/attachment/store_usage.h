@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What was asked of a store, and what that costs by an attachment's parameters "prices" and "budget". Enums are stored: never reorder. */
+/* Counts the requests to a store, and prices them by an attachment's parameters "prices" and "budget". The enums are
+ * stored, so never reorder them. */
 #pragma once
 
 #include "base/text.h"
@@ -32,9 +33,9 @@ union store_usage {
 /* status 0: there was no response. */
 enum store_outcome store_outcome_of(int http_status);
 void store_usage_add(union store_usage *to, const union store_usage *u);
-/* UFS_VERBS and OUTCOMES mean all. */
+/* Returns a count of requests. UFS_VERBS and OUTCOMES mean all. */
 uint64_t store_usage_requests(const union store_usage *u, enum ufs_verb verb, enum store_outcome outcome);
-/* As messages and records have it: the words, little-endian. Missing words are 0. */
+/* The form in messages and records: the words, little-endian. Missing words are 0. */
 struct text store_usage_pack(const union store_usage *u, uint8_t out[USAGE_BYTES]);
 union store_usage store_usage_unpack(struct text packed);
 
@@ -45,19 +46,19 @@ struct store_months {
 };
 uint32_t store_month_of(uint64_t wall_ns);
 uint32_t store_month_before(uint32_t month);
-/* Begin a new month if it has come. A clock that goes back changes nothing. */
+/* Begins a new month if `month` is later than the current one. A clock that goes back changes nothing. */
 void store_months_roll_over(struct store_months *m, uint32_t month);
 
 /* Amounts are millionths of the user's currency. All zero: no prices and no budget. */
 #define MONEY_UNIT 1000000
 enum { PRICE_DOWNLOAD = UFS_VERBS, PRICE_UPLOAD, PRICES };
 struct store_prices {
-    uint64_t of[PRICES]; /* 1,000 requests of a verb; a GiB */
-    uint64_t budget;     /* a month */
+    uint64_t of[PRICES]; /* per 1,000 requests of a verb, or per GiB */
+    uint64_t budget;     /* per month */
     bool given;
 };
 
-/* Take a parameter of an attachment; others than the two are ignored. Errors: -EINVAL. */
+/* Applies the parameter prices or budget, and ignores all others. Errors: -EINVAL. */
 int store_prices_set(struct store_prices *p, struct text name, struct text value);
 /* Stores charge nothing for their own failures. */
 uint64_t store_cost(const struct store_prices *p, const union store_usage *u);

@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 
-/* The fastest first. Stored in a data directory's identity. */
+/* Ordered from the fastest. The numbers are stored in a data directory's identity. */
 enum tier { TIER_MEM, TIER_SSD, TIER_HDD, TIERS };
 
 /* In a set of tiers, bit t stands for tier t. */
@@ -18,14 +18,14 @@ enum tier { TIER_MEM, TIER_SSD, TIER_HDD, TIERS };
 
 const char *tier_name(enum tier tier); /* "SSD" */
 
-/* "SSD", in any case. Errors: -EINVAL. */
+/* Parses a name such as "SSD", ignoring case. Errors: -EINVAL. */
 int tier_parse(struct text name, enum tier *ret);
 
-/* "MEM,SSD", and back. Errors: -EINVAL. */
+/* Parse and format a set such as "MEM,SSD". Errors: -EINVAL. */
 int tier_set_parse(struct text names, uint8_t *ret);
 const char *tier_set_format(unsigned set, char out[TIER_SET_TEXT]);
 
-/* REC volume: state */
+/* The values of `state` in REC volume. */
 #define VOLUME_STATE_SERVING "serving"
 #define VOLUME_STATE_LEAVING "leaving"
 #define VOLUME_STATE_FAILED  "failed"
@@ -43,14 +43,14 @@ struct attachment_cache {
     uint64_t evict_bytes; /* only of scratch space */
 };
 
-/* Returns 1 if name is one of the four, and then sets its field; an empty value is the default. expected may be NULL.
- * Errors: -EINVAL, and *expected says what is allowed. */
+/* Returns 1 if `name` is one of the four parameters, and then sets its field. An empty value selects the default.
+ * Errors: -EINVAL, and *expected (may be NULL) describes the valid values. */
 int attachment_cache_set(struct attachment_cache *c, struct text name, struct text value, const char **expected);
 
 bool attachment_is_cache_param(struct text name);
-bool attachment_is_scratch_param(struct text name); /* may scratch space have it? */
+bool attachment_is_scratch_param(struct text name); /* whether scratch space may have the parameter */
 
 struct wire_list;
 
-/* From parameters (REC attachment_param) that the master has checked. */
+/* Builds the struct from parameters (REC attachment_param) that the master has validated. */
 struct attachment_cache attachment_cache_of(const struct wire_list *params);
