@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Applies the cluster's settings to a daemon's configuration, and keeps a copy on disk (settings.h). */
 #include "settings/settings.h"
 
 #include <fcntl.h>
@@ -11,7 +12,7 @@
 
 #define COPY_NAME "settings"
 
-/* ---- over the files ------------------------------------------------------------------------------------------------ */
+/* ---- the overlay on the configuration files ---- */
 
 static bool is_of_sections(struct text key, const struct option_section *const *own)
 {
@@ -29,7 +30,7 @@ static bool is_for_us(const struct settings *s, const struct wire_list *all, con
     return true;
 }
 
-/* Errors: -ENOENT it is unknown or overridden here; others: it is refused. */
+/* Errors: -ENOENT the setting is unknown or overridden here; others: the setting is refused. */
 static int apply_one(const struct settings *s, const struct rec_setting *setting, struct config **config, char *why)
 {
     struct config *changed cleanup(config_free_p) = NULL;
@@ -42,7 +43,7 @@ static int apply_one(const struct settings *s, const struct rec_setting *setting
     int r = config_with(*config, setting->key, setting->value, &changed, why);
     if (r < 0)
         return r;
-    /* What did not fit before is not this setting's fault. */
+    /* If the configuration already failed the check, this setting is not the cause. */
     if (s->fits && s->fits(s->arg, *config, why, OPTION_MESSAGE_MAX) == 0 &&
         s->fits(s->arg, changed, why, OPTION_MESSAGE_MAX) < 0)
         return -CV_CONFIG_BAD;
@@ -58,7 +59,7 @@ static void apply(struct daemon_overlay *o, const struct option_section *const *
     char why[OPTION_MESSAGE_MAX];
     pthread_mutex_lock(&s->lock);
     s->unapplied.n = s->unapplied_count = 0;
-    (void)rec_settings_decode(s->encoded.p, s->encoded.n, &all); /* it was checked when it came */
+    (void)rec_settings_decode(s->encoded.p, s->encoded.n, &all); /* validated when it arrived */
     rec_for_each (setting, setting, &all.list) {
         if (!is_of_sections(setting.key, own) || !is_for_us(s, &all.list, &setting))
             continue;
@@ -72,8 +73,8 @@ static void apply(struct daemon_overlay *o, const struct option_section *const *
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Returns 1 when they differ from those before. */
-static int take_over(struct settings *s, struct text encoded)
+/* Returns 1 if the settings differ from the previous ones. */
+static int install_settings(struct settings *s, struct text encoded)
 {
     struct rec_settings all;
     int r = encoded.n ? rec_settings_decode(encoded.p, encoded.n, &all) : 0;
@@ -90,7 +91,7 @@ static int take_over(struct settings *s, struct text encoded)
     return 1;
 }
 
-/* ---- the copy on disk ---------------------------------------------------------------------------------------------- */
+/* ---- the copy on disk ---- */
 
 static int write_copy(const char *path, struct text encoded)
 {
@@ -104,16 +105,16 @@ void settings_load(struct settings *s)
     s->dir(s->arg, dir, sizeof(dir));
     snprintf(path, sizeof(path), "%s/" COPY_NAME, dir);
     int r = file_read_whole(path, RECORD_VALUE_MAX, &content);
-    r = r < 0 ? r : take_over(s, (struct text){(const char *)content.p, (uint32_t)content.n});
+    r = r < 0 ? r : install_settings(s, (struct text){(const char *)content.p, (uint32_t)content.n});
     if (r < 0 && r != -ENOENT)
         log_warn(r, "read '%s', ignoring it: the leader has the settings too", path);
 }
 
-/* ---- from outside -------------------------------------------------------------------------------------------------- */
+/* ---- public functions ---- */
 
 int settings_change(struct settings *s, struct text encoded)
 {
-    int r = take_over(s, encoded);
+    int r = install_settings(s, encoded);
     char dir[PATH_MAX];
     if (r <= 0 || !s->dir)
         return min(r, 0);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The cluster's settings inside one daemon. They lie over its files: first those for all hosts, then those for this
- * host. Only --set on its command line is stronger. Each setting is checked alone, so that one which does not fit here
- * leaves the others in effect. Any thread.
- */
+/* The cluster's settings inside one daemon. They override its configuration files, and those for this host override
+ * those for all hosts. Only --set on the command line takes precedence over them. Each setting is validated separately,
+ * so that an invalid one leaves the others in effect. Any thread may call these functions. */
 #pragma once
 
 #include <limits.h>
@@ -15,17 +13,17 @@
 struct settings {
     struct daemon *daemon;
     /* Set these before the first use, or leave them zero. */
-    /* The directory where a copy is kept, for a start while no leader answers. */
+    /* Returns the directory that keeps a copy of the settings, for a start while no leader responds. */
     void (*dir)(void *arg, char *out, size_t size);
-    /* Replaces a file in that directory, for a daemon that goes on when its disk hangs. name is a literal. */
+    /* Replaces a file in that directory, for a daemon that keeps running when its disk hangs. name is a literal. */
     int (*replace)(void *arg, const char *name, const void *p, size_t n);
-    /* What only the daemon can check. Returns 0, or a negative code with the reason in why. */
+    /* Runs the checks that only the daemon can make. Returns 0, or a negative code with the reason in `why`. */
     int (*fits)(void *arg, const struct config *config, char *why, size_t why_size);
     void *arg;
 
     char host[HOST_NAME_MAX + 1];
     struct daemon_overlay overlay;
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* protects the fields below */
     struct buf encoded;   /* REC settings */
     struct buf unapplied; /* REC unapplied each */
     uint32_t unapplied_count;
@@ -34,11 +32,11 @@ struct settings {
 void settings_init(struct settings *s, struct daemon *d);
 void settings_fini(struct settings *s);
 
-/* Put the copy in dir into effect, if there is one. */
+/* Applies the copy in `dir`, if there is one. */
 void settings_load(struct settings *s);
 
-/* Put these into effect. May wait for the disk. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
+/* Applies these settings. May block on the disk. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
 int settings_change(struct settings *s, struct text encoded);
 
-/* Those that are not in effect here. The list borrows from *texts. */
+/* Returns the settings that are not in effect here. The list borrows from *texts. */
 struct wire_list settings_unapplied(struct settings *s, struct buf *texts);
