@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the busiest inodes (heat.h). */
 #include "report/heat.h"
 
 #include "base/hash.h"
 
-#define REQUEST_BYTES 65536 /* a request to the master takes about as long as reading these */
+#define REQUEST_BYTES 65536 /* a request to the master takes about as long as reading so many bytes */
 #define FETCH_FACTOR  4     /* a miss matters more than a hit */
 
 uint64_t heat_weight(const struct heat *h)

@@ -1,20 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * How a program's requests to one worker or store have ended, since its last report. The leader judges workers and stores by these
- * (master/workers/master_service.h). Whoever counts does the locking.
- */
+/* The outcomes of a program's requests to one worker or store since its last report. The leader rates workers and
+ * stores by them (master/workers/master_service.h). The caller does the locking. */
 #pragma once
 
 #include "report/rows.h"
 
-/* All zero is none. */
+/* A zeroed struct means no requests. */
 struct outcomes {
-    uint64_t count, spent_ns; /* of all */
-    uint64_t failed, slow;    /* some of them */
-    int error;                /* of the last that failed; negative */
+    uint64_t count, spent_ns; /* of all requests */
+    uint64_t failed, slow;    /* subsets of `count` */
+    int error;                /* of the last failed request; negative */
 };
 
-/* error: negative if it failed. */
+/* `error` is negative if the request failed. */
 static inline void outcomes_add(struct outcomes *o, int error, bool slow, uint64_t ns)
 {
     o->count++;
@@ -24,7 +22,7 @@ static inline void outcomes_add(struct outcomes *o, int error, bool slow, uint64
     o->error = error < 0 ? error : o->error;
 }
 
-/* Add a row about the worker or attachment with this id, unless nothing was counted. Then counting begins again. */
+/* Adds a row about the worker or attachment with this id, unless nothing was counted. Then resets the counts. */
 void outcomes_pack(struct outcomes *o, enum row_kind kind, uint64_t id, struct rows *w);
-/* The figures fit together, whatever the row says. */
+/* Decodes a row. The figures are clamped to be consistent, whatever the row contains. */
 struct outcomes outcomes_of(struct row row);

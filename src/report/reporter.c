@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the reports of a program (reporter.h). */
 #include "report/reporter.h"
 
 #include <fcntl.h>
@@ -11,7 +12,7 @@
 #include "base/log.h"
 #include "io/loop_health.h"
 
-#define LOG_LINES      4  /* of one report; the log has them all */
+#define LOG_LINES      4  /* per report; the log has them all */
 #define LOOPS_NAMED    3u /* the metrics have them all */
 #define LOG_LINE_BYTES 300
 
@@ -45,7 +46,7 @@ void reporter_begin(struct reporter *r)
     rows_clear(&r->rows);
 }
 
-/* ---- operations ------------------------------------------------------------------------------------------------- */
+/* ---- operations ---- */
 
 static struct reported_op *op_of(struct reporter *r, const char *layer, const char *name)
 {
@@ -78,10 +79,10 @@ void reporter_op(struct reporter *r, const char *layer, const char *name, const 
     times_pack(&news, &r->rows);
 }
 
-/* ---- the log ---------------------------------------------------------------------------------------------------- */
+/* ---- the log ---- */
 
 static struct {
-    pthread_mutex_t lock; /* guards all */
+    pthread_mutex_t lock; /* protects all fields */
     uint64_t count;
     struct recent_line {
         enum log_level level;
@@ -121,9 +122,9 @@ void reporter_log(struct reporter *r)
     pthread_mutex_unlock(&recent.lock);
 }
 
-/* ---- the program ------------------------------------------------------------------------------------------------ */
+/* ---- the program ---- */
 
-/* Without mapped files: a client maps the worker's whole cache. */
+/* Excludes mapped files, because a client maps the worker's whole cache. */
 static uint64_t resident_bytes(void)
 {
     char text[128] = "";

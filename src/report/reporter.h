@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes a program's reports from counters that only grow. A report says what happened since the one before, so the
+ * Makes a program's reports from counters that only grow. A report covers the time since the previous one, so the
  * leader needs no history of the program, and a new leader understands the next report. A lost report is not repeated.
  *
  *      reporter_begin(r);
@@ -19,18 +19,18 @@
 
 /* Where an operation's time is measured. */
 #define LAYER_MOUNT   "mount"   /* cv-fuse: from the kernel's request to the response */
-#define LAYER_LIBRARY "library" /* libcurvine: content that was not at hand */
+#define LAYER_LIBRARY "library" /* libcurvine: file I/O that had to wait */
 #define LAYER_CALL    "call"    /* libcurvine: a request to the master, with network and retries */
 #define LAYER_MASTER  "master"
 #define LAYER_WORKER  "worker"
 
-/* The abstract unix socket on which cv-fuse gives everybody who connects a first report; of its pid. */
+/* The abstract unix socket on which cv-fuse sends a first report to everybody who connects. The number is its pid. */
 #define REPORT_SOCKET "curvine/mount/%d"
 
 struct reporter {
     struct rows rows; /* the report; callers may add to it */
     uint64_t reported_ns;
-    /* Private: what was reported before. */
+    /* Private: the state of the previous report. */
     uint64_t span_ns, log_lines;
     uint64_t totals[FIELDS_MAX];
     struct reported_op *ops;
@@ -43,10 +43,11 @@ void reporter_fini(struct reporter *r);
 
 void reporter_begin(struct reporter *r);
 
-/* layer and name stay. own: the operation counts for the rate and latency of the program's own row. */
+/* `layer` and `name` must stay valid. If `own`, the operation counts for the rate and latency in the row about the
+ * program. */
 void reporter_op(struct reporter *r, const char *layer, const char *name, const struct histogram *h, bool own);
 
-/* Add the newest warnings and errors of this process, if reporter_keep_log() was called. */
+/* Adds the newest warnings and errors of this process, if reporter_keep_log() was called. */
 void reporter_log(struct reporter *r);
 void reporter_keep_log(void);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes and reads packed rows of cells (rows.h). */
 #include "report/rows.h"
 
 #include "base/bytes.h"
@@ -6,7 +7,7 @@
 #include "base/clock.h"
 
 #define HEAD_BYTES 3
-#define RATE_MAX   1e15 /* sums of many stay in 64 bits */
+#define RATE_MAX   1e15 /* sums of many rates fit into 64 bits */
 
 const struct field_desc field_descs[FIELDS_MAX] = {
 #define CELL(number, name, unit, heading, meaning) [number] = {#name, heading, meaning, UNIT_##unit},
@@ -26,7 +27,7 @@ uint64_t field_share(uint64_t part, uint64_t whole)
     return (halves + 1) / 2;
 }
 
-/* ---- writing ---------------------------------------------------------------------------------------------------- */
+/* ---- writing ---- */
 
 void rows_fini(struct rows *w)
 {
@@ -50,7 +51,7 @@ void rows_add(struct rows *w, enum row_kind kind)
     w->cells_at = buf_append(&w->bytes, head, sizeof(head)) < 0 ? 0 : w->bytes.n;
 }
 
-/* Where up to n more bytes of the last row go; NULL: nowhere. */
+/* Returns space for up to n more bytes of the last row, or NULL. */
 static uint8_t *reserve(struct rows *w, size_t n)
 {
     if (!w->cells_at || w->bytes.n - w->cells_at + n > UINT16_MAX)
@@ -105,7 +106,7 @@ void rows_append(struct rows *w, struct text rows)
     w->cells_at = 0;
 }
 
-/* ---- reading ---------------------------------------------------------------------------------------------------- */
+/* ---- reading ---- */
 
 bool row_next(struct text *rest, struct row *ret)
 {

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Packed rows of cells: the one form of reports, of the leader's view and of recordings.
+ * Packed rows of cells: the common format of reports, of the leader's view and of recordings.
  *
  *      row     u8 kind, le16 bytes, cells
  *      cell    u8 field * 2, varint number       or       u8 field * 2 + 1, varint length, text
  *
- * They are not records of src/wire, because a cell may be absent ("not known" is not 0), and because most are small or
- * absent in the thousand reports of each second. Readers skip kinds and fields that they do not know, and stop at what is
- * malformed. They borrow from the bytes.
+ * They are not records of src/wire, because a cell may be absent ("unknown" is not 0), and because most cells are small
+ * or absent in the thousand reports of each second. Readers skip unknown kinds and fields, and stop at malformed bytes.
+ * Their results borrow from the bytes.
  */
 #pragma once
 
@@ -17,7 +17,7 @@
 #include "base/text.h"
 
 enum row_kind {
-    ROW_SELF = 1, /* of a report: the program that sends it */
+    ROW_SELF = 1, /* in a report: the program that sends it */
     ROW_OP = 2,
     ROW_HOT = 3,
     ROW_EVENT = 4,
@@ -28,21 +28,22 @@ enum row_kind {
     ROW_MASTER = 9,
     ROW_JOB = 10,
     ROW_BUCKET = 11,
-    ROW_VIEWER = 12, /* cv top adds it: when it took this view, and whether a leader answered */
-    /* Of a report: what its sender got from one worker, or from the store of one attachment (report/outcomes.h). */
+    ROW_VIEWER = 12, /* added by cv top: when it took this view, and whether a leader responded */
+    /* In a report: the outcomes of the sender's requests to one worker, or to the store of one attachment
+     * (report/outcomes.h). */
     ROW_FROM_WORKER = 13,
     ROW_FROM_STORE = 14,
-    ROW_SERVED = 15, /* of a client's report: what it has read of one attachment (report/served.h) */
-    ROW_SLOW = 16,   /* of a client that is no mount: F_text is a slow operation, as REC history_entry */
+    ROW_SERVED = 15, /* in a client's report: its reads of one attachment (report/served.h) */
+    ROW_SLOW = 16,   /* from a client that is not a mount: F_text is a slow operation, as REC history_entry */
 };
 
 #define TREND_SECONDS 60 /* rows of ROW_TREND in a view, at most */
 
 enum row_level { LEVEL_OK, LEVEL_STALE, LEVEL_WARN, LEVEL_BAD };
 
-/* In a report the two rates are plain amounts: what happened during its span. */
+/* In a report, the two rate units hold plain amounts: the totals of the report's span. */
 enum unit {
-    UNIT_HIDDEN, /* not shown; also a field that we do not know */
+    UNIT_HIDDEN, /* not shown; also used for an unknown field */
     UNIT_TEXT,
     UNIT_PATH, /* a text whose end matters most */
     UNIT_ID,
@@ -52,7 +53,7 @@ enum unit {
     UNIT_BYTES_PER_S,
     UNIT_PER_S, /* in thousandths */
     UNIT_SHARE, /* in thousandths */
-    UNIT_MONEY, /* thousandths of the user's currency an hour */
+    UNIT_MONEY, /* thousandths of the user's currency per hour */
     UNIT_NS,
     UNIT_MS,
     UNIT_CLOCK, /* ms since 1970 */
@@ -72,9 +73,9 @@ extern const struct field_desc {
     enum unit unit;
 } field_descs[FIELDS_MAX];
 
-/* The value of a rate field, from an amount. */
+/* Converts an amount to the value of a rate field. */
 uint64_t field_rate(enum field field, uint64_t amount, uint64_t span_ns);
-/* The value of a UNIT_SHARE field; at most all. */
+/* Returns the value of a UNIT_SHARE field, at most 100%. */
 uint64_t field_share(uint64_t part, uint64_t whole);
 
 struct row {
@@ -84,15 +85,15 @@ struct row {
 
 struct cell {
     enum field field;
-    uint64_t number;  /* 0 of a text */
-    struct text text; /* p is NULL of a number */
+    uint64_t number;  /* 0 for a text */
+    struct text text; /* p is NULL for a number */
 };
 
-/* ---- writing: what finds no memory, or does not fit in its row, is left out ---- */
+/* ---- writing: a cell is left out if memory runs out or its row is full ---- */
 
 #define CELL_TEXT_MAX 4096
 
-/* All zero is empty. */
+/* A zeroed struct is empty. */
 struct rows {
     struct buf bytes;
     size_t cells_at; /* of the last row; 0: there is none */
@@ -104,14 +105,15 @@ struct text rows_bytes(const struct rows *w);
 
 void rows_add(struct rows *w, enum row_kind kind); /* the calls below add to this row */
 void rows_number(struct rows *w, enum field field, uint64_t number);
-void rows_text(struct rows *w, enum field field, struct text text); /* an empty text is absent; a long one is cut */
+/* An empty text is left out; a long one is truncated. */
+void rows_text(struct rows *w, enum field field, struct text text);
 void rows_cell(struct rows *w, const struct cell *cell);
 void rows_cells(struct rows *w, struct text cells); /* all cells of another row */
 void rows_append(struct rows *w, struct text rows); /* whole rows */
 
 /* ---- reading ---- */
 
-/* Take the first off rest. Returns false at the end. */
+/* Remove the first row or cell from *rest. Return false at the end. */
 bool row_next(struct text *rest, struct row *ret);
 bool cell_next(struct text *rest, struct cell *ret);
 

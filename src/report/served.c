@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts a client's reads of each attachment (served.h). */
 #include "report/served.h"
 
 #include <stdatomic.h>
 
-#define STRIPES 16 /* threads that read at once seldom share a cache line */
+#define STRIPES 16 /* so concurrent readers seldom share a cache line */
 
 struct served_attachment {
     struct {
@@ -25,7 +26,7 @@ void served_fini(struct served *s)
         free(s->slots[i]);
 }
 
-static struct served_attachment *make(struct served_attachment *_Atomic *slot, uint32_t attachment)
+static struct served_attachment *install_attachment(struct served_attachment *_Atomic *slot, uint32_t attachment)
 {
     struct served_attachment *other = NULL, *made = aligned_alloc(_Alignof(struct served_attachment), sizeof(*made));
     if (!made)
@@ -46,7 +47,7 @@ struct counter *served_counters(struct served *s, uint32_t attachment)
     for (unsigned i = 0; attachment && i < SERVED_SLOTS; i++) {
         struct served_attachment *_Atomic *slot = &s->slots[(attachment + i) % SERVED_SLOTS];
         struct served_attachment *a = *slot;
-        a = a ? a : make(slot, attachment);
+        a = a ? a : install_attachment(slot, attachment);
         if (!a || a->attachment == attachment)
             return a ? a->stripes[thread % STRIPES].counts : NULL;
     }

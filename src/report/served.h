@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client reads of each attachment, for cv cost (attachment/store_savings.h). Any thread counts, without a lock. */
+/* Counts a client's reads of each attachment, for cv cost (attachment/store_savings.h). Any thread may count, without a
+ * lock. */
 #pragma once
 
 #include "conf/metrics.h"
 #include "report/rows.h"
 
-#define SERVED_SLOTS       509 /* attachments that a client has read: further ones are not counted */
+#define SERVED_SLOTS       509 /* attachments that a client has read; further ones are not counted */
 #define SERVED_RUNS        8
 #define SERVED_WHOLE_BYTES (1u << 20) /* a file up to this size counts as read when it is opened */
 
@@ -18,27 +19,28 @@ enum served_count {
     SERVED_COUNTS
 };
 
-/* All zero is empty. */
+/* A zeroed struct is empty. */
 struct served {
     struct served_attachment *_Atomic slots[SERVED_SLOTS];
 };
 
 void served_fini(struct served *s);
 
-/* This thread's SERVED_COUNTS counters, which it may share. NULL: the attachment is 0, or there is no place. */
+/* Returns this thread's SERVED_COUNTS counters, which other threads may share. Returns NULL if the attachment is 0 or
+ * no slot is free. */
 struct counter *served_counters(struct served *s, uint32_t attachment);
 
-/* The runs of consecutive reads in one open file. Several threads may each have one. All zero at first. */
+/* The runs of consecutive reads in one open file. Several threads may each have a run. Zeroed at first. */
 struct served_runs {
     _Atomic uint64_t ends[SERVED_RUNS];
     _Atomic uint32_t uncounted[SERVED_RUNS];
     _Atomic uint32_t begun;
 };
 
-/* Returns the bytes to count for this read. may_be_ahead: a kernel may have asked for it only to read ahead. Unless it begins a run, it
- * then counts when the run goes on. */
+/* Returns the bytes to count for this read. may_be_ahead: the read may be only a kernel's read-ahead. Unless it begins
+ * a run, such a read counts only when the run continues. */
 uint64_t served_runs_add(struct served_runs *r, uint64_t offset, uint64_t end, bool may_be_ahead, bool *ret_jumped);
 
-/* One thread: add a ROW_SERVED for each attachment that was read since the last call. */
+/* Adds a ROW_SERVED for each attachment that was read since the last call. Only one thread may call this. */
 void served_pack(struct served *s, struct rows *w);
 uint64_t served_count_of(struct row row, enum served_count count);

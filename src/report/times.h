@@ -20,8 +20,8 @@ void times_subtract(struct times *t, const struct times *earlier);
 void times_pack(const struct times *t, struct rows *w);
 void times_add_packed(struct times *t, struct row row);
 
-/* The latency that so many thousandths stay below, interpolated within its bucket; 0 if nothing was counted. */
+/* Returns the quantile, interpolated within its bucket, or 0 if nothing was counted. */
 uint64_t times_quantile(const struct times *t, uint32_t thousandths);
 
-/* Add the cells mean, p50, p99 and max, unless nothing was counted. */
+/* Adds the cells mean, p50, p99 and max, unless nothing was counted. */
 void times_describe(const struct times *t, struct rows *w);
