@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of file locks (lock_table.h). */
 #include "lock/lock_table.h"
 
 #include <errno.h>
@@ -21,7 +22,7 @@ bool lock_excludes(const struct rec_lock *a, const struct rec_lock *b)
 
 /* ---- one holder ---- */
 
-/* The index of the first range that ends at this byte or later. */
+/* Returns the index of the first range that ends at this byte or later. */
 static uint32_t range_from(const struct lock_holder *h, uint64_t byte)
 {
     return search_first(i, h->count, h->ranges[i].last >= byte);
@@ -59,7 +60,8 @@ bool lock_holder_covers(const struct lock_holder *h, const struct rec_lock *l)
     return next > l->last;
 }
 
-/* A lock replaces the ranges that it overlaps or touches by at most three: what is left of them on either side, and itself. */
+/* A lock replaces the ranges that it overlaps or touches by at most three: their remainders on either side, and the
+ * lock itself. */
 struct splice {
     uint32_t from, to, count;
     struct lock_range with[3];

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A table of file locks, with the rules of fcntl(2): an owner's new lock replaces what it held of these bytes, and
- * neighbours of one type merge. The leader has one for all sessions, each client one for its own.
+ * A table of file locks, with the rules of fcntl(2): an owner's new lock replaces its earlier locks on these bytes, and
+ * neighbours of one type merge. The leader has one table for all sessions, and each client has one for its locks.
  *
  *      table --inode--> holder (one owner on one file) --> sorted ranges
  *      account (one session) --> its holders
  *
- * The owner of the table does the locking.
+ * The user of the table serializes the calls.
  */
 #pragma once
 
@@ -24,17 +24,17 @@ enum lock_type { LOCK_SHARED, LOCK_EXCLUSIVE, LOCK_NONE };
 /* MSG lock: action */
 enum lock_action {
     LOCK_TRY,
-    LOCK_QUEUE, /* if it is refused, the ticket waits */
+    LOCK_QUEUE, /* if the lock is refused, the request waits in the queue */
     LOCK_TEST,  /* change nothing */
-    LOCK_LEAVE, /* the ticket waits no more */
+    LOCK_LEAVE, /* the request stops waiting */
 };
 
 /* MSG lock: outcome */
 enum lock_outcome {
     LOCK_DONE,
-    LOCK_REFUSED,    /* another lock is in the way */
+    LOCK_REFUSED,    /* another lock conflicts */
     LOCK_UNREPORTED, /* this leader does not know the round: send locks_tell */
-    LOCK_LATER,      /* a new leader waits for other sessions to tell their locks, or a holder has yet to confirm */
+    LOCK_LATER,      /* a new leader waits for other sessions to report their locks, or a holder has yet to confirm */
 };
 
 struct lock_range {
@@ -65,25 +65,27 @@ struct lock_table {
 };
 
 bool lock_is_valid(const struct rec_lock *l);
-/* Would two locks on one file exclude each other, if their owners differed? */
+/* Returns whether two locks on one file would conflict if their owners differed. */
 bool lock_excludes(const struct rec_lock *a, const struct rec_lock *b);
 
-/* The holders of a file, in no order. NULL: no more. */
+/* Iterate over the holders of a file, in no order. Return NULL at the end. */
 struct lock_holder *lock_table_first(const struct lock_table *t, uint64_t inode);
 struct lock_holder *lock_table_next(const struct lock_holder *h);
 
-/* What the owner of l holds on its file. NULL: nothing. */
+/* Returns the holder for the owner and file of l, or NULL. */
 struct lock_holder *lock_table_find(const struct lock_table *t, const struct lock_account *a, const struct rec_lock *l);
-/* A holder that is in the way of l, and its lock. NULL: none is. */
+/* Returns a holder that conflicts with l, and its lock in *ret. Returns NULL if there is none. */
 struct lock_holder *lock_table_blocker(const struct lock_table *t, const struct lock_account *a,
                                        const struct rec_lock *l, struct rec_lock *ret);
 
-/* Take or release l, whatever others hold. Errors, which change nothing: -ENOLCK beyond bound(lock_ranges); -ENOMEM. */
+/* Takes or releases l without checking for conflicts. Errors, which change nothing: -ENOLCK beyond bound(lock_ranges);
+ * -ENOMEM. */
 int lock_table_set(struct lock_table *t, struct lock_account *a, const struct rec_lock *l);
 void lock_table_drop(struct lock_table *t, struct lock_holder *h);
 
 struct rec_lock lock_holder_get(const struct lock_holder *h, uint32_t index);
 bool lock_holder_blocks(const struct lock_holder *h, const struct lock_account *a, const struct rec_lock *l,
                         struct rec_lock *ret);
-/* Does l only give up some of what h holds? Then nobody can be in its way. h may be NULL. */
+/* Returns whether l only releases or downgrades some of the locks of h. Then nothing can conflict with it. h may be
+ * NULL. */
 bool lock_holder_covers(const struct lock_holder *h, const struct rec_lock *l);

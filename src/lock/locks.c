@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lock requests, wait queues and deadlock detection (locks.h). */
 #include "lock/locks.h"
 
 #include <assert.h>
@@ -7,7 +8,7 @@
 
 #include "base/bound.h"
 
-#define RIVALS_MAX 16 /* woken requests that a sleeping one is compared with; beyond them too many may wake */
+#define RIVALS_MAX 16 /* woken requests that a sleeping one is compared with; beyond this number, too many may wake */
 
 /* ---- waiting ---- */
 
@@ -55,7 +56,7 @@ static int waiter_add(struct locks *t, struct locker *k, const struct msg_lock *
     return 0;
 }
 
-/* queue_advance() must follow. */
+/* The caller must call queue_advance() afterwards. */
 static void waiter_remove(struct locks *t, struct lock_waiter *w)
 {
     link_table_remove(&t->waiters, &w->by_owner);
@@ -65,7 +66,7 @@ static void waiter_remove(struct locks *t, struct lock_waiter *w)
     free(w);
 }
 
-/* The requests for a file that were woken and have not asked again. */
+/* The requests for a file that were woken and have not been retried yet. */
 struct rivals {
     struct lock_waiter *waiters[RIVALS_MAX];
     uint32_t count;
@@ -94,7 +95,7 @@ static struct lock_waiter *rivals_find(const struct rivals *r, const struct rec_
     return NULL;
 }
 
-/* Something about this file has changed: wake the requests that can succeed now. */
+/* Wakes the requests for this file that can succeed now. Call this after any change of its locks or waiters. */
 static void queue_advance(struct locks *t, uint64_t inode)
 {
     struct lock_queue *queue = lock_queue_find(t, inode);
@@ -120,7 +121,7 @@ static void queue_advance(struct locks *t, uint64_t inode)
 
 /* ---- deadlocks ---- */
 
-/* Add what the holder's owner waits for to the search, right after `at`. */
+/* Adds the waiting requests of the holder's owner to the search, right after `at`. */
 static void search_from(struct locks *t, const struct lock_holder *h, struct lock_waiter *at)
 {
     for (struct link *l = link_table_find(&t->waiters, h->owner); l; l = link_table_next(l)) {
@@ -133,7 +134,8 @@ static void search_from(struct locks *t, const struct lock_holder *h, struct loc
     }
 }
 
-/* Would the owner wait for itself, through any number of others? As on Linux, flock(2) takes no part. */
+/* Returns whether the owner would wait for itself, through any number of others. As on Linux, flock(2) locks are
+ * ignored. */
 static bool would_deadlock(struct locks *t, struct locker *k, const struct rec_lock *l)
 {
     struct lock_waiter start = {.locker = k, .lock = *l};
@@ -152,7 +154,8 @@ static bool would_deadlock(struct locks *t, struct locker *k, const struct rec_l
 
 /* ---- requests ---- */
 
-/* May the holder have closed the file before the request was first made? Then it is asked. */
+/* Returns whether the holder may have closed the file before the request was first made. If so, the holder gets a
+ * question. */
 static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *question)
 {
     if (!*question || !holder->confirms)
@@ -169,7 +172,7 @@ static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *questi
     return holder->confirmed < *question;
 }
 
-/* w: the request has waited before. */
+/* `w` is the request's waiter if it has waited before, or NULL. */
 static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg, struct lock_waiter *w,
                    struct msg_lock_response *ret)
 {
@@ -183,9 +186,9 @@ static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg
     if (ret->outcome == LOCK_DONE && msg->action == LOCK_QUEUE && !(w && w->woken)) {
         const struct rivals rivals = rivals_of(lock_queue_find(t, l->inode));
         struct lock_waiter *rival = rivals_find(&rivals, l);
-        if (rival && w) /* this one has lost patience: the rival's client may be dead */
+        if (rival && w) /* this request retries without being woken: the rival's client may be dead */
             waiter_remove(t, rival);
-        else if (rival) /* or a program that locks in a loop would starve other hosts */
+        else if (rival) /* otherwise a program that locks in a loop would starve other hosts */
             ret->outcome = LOCK_REFUSED;
     }
     if (ret->outcome == LOCK_DONE && msg->action != LOCK_TEST)
@@ -213,7 +216,7 @@ int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg,
     } else if (lock_holder_covers(own, l)) {
         r = lock_table_set(&t->table, &k->account, l);
     } else {
-        if (own && l->flock) /* flock(2) releases a shared lock before it asks for the exclusive one */
+        if (own && l->flock) /* flock(2) releases a shared lock before it requests the exclusive one */
             lock_table_drop(&t->table, own);
         r = acquire(t, k, msg, w, ret);
     }

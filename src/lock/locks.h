@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's file locks, and the requests that wait for them. They are not rows: clients tell them to a new leader, which
- * grants none until each session whose row says that it uses locks has told or ended.
+ * The leader's file locks, and the requests that wait for them. Locks are not stored as rows. Clients report them to a
+ * new leader. That leader grants no lock until each session whose row says that it uses locks has reported or ended.
  *
- * The leader never gives a lock to a request that waits. It wakes the request, and the client asks again. So a client
- * always knows what it holds, and a dead one gets nothing. Requests are woken in the order they came, and only those that
- * can succeed together.
+ * The leader never grants a lock to a waiting request. It wakes the request, and the client retries. So a client always
+ * knows which locks it holds, and a dead client gets none. Requests are woken in their order of arrival, and only those
+ * that can succeed together.
  *
- * A mount hears of the last close of a file after close(2) has returned. So before the leader refuses a request that
- * does not wait, it puts a question to the mount in the way. That releases what was closed, and confirms the rest.
- * Questions have rising numbers, and a confirmation also answers all earlier ones.
+ * The kernel notifies a mount of the last close of a file only after close(2) has returned. So before the leader
+ * refuses a non-blocking request, it sends a *question* to the mount that holds the conflicting lock. That mount
+ * releases the locks of closed files, and confirms the rest. Questions have rising numbers, and a confirmation also
+ * covers all earlier ones.
  *
- * A client has one of these too, with itself as the only session. No I/O, no clock; the owner does the locking.
+ * A client has a struct locks too, with itself as the only session. There is no I/O and no clock. The user serializes
+ * the calls.
  */
 #pragma once
 
@@ -21,10 +23,10 @@
 struct locker {
     struct link link; /* key: session */
     struct lock_account account;
-    uint64_t round; /* of its last locks_tell; 0: it has not told this leader */
-    uint64_t wakes; /* counts its requests that were woken in this round, and questions to it */
+    uint64_t round; /* of its last locks_tell; 0: it has not reported to this leader */
+    uint64_t wakes; /* counts its requests that were woken in this round, and the questions sent to it */
     bool confirms;
-    uint64_t requested, confirmed; /* questions */
+    uint64_t requested, confirmed; /* the numbers of the last question that was sent, and that was confirmed */
     struct list waiters;
     uint32_t waiter_count;
 };
@@ -41,9 +43,9 @@ struct lock_waiter {
     struct locker *locker;
     struct rec_lock lock;
     uint64_t waiter_id;
-    uint64_t woken;                /* locker.wakes when it was woken; 0: it sleeps */
-    uint64_t search;               /* the last search for a deadlock that reached it */
-    struct lock_waiter *unvisited; /* the next in that search */
+    uint64_t woken;                /* locker.wakes when it was woken; 0: it still sleeps */
+    uint64_t search;               /* the last deadlock search that reached this waiter */
+    struct lock_waiter *unvisited; /* the next waiter in that search */
 };
 
 struct locks {
@@ -60,8 +62,8 @@ void locks_clear(struct locks *t);
 void locks_fini(struct locks *t);
 
 struct locker *locker_find(const struct locks *t, uint64_t session);
-struct locker *locker_get(struct locks *t, uint64_t session); /* a new one has not told. NULL: no memory */
-/* Release all it holds and forget what it waits for: a new round begins. */
+struct locker *locker_get(struct locks *t, uint64_t session); /* a new locker has not reported yet. NULL: no memory */
+/* Releases all locks of the session, and drops its waiting requests. A new round begins. */
 void locker_reset(struct locks *t, struct locker *k, uint64_t round);
 void locker_end(struct locks *t, uint64_t session);
 
@@ -72,5 +74,5 @@ static inline struct locker *locker_of(const struct lock_holder *h)
 
 struct lock_queue *lock_queue_find(const struct locks *t, uint64_t inode);
 
-/* Carry out a valid MSG lock of the current round. Errors: -EDEADLK, -ENOLCK, -ENOMEM. */
+/* Executes a valid MSG lock of the current round. Errors: -EDEADLK, -ENOLCK, -ENOMEM. */
 int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg, struct msg_lock_response *ret);
