@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds, encodes and decodes manifests (manifest.h). */
 #include "manifest/manifest.h"
 
 #include <errno.h>
@@ -72,7 +73,7 @@ const struct manifest_file *manifest_find(const struct manifest *m, const char *
     return at < m->file_count && strcmp(m->files[at].name, name) == 0 ? &m->files[at] : NULL;
 }
 
-/* ---- encoding ----------------------------------------------------------------------------------------------------- */
+/* ---- encoding ---- */
 
 static int put_u8(struct buf *b, uint8_t v)
 {
@@ -151,14 +152,14 @@ int manifest_encode(const struct manifest *m, struct buf *out)
     return r;
 }
 
-/* ---- decoding ----------------------------------------------------------------------------------------------------- */
+/* ---- decoding ---- */
 
 struct reader {
     const uint8_t *p;
     size_t left;
 };
 
-static const uint8_t *get(struct reader *rd, size_t n)
+static const uint8_t *get_bytes(struct reader *rd, size_t n)
 {
     if (rd->left < n)
         return NULL;
@@ -170,7 +171,7 @@ static const uint8_t *get(struct reader *rd, size_t n)
 
 static bool get_u32(struct reader *rd, uint32_t *ret)
 {
-    const uint8_t *p = get(rd, 4);
+    const uint8_t *p = get_bytes(rd, 4);
     if (p)
         *ret = get_le32(p);
     return p != NULL;
@@ -178,7 +179,7 @@ static bool get_u32(struct reader *rd, uint32_t *ret)
 
 static bool get_u64(struct reader *rd, uint64_t *ret)
 {
-    const uint8_t *p = get(rd, 8);
+    const uint8_t *p = get_bytes(rd, 8);
     if (p)
         *ret = get_le64(p);
     return p != NULL;
@@ -186,11 +187,11 @@ static bool get_u64(struct reader *rd, uint64_t *ret)
 
 static int get_file(struct reader *rd, struct manifest *m)
 {
-    const uint8_t *length = get(rd, 1), *name = length ? get(rd, *length) : NULL;
+    const uint8_t *length = get_bytes(rd, 1), *name = length ? get_bytes(rd, *length) : NULL;
     uint64_t size, hash;
     if (!name || !get_u64(rd, &size) || !get_u64(rd, &hash))
         return -CV_BAD_FORMAT;
-    /* Before anything of that size is allocated. */
+    /* The size is checked before memory is allocated for it. */
     if (size > (uint64_t)MANIFEST_BYTES_MAX << 20 || manifest_chunks(size) > rd->left / 4)
         return -CV_BAD_FORMAT;
     struct manifest_file *f;
@@ -209,7 +210,7 @@ static int get_body(struct reader *rd, struct manifest *m)
     uint64_t *words[] = {&m->index, &m->term, &m->chain, &m->conf_index, &m->created_ns};
     if (!get_u64(rd, &m->id))
         return -CV_BAD_FORMAT;
-    const uint8_t *p = get(rd, UUID_SIZE);
+    const uint8_t *p = get_bytes(rd, UUID_SIZE);
     if (!p)
         return -CV_BAD_FORMAT;
     memcpy(m->cluster.b, p, UUID_SIZE);
@@ -217,7 +218,7 @@ static int get_body(struct reader *rd, struct manifest *m)
         if (!get_u64(rd, words[i]))
             return -CV_BAD_FORMAT;
     uint32_t n, files;
-    if (!get_u32(rd, &m->state_version) || !get_u32(rd, &m->incarnation) || !get_u32(rd, &n) || !(p = get(rd, n)))
+    if (!get_u32(rd, &m->state_version) || !get_u32(rd, &m->incarnation) || !get_u32(rd, &n) || !(p = get_bytes(rd, n)))
         return -CV_BAD_FORMAT;
     int r = buf_append(&m->conf, p, n);
     if (r == 0 && (!get_u32(rd, &files) || files > MANIFEST_FILES_MAX))

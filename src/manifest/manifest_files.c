@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Manifest: the files it describes. */
+/* Scans, verifies, copies and syncs the files that a manifest describes (manifest.h). */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,7 @@ static int open_in(const char *dir, const char *name, int flags)
     return fd < 0 ? -errno : fd;
 }
 
-/* As much as there is, up to n. */
+/* Reads n bytes, or fewer at the end of the file. */
 static ssize_t read_at(int fd, void *p, size_t n, uint64_t offset)
 {
     size_t done = 0;
@@ -34,9 +34,10 @@ static ssize_t read_at(int fd, void *p, size_t n, uint64_t offset)
     return (ssize_t)done;
 }
 
-/* Read a file chunk by chunk; *ret_crc and *ret_hash of each. Stops at the first that is not as expected (want NULL: all
- * are). Returns the bytes that are good in *ret. */
-static int walk(int fd, const struct manifest_file *want, struct manifest_file *fill, uint64_t *ret, uint64_t *ret_hash)
+/* Reads a file chunk by chunk. With `want`, stops at the first chunk whose CRC differs. With `fill`, stores the CRCs
+ * there. *ret receives the number of good bytes, and *ret_hash their hash. */
+static int checksum_chunks(int fd, const struct manifest_file *want, struct manifest_file *fill, uint64_t *ret,
+                           uint64_t *ret_hash)
 {
     uint8_t *chunk cleanup(freep) = malloc(MANIFEST_CHUNK);
     if (!chunk)
@@ -113,7 +114,7 @@ static int list_names(const char *dir, struct names *n)
     return r;
 }
 
-/* What RocksDB keeps beside its data. */
+/* Returns false for the manifest, and for the files that RocksDB keeps beside its data. */
 static bool is_data(const char *name)
 {
     return strcmp(name, MANIFEST_FILE) != 0 && strcmp(name, "LOCK") != 0 && strncmp(name, "LOG", 3) != 0 &&
@@ -132,9 +133,9 @@ static int scan_file(const char *dir, const char *name, struct manifest *m)
     if (r == 0)
         r = manifest_add(m, text_of(name), (uint64_t)st.st_size, &f);
     if (r == 0)
-        r = walk(fd, NULL, f, &good, &f->hash);
+        r = checksum_chunks(fd, NULL, f, &good, &f->hash);
     if (r == 0 && good != f->size)
-        r = -EIO; /* it shrinks while we read: not a checkpoint's */
+        r = -EIO; /* the file shrank during the read, so it is not part of a checkpoint */
     close(fd);
     return r;
 }
@@ -194,7 +195,7 @@ int manifest_check_prefix(const char *dir, const struct manifest_file *f, uint64
     if (fd < 0)
         return fd;
     uint64_t hash;
-    return walk(fd, f, NULL, ret, &hash);
+    return checksum_chunks(fd, f, NULL, ret, &hash);
 }
 
 static int verify_file(const char *dir, const struct manifest_file *f)
@@ -206,7 +207,7 @@ static int verify_file(const char *dir, const struct manifest_file *f)
     if (fstat(fd, &st) < 0)
         return -errno;
     uint64_t good, hash;
-    int r = walk(fd, f, NULL, &good, &hash);
+    int r = checksum_chunks(fd, f, NULL, &good, &hash);
     if (r == 0 && (good != f->size || (uint64_t)st.st_size != f->size || hash != f->hash))
         r = -CV_BAD_CHECKSUM;
     return r;
