@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Weighted rendezvous hashing in fixed point (place.h). */
 #include "place/place.h"
 
 #include <stddef.h>
@@ -7,7 +8,7 @@
 
 #define LOG_BITS 20 /* of the fraction */
 
-/* -log2(h / 2^64) in fixed point, at least 1: the fraction bit by bit, by squaring. */
+/* Returns -log2(h / 2^64) in fixed point, at least 1. The fraction is computed bit by bit, by squaring. */
 static uint64_t minus_log2(uint64_t h)
 {
     if (!h)
@@ -30,7 +31,8 @@ struct score {
     unsigned rank;
 };
 
-/* The rank is lower, or weight / -log2(hash) is larger; equal ones by hash, then by id: never by the order of the map. */
+/* A score is better if its rank is lower, or weight / -log2(hash) is larger. Ties are broken by hash and then by id,
+ * never by the order of the map. */
 static bool better(const struct score *a, const struct score *b)
 {
     if (a->rank != b->rank)
@@ -41,7 +43,7 @@ static bool better(const struct score *a, const struct score *b)
     return a->hash != b->hash ? a->hash > b->hash : a->worker < b->worker;
 }
 
-/* Returns false if the member surely scores below `rival` (NULL: none). That spares nearly all logarithms in a large map:
+/* Returns false if the member surely scores below `rival` (NULL: none). That saves nearly all logarithms in a large map:
  * -log2(x) >= 1 - x, and minus_log2() only rounds up. */
 static bool score_of(const struct place_member *m, uint64_t inode, uint32_t index, const struct score *rival,
                      struct score *ret)
@@ -97,7 +99,7 @@ const struct place_member *place_another(const struct place_member *members, uns
     struct score best_score = {0};
     unsigned best_neighbours = 0;
     for (const struct place_member *m = members; m < members + count; m++) {
-        unsigned neighbours = 0; /* in its rack */
+        unsigned neighbours = 0; /* replicas in its rack */
         bool fits = m->in;
         for (unsigned k = 0; k < have_count && fits; k++) {
             fits = have[k].worker != m->worker && have[k].host != m->host;
