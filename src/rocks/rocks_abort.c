@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The SIGABRT handler that explains an abort inside RocksDB (rocks_abort.h). */
 #include "rocks/rocks_abort.h"
 
 #include <dlfcn.h>
@@ -16,7 +17,8 @@
 
 static char explanation[1024]; /* written before the handler is set */
 
-/* One of its threads, or one of ours that has called it. dladdr() is not safe in every handler, but it allocates nothing. */
+/* Returns whether this is a thread of RocksDB, or one of ours that is inside a call to it. dladdr() is not
+ * async-signal-safe, but it allocates nothing. */
 static bool is_inside_rocksdb(void)
 {
     char thread[16] = "";
@@ -49,7 +51,7 @@ void rocks_abort_explain(const char *database, const char *dir, const char *advi
              "disk fails, or is full (dmesg, df); %s\n",
              database, dir, advice);
     void *frame;
-    (void)backtrace(&frame, 1); /* the first call loads a library: not in the handler */
+    (void)backtrace(&frame, 1); /* the first call loads a library, which the handler must not do */
     struct sigaction a = {.sa_sigaction = on_abort, .sa_flags = SA_SIGINFO | SA_RESETHAND};
     (void)sigaction(SIGABRT, &a, NULL);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps the error texts of RocksDB to codes (rocks_error.h). */
 #include "rocks/rocks_error.h"
 
 #include <errno.h>
@@ -47,12 +48,12 @@ int rocks_error(const char *text)
         const char *start;
         int code;
     } known[] = {
-        /* The first that fits counts: what is special stands before what is general. */
+        /* The first match is used, so specific texts come before general ones. */
         {"Corruption: ", -CV_BAD_CHECKSUM},
         {"IO error: No space left on device", -ENOSPC},
-        {"IO error: No such file or directory", -CV_BAD_CHECKSUM}, /* one that the database lists */
+        {"IO error: No such file or directory", -CV_BAD_CHECKSUM}, /* a file that the database lists */
         {"IO error: While lock file: ", -CV_LOCKED},               /* another process */
-        {"IO error: lock hold by current process", -CV_LOCKED},    /* this one, opened twice */
+        {"IO error: lock hold by current process", -CV_LOCKED},    /* this process, which opened it twice */
         {"NotFound: ", -ENOENT},
         {"Result incomplete: ", -EAGAIN},
         {"Operation timed out: Deadline exceeded", -EAGAIN}, /* only ROCKS_MEMORY has a deadline */

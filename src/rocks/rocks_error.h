@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Turns errors of RocksDB into codes. Its C interface gives them as text only: the kind first, then details with paths,
- * in which an administrator's names may look like anything. So only the beginning and a few known ends are compared.
- */
+/* Maps errors of RocksDB to codes. Its C interface gives them only as text: the kind first, then details with paths, in
+ * which an administrator's names may resemble anything. So only the beginning and a few known endings are compared. */
 #pragma once
 
 #include <stdbool.h>
 
-/* The code of an error text of RocksDB, which stays the caller's:
+/* Returns the code for an error text of RocksDB, and does not free the text:
  *   -CV_BAD_CHECKSUM   damaged, or a file of the database is missing
  *   -CV_LOCKED         another process has the database open, or this one has
  *   -CV_NOT_FORMATTED  there is no database, and none is to be made
@@ -21,8 +19,9 @@
  *   -EIO               anything else */
 int rocks_error(const char *text);
 
-/* Is r a limit or a permission of the process? That is no evidence against the database. */
+/* Returns whether r is about a limit or a permission of the process. Such an error is no evidence that the database is
+ * damaged. */
 bool rocks_error_is_refusal(int r);
 
-/* Whether the open database has vanished from dir, which RocksDB reports like damage. If so, logs that. */
+/* Returns whether the open database has vanished from dir, which RocksDB reports like damage. If so, logs that. */
 bool rocks_report_if_gone(const char *dir);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * RocksDB's own messages. It usually writes them to a file LOG beside the database. A build with assertions (Debian's
- * 7.8.3) aborts at the second line that it cannot write. So a process that must outlive a disk can have no such file.
- */
+/* Redirects RocksDB's messages. RocksDB usually writes them to a file LOG beside the database. A build with assertions
+ * (Debian's 7.8.3) aborts at the second line that it cannot write. So a process that must outlive a disk cannot have
+ * such a file. */
 #pragma once
 
 #include <rocksdb/c.h>

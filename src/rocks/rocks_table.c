@@ -1,20 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The filter and the index of each file come in parts, which share the block cache with the rows.
+ * The table format and read options of our RocksDB databases. The filter and the index of each file are partitioned,
+ * and the partitions share the block cache with the rows.
  *
- * RocksDB must not take "not in memory" for "not there". Two of its defects do, and test_master_range.c and test_block_index.c check both:
+ * RocksDB must not report "not in memory" as "not there". Two of its defects do, and test_master_range.c and
+ * test_block_index.c check both:
  *
- *  - Iterators of 7.7 to 8.5.0 (Debian 12 has 7.8.3) end early when they look for range deletions. So all reads ignore those: see below.
+ *  - Iterators of 7.7 to 8.5.0 (Debian 12 has 7.8.3) end early when they check for range deletions. So all reads ignore those (below).
  *  - Before 9.1, a read from memory of a file that is not open gives an empty value (https://github.com/facebook/rocksdb/pull/12443). So
- *    the worker's index keeps all files open, and the master believes no empty value from memory.
+ *    the worker's index keeps all files open, and the master trusts no empty value from memory.
  */
 #include "rocks/rocks_table.h"
 
-#define FILTER_BITS     10 /* for each key: 1 % of the look-ups of absent keys read a data block in vain */
+#define FILTER_BITS     10 /* per key: 1 % of the lookups of absent keys read a data block needlessly */
 #define SHARD_BYTES_MIN (32u << 20)
-#define SHARD_BITS_MAX  6 /* RocksDB's own limit for its default */
+#define SHARD_BITS_MAX  6 /* the limit that RocksDB applies to its default */
 
-/* Files that older releases wrote have one filter of up to some MiB. A shard must hold several, or each look-up reads one again. */
+/* Files that older releases wrote have one filter of up to some MiB. A shard must hold several, or each lookup reads
+ * one again. */
 rocksdb_cache_t *rocks_cache_new(uint64_t bytes)
 {
 #ifdef CV_ROCKS_OLD /* its C interface cannot choose the shards */
@@ -43,7 +46,8 @@ void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache)
         rocksdb_block_based_options_set_block_cache(t, cache);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(t, 1);
-        /* Not the parts of the first level: a file that moves down unchanged would keep them pinned for good. */
+        /* The partitions of the first level are not pinned, because a file that moves down unchanged would keep them
+         * pinned forever. */
         rocksdb_block_based_options_set_pin_top_level_index_and_filter(t, 1);
     }
     rocksdb_options_set_block_based_table_factory(o, t);
@@ -54,12 +58,13 @@ rocksdb_readoptions_t *rocks_read_options_new(enum rocks_tier tier)
 {
     rocksdb_readoptions_t *o = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(o, (int)tier);
-    /* RocksDB reads a part of an index whatever the tier says (PartitionIndexReader::NewIterator). It does pass the deadline on, and
-     * checks it before each read of a file. This one, a microsecond after 1970, has passed. */
+    /* RocksDB reads a partition of an index regardless of the tier (PartitionIndexReader::NewIterator). But it passes
+     * the deadline on, and checks it before each read of a file. This deadline, a microsecond after 1970, has always
+     * passed. */
     if (tier == ROCKS_MEMORY)
         rocksdb_readoptions_set_deadline(o, 1);
-    /* There are none here. Iterators that look for them (RocksDB 7.7 to 8.5.0, #11782) take a file whose first block cannot be read,
-     * or is not in memory, for the end of its level, and report no error. */
+    /* We write no range deletions. Iterators that check for them (RocksDB 7.7 to 8.5.0, #11782) mistake a file whose
+     * first block cannot be read, or is not in memory, for the end of its level, and report no error. */
     rocksdb_readoptions_set_ignore_range_deletions(o, 1);
     return o;
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * How the master and the worker's index cache and read RocksDB's files. A look-up reads a few small blocks, however large the database
- * is, and the cache bounds all memory for them.
- */
+/* How the master and the worker's index cache and read RocksDB's files. A lookup reads a few small blocks, however
+ * large the database is, and the cache bounds all memory for them. */
 #pragma once
 
 #include <stdint.h>
@@ -11,12 +9,13 @@
 
 rocksdb_cache_t *rocks_cache_new(uint64_t bytes);
 
-/* Give the files a filter and an index in parts of 4 KiB, which lie in this cache. NULL: in RocksDB's small default cache. */
+/* Gives the files a filter and an index in partitions of 4 KiB, which are kept in this cache. NULL selects RocksDB's
+ * small default cache. */
 void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache);
 
 enum rocks_tier {
     ROCKS_ALL = 0,
-    ROCKS_MEMORY = 1,    /* never waits for the disk: fails with an error that rocks_error() calls -EAGAIN */
+    ROCKS_MEMORY = 1,    /* never waits for the disk, but fails with an error that rocks_error() maps to -EAGAIN */
     ROCKS_PERSISTED = 2, /* files only, no memtable */
 };
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Scans RocksDB's log files for torn records, damaged headers and gaps (rocks_torn.h). */
 #include "rocks/rocks_torn.h"
 
 #include <dirent.h>
@@ -23,11 +24,11 @@ enum { BLOCK = 32768, HEADER = 7, LENGTH_AT = 4, TYPE_AT = 6, SECTOR = 512 };
 enum fragment_type { FRAGMENT_FULL = 1, FRAGMENT_FIRST, FRAGMENT_MIDDLE, FRAGMENT_LAST };
 enum { RECORD_HEAD = 12, TAG_LOG_NUMBER = 2 };
 
-/* A file up to its first fault. All zero if it cannot be read, which RocksDB then reports. */
+/* The result of scanning a file up to its first fault. All zero if the file cannot be read, which RocksDB then reports. */
 struct scan {
     size_t records_end, tail_bytes;
-    bool whole, torn, zero_header;          /* what follows there: nothing, a torn record, a header of zeros */
-    size_t damaged_header_end;              /* 0, or the first fault is only a wrong length or type in this header */
+    bool whole, torn, zero_header; /* what follows the last record: nothing, a torn record, a header of zeros */
+    size_t damaged_header_end;     /* 0, or the first fault is only a wrong length or type in this header */
     uint64_t first_sequence, next_sequence; /* of a write-ahead log; 0 without a record */
     uint64_t log_number;                    /* of a MANIFEST: older logs have been flushed */
 };
@@ -62,7 +63,7 @@ static bool fits_another_type(const struct buf *file, size_t at)
     return false;
 }
 
-/* One of so many lengths may fit by chance. So the block must end there, or go on with a valid fragment. */
+/* Among so many lengths, one may fit by chance. So the block must also end there, or continue with a valid fragment. */
 static bool fits_another_length(const struct buf *file, size_t at)
 {
     const size_t limit = block_end(file, at);
@@ -100,8 +101,8 @@ static bool record_follows(const struct buf *file, size_t at)
     return false;
 }
 
-/* A record of a write-ahead log begins with a sequence number (le64) and a count (le32). A record of a MANIFEST that tells of a flush
- * begins with a tag and the log's number (varint). */
+/* A record of a write-ahead log begins with a sequence number (le64) and a count (le32). A record of a MANIFEST that
+ * describes a flush begins with a tag and the log's number (varint). */
 static void note_record(struct scan *s, const uint8_t head[RECORD_HEAD])
 {
     if (!s->first_sequence)
