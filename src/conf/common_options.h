@@ -5,7 +5,8 @@
 #include "base/log.h"
 #include "conf/options.h"
 
-/* The numbers of enum loop_backend, which conf does not see: bin/sections.h asserts it, so a cast turns one into the other. */
+/* These have the numbers of enum loop_backend, which conf cannot include. bin/sections.h asserts that, so a cast
+ * converts between them. */
 enum io_choice { IO_AUTO, IO_URING, IO_EPOLL };
 
 #define OPTIONS_DEF "conf/cluster_options.def"
@@ -20,5 +21,6 @@ struct log_options {
 };
 extern const struct option_section log_section;
 
-/* Can a daemon open its port and its HTTP port beside one another? For the checks of sections: -CV_CONFIG_BAD with the reason. */
+/* Checks that a daemon's port and its HTTP port do not collide. For the checks of sections. Errors: -CV_CONFIG_BAD,
+ * with the reason in `why`. */
 int ports_check(const char *listen, uint32_t port, const char *http_listen, uint32_t http_port, char *why, size_t size);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Options that change while a program runs: a change is tried on a copy, and then adopted field by field. */
+/* Dynamic options, which change while a program runs. A change is validated on a copy, and then adopted field by field. */
 #include <assert.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -67,8 +67,8 @@ int config_find_dynamic(const struct option_section *const *sections, struct tex
     return -ENOENT;
 }
 
-/* The first problem, without the origin that it begins with. */
-static void say_problem(struct config *c, char *why)
+/* Copies the first problem to `why`, without the origin that it begins with. */
+static void copy_first_problem(struct config *c, char *why)
 {
     const char *problem = config_errors(c);
     if (strncmp(problem, ORIGIN ": ", strlen(ORIGIN ": ")) == 0)
@@ -90,7 +90,7 @@ int config_with(const struct config *c, struct text key, struct text value, stru
     if (r == 0)
         r = config_check(copy);
     if (r == -CV_CONFIG_BAD)
-        say_problem(copy, why);
+        copy_first_problem(copy, why);
     if (r == 0)
         *ret = take(copy);
     return r;

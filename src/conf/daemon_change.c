@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Puts changed options into effect: the files as they were last read, with the overlay over them. */
+/* Applies changed options in a running daemon: the files as they were last read, plus the overlay. */
 #include "base/log.h"
 #include "base/slow.h"
 #include "conf/common_options.h"
@@ -7,7 +7,7 @@
 
 struct change {
     const struct config *running, *fresh;
-    bool reload; /* of the files; otherwise the overlay has changed */
+    bool reload; /* the files were reloaded; otherwise the overlay has changed */
     uint32_t dynamic, waiting;
     const struct option_def *list; /* daemon_program.dynamic_list */
 };
@@ -51,7 +51,7 @@ static struct option_ref dynamic_list_of(const struct daemon *d)
     return ref;
 }
 
-static void hand_over_list(struct daemon *d, const struct config *fresh, struct option_ref ref)
+static void apply_dynamic_list(struct daemon *d, const struct config *fresh, struct option_ref ref)
 {
     const struct option_list *list =
         (const void *)((const char *)config_values(fresh, ref.section) + ref.option->offset);
@@ -62,7 +62,7 @@ static void hand_over_list(struct daemon *d, const struct config *fresh, struct 
     pthread_mutex_unlock(&d->lock);
 }
 
-/* change_lock is held. */
+/* The caller holds change_lock. */
 static void put_into_effect(struct daemon *d, bool reload)
 {
     struct config *fresh;
@@ -83,7 +83,7 @@ static void put_into_effect(struct daemon *d, bool reload)
     pthread_mutex_unlock(&d->lock);
     daemon_set_up_log(d);
     if (reload && list.option)
-        hand_over_list(d, fresh, list);
+        apply_dynamic_list(d, fresh, list);
     if (d->program->reload && change.dynamic)
         d->program->reload(d->arg, d->config);
 }

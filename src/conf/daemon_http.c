@@ -25,24 +25,24 @@ static int page_metrics_json(void *arg, struct buf *out)
     return r < 0 ? r : MHD_HTTP_OK;
 }
 
-/* One line; 200 when r is 0. */
-static int say(struct buf *out, int r, const char *well, const char *why)
+/* Writes a page of one line. The status is 200 if r is 0. */
+static int write_probe_result(struct buf *out, int r, const char *well, const char *why)
 {
     int w = buf_printf(out, "%s\n", r == 0 ? well : *why ? why : cv_error_text(r));
     return w < 0 ? w : r == 0 ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
 }
 
-/* Alive: starting and draining count, a restart would help neither. */
+/* Liveness. A daemon that is starting or draining counts as healthy, because a restart would help neither. */
 static int page_healthz(void *arg, struct buf *out)
 {
     struct daemon *d = arg;
     pthread_mutex_lock(&d->lock);
     int r = d->phase == DAEMON_RUNNING && d->program->healthy ? d->program->healthy(d->arg) : 0;
     pthread_mutex_unlock(&d->lock);
-    return say(out, r, "ok", "");
+    return write_probe_result(out, r, "ok", "");
 }
 
-/* Serving. */
+/* Readiness: whether the daemon is serving. */
 static int page_readyz(void *arg, struct buf *out)
 {
     struct daemon *d = arg;
@@ -56,10 +56,10 @@ static int page_readyz(void *arg, struct buf *out)
         r = d->program->ready(d->arg, why, sizeof(why));
     }
     pthread_mutex_unlock(&d->lock);
-    return say(out, r, "ready", why);
+    return write_probe_result(out, r, "ready", why);
 }
 
-/* One option: its value in effect, where it comes from, and the value that waits for a restart if there is one. */
+/* Writes one option: its value in effect, its origin, and the value that waits for a restart if there is one. */
 static int write_option(const struct daemon *d, struct option_ref ref, struct buf *out)
 {
     const struct config *in_effect = ref.option->dynamic && d->latest ? d->latest : d->config;

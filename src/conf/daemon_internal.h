@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What daemon.c (life), daemon_change.c (live options) and daemon_http.c (pages) share. */
+/* The state that daemon.c (start and stop), daemon_change.c (dynamic options) and daemon_http.c (pages) share. */
 #pragma once
 
 #include <pthread.h>
@@ -18,7 +18,7 @@ struct daemon {
     const char **sets; /* --set; the strings are argv's */
     uint32_t n_sets;
     char **arguments;      /* in argv */
-    struct config *config; /* in effect: as of the start, but for the live options */
+    struct config *config; /* in effect: the values from the start, except for the dynamic options */
     struct metrics *metrics;
     struct http *http;
     bool https;
@@ -26,16 +26,16 @@ struct daemon {
     int signal_fd, stop_fd;
     _Atomic bool failed; /* daemon_fail() was called */
 
-    pthread_mutex_t change_lock; /* held for a change of options, before lock; guards files and overlay */
+    pthread_mutex_t change_lock; /* held for a change of options, and taken before `lock`; protects files and overlay */
     struct config *files;        /* files and --set as last read */
     struct daemon_overlay *overlay;
 
-    pthread_mutex_t lock;    /* guards what follows; held while a function of the program is called for a page */
-    enum daemon_phase phase; /* the program's functions may be called: RUNNING */
+    pthread_mutex_t lock;    /* protects the fields below; held while a page calls a function of the program */
+    enum daemon_phase phase; /* the program's functions may be called only in DAEMON_RUNNING */
     struct config *latest;   /* as of the last change, NULL before the first */
 };
 
 /* --- daemon_change.c */
 void daemon_set_up_log(const struct daemon *d);
-/* The files were read again. Takes fresh. */
+/* Call this after the files were reloaded. Takes ownership of `fresh`. */
 void daemon_reloaded(struct daemon *d, struct config *fresh);

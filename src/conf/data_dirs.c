@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the data directories of a host and their clusters (data_dirs.h). */
 #include "conf/data_dirs.h"
 
 #include <dirent.h>
@@ -25,7 +26,7 @@ const char *data_dir_first(const struct option_list *dirs)
     return dirs->items[0];
 }
 
-static int find(const struct config *c, const char *key, struct data_dir *d)
+static int find_data_dir(const struct config *c, const char *key, struct data_dir *d)
 {
     struct option_ref ref;
     char why[OPTION_MESSAGE_MAX];
@@ -50,7 +51,7 @@ int data_dirs_find(const struct config *c, struct data_dir ret[DATA_DIRS])
     int r = 0;
     for (size_t i = 0; r == 0 && i < DATA_DIRS; i++) {
         ret[i] = (struct data_dir){.section = known[i].section, .program = known[i].program};
-        r = find(c, known[i].key, &ret[i]);
+        r = find_data_dir(c, known[i].key, &ret[i]);
     }
     return r;
 }
@@ -106,7 +107,8 @@ int data_dirs_check(const struct config *c, const char *dir, struct uuid cluster
             own = &dirs[i];
     for (const struct data_dir *d = dirs; own && d < dirs + DATA_DIRS; d++) {
         struct uuid theirs;
-        /* Somebody's own cluster beside the installed one, with a configuration that does not name all directories. */
+        /* A user's private cluster may run beside the installed one, with a configuration that does not name all
+         * directories. */
         if (d == own || (d->host && !own->host))
             continue;
         int e = data_dir_cluster(d, &theirs);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The lock of a data directory (dir_lock.h). */
 #include "conf/dir_lock.h"
 
 #include <errno.h>
@@ -23,7 +24,7 @@ int dir_lock_sign(int fd)
     int n = snprintf(text, sizeof(text), "%ld\n", (long)getpid());
     if (ftruncate(fd, 0) < 0 || pwrite(fd, text, (size_t)n, 0) != n)
         return -errno;
-    /* Nobody can test an flock without taking it. A record lock beside it can be tested. */
+    /* An flock cannot be tested without taking it. An additional record lock can be tested. */
     (void)fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK});
     return 0;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The read-only HTTP server of a daemon (http.h). */
 #include "conf/http.h"
 
 #include <arpa/inet.h>
@@ -17,7 +18,7 @@
 
 struct http {
     struct MHD_Daemon *daemon;
-    struct http_certificate *certificate; /* NULL: in clear */
+    struct http_certificate *certificate; /* NULL: no TLS */
     const struct http_page *pages;
     uint32_t n;
     uint16_t port;
@@ -28,7 +29,7 @@ static enum MHD_Result respond(struct MHD_Connection *connection, unsigned statu
     struct MHD_Response *response = MHD_create_response_from_buffer(body->n, body->p, MHD_RESPMEM_MUST_FREE);
     if (!response)
         return MHD_NO;       /* drops the connection; the body is freed by our caller */
-    *body = (struct buf){0}; /* the response's now */
+    *body = (struct buf){0}; /* the response owns the bytes now */
     MHD_add_response_header(response, "Content-Type", type);
     MHD_add_response_header(response, "Cache-Control", "no-store");
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
@@ -39,7 +40,7 @@ static enum MHD_Result respond(struct MHD_Connection *connection, unsigned statu
     return result;
 }
 
-/* "/" and "not found" say what there is. */
+/* The pages "/" and "not found" list the available pages. */
 static int list_pages(const struct http *h, struct buf *out)
 {
     int r = 0;
@@ -52,14 +53,14 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
                                   const char *version, const char *upload, size_t *upload_size, void **request)
 {
     const struct http *h = arg;
-    static char body_bytes[HTTP_REQUEST_MAX + 1]; /* *request points in here, as far as the body was read */
+    static char body_bytes[HTTP_REQUEST_MAX + 1]; /* *request points into this array, to count the bytes of the body */
     if (!*request) {
         *request = body_bytes; /* first call: the headers are known */
         return MHD_YES;
     }
     if (*upload_size > (size_t)(body_bytes + HTTP_REQUEST_MAX - (char *)*request))
         return MHD_NO;
-    if (*upload_size) { /* read past a small body, so that the refusal arrives */
+    if (*upload_size) { /* skip a small body, so that the client receives the refusal */
         *request = (char *)*request + *upload_size;
         *upload_size = 0;
         return MHD_YES;
@@ -84,7 +85,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return respond(connection, strcmp(url, "/") == 0 ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND, TEXT_TYPE, &body);
 }
 
-/* libmicrohttpd would bind itself, but cannot say why it failed. */
+/* libmicrohttpd could bind the socket itself, but would not report why that failed. */
 int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port)
 {
     char service[8];
@@ -126,7 +127,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
         http_credentials_release(*credentials);
 }
 
-/* The socket is libmicrohttpd's, also when it fails: some versions close it then. */
+/* libmicrohttpd owns the socket even if its start fails, because some versions close it then. */
 static int open_port(struct http *h, const char *address, uint16_t port)
 {
     struct MHD_OptionItem tls[] = {
@@ -152,7 +153,7 @@ void http_refresh(struct http *h)
         http_certificate_refresh(h->certificate);
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
 int http_start(const char *address, uint16_t port, const struct http_tls *tls, const struct http_page *pages,
                uint32_t n, struct http **ret)

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The read-only HTTP port of a daemon: a table of pages, served by one thread of libmicrohttpd beside everything
- * else. GET and HEAD only, nothing is changed by any request; bounded connections, which time out. Loopback unless the
- * configuration says otherwise: there is no authentication.
- */
+/* The read-only HTTP port of a daemon: a table of pages, served by one dedicated thread of libmicrohttpd. It allows
+ * only GET and HEAD, and no request changes anything. Connections are bounded and time out. There is no authentication,
+ * so it listens on loopback unless the configuration says otherwise. */
 #pragma once
 
 #include <stdint.h>
@@ -18,7 +16,8 @@
 struct http_page {
     const char *path; /* "/metrics" */
     const char *type; /* "text/plain; charset=utf-8" */
-    /* Append the page to out; on the HTTP thread. Returns the HTTP status, or a negative code (answered 500). */
+    /* Appends the page to `out`, on the HTTP thread. Returns the HTTP status, or a negative code, which gives the
+     * status 500. */
     int (*write)(void *arg, struct buf *out);
     void *arg;
 };
@@ -30,21 +29,22 @@ struct http_tls {
     const char *certificate, *private_key;
 };
 
-/* Serve pages (n, borrowed until http_stop()) on address listen ("127.0.0.1", "::1", "0.0.0.0", a host name) and port
- * (0: any free one). tls: serve by TLS 1.3 alone; NULL: in clear. The texts are borrowed, too.
- * Errors: -EADDRINUSE; -EADDRNOTAVAIL no address of this host; other errno of socket and bind; -CV_TLS_FAILED, which is logged. */
+/* Serves the n pages, which are borrowed until http_stop(), on the address `listen` ("127.0.0.1", "::1", "0.0.0.0", a
+ * host name) and `port` (0: any free one). With `tls`, it serves only TLS 1.3, and with NULL plain HTTP. The strings
+ * are borrowed too. Errors: -EADDRINUSE; -EADDRNOTAVAIL no address of this host; other errno of socket and bind;
+ * -CV_TLS_FAILED, which is logged. */
 int http_start(const char *listen, uint16_t port, const struct http_tls *tls, const struct http_page *pages, uint32_t n,
                struct http **ret);
 
-/* If the files of tls have changed and are good, new connections get that certificate. NULL is fine. */
+/* If the TLS files have changed and are valid, new connections get the new certificate. NULL is fine. */
 void http_refresh(struct http *h);
 
-/* Waits for requests under way. */
+/* Waits for the requests in progress. */
 struct http *http_stop(struct http *h);
 DEFINE_CLEANUP(struct http *, http_stop)
 
-/* The port it listens on. */
+/* Returns the port on which the server listens. */
 uint16_t http_port(const struct http *h);
 
-/* A listening socket for another server of libmicrohttpd. Errors: as http_start(). */
+/* Opens a listening socket for another libmicrohttpd server. Errors: as http_start(). */
 int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port);

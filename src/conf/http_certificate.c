@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Loads and reloads the certificate of an HTTP server (http_certificate.h). */
 #include "conf/http_certificate.h"
 
 #include <errno.h>
@@ -18,7 +19,7 @@
 /* The content of the files. */
 struct pem {
     struct buf certificate, private_key;
-    char why[ARMOR_WHY_SIZE]; /* they cannot be read */
+    char why[ARMOR_WHY_SIZE]; /* why the files cannot be read */
 };
 
 struct http_credentials {
@@ -29,9 +30,9 @@ struct http_credentials {
 
 struct http_certificate {
     struct http_tls files;
-    struct pem tried; /* last, whether it was good or not */
+    struct pem tried; /* the last content that was read, valid or not */
     pthread_mutex_t lock;
-    struct http_credentials *current; /* under the lock */
+    struct http_credentials *current; /* protected by the lock */
 };
 
 /* ---- files ---- */
@@ -46,7 +47,7 @@ static void wipe(struct buf *b)
 static void pem_fini(struct pem *pem)
 {
     wipe(&pem->private_key);
-    wipe(&pem->certificate); /* the key may be in it */
+    wipe(&pem->certificate); /* the file may contain the key too */
 }
 
 static bool is_same(const struct buf *a, const struct buf *b)
@@ -95,7 +96,7 @@ static int parse(const struct pem *pem, struct http_credentials *out)
     return r;
 }
 
-/* read_error: of pem_read() into c->tried. */
+/* Installs the content of c->tried. read_error is the result of the pem_read() that filled it. */
 static int use_tried(struct http_certificate *c, int read_error)
 {
     struct http_credentials *fresh = read_error ? NULL : calloc(1, sizeof(*fresh));
@@ -144,7 +145,8 @@ void http_certificate_life(struct http_certificate *c, uint64_t *ret_begins_ns, 
 
 /* ---- connections ---- */
 
-/* libmicrohttpd does not start without a certificate or such a callback. No handshake gets here: each has other credentials. */
+/* libmicrohttpd does not start without a certificate or such a callback. No handshake calls it, because each connection
+ * gets other credentials. */
 static int no_certificate(gnutls_session_t session, const gnutls_datum_t *authorities, int authority_count,
                           const gnutls_pk_algorithm_t *algorithms, int algorithm_count, gnutls_pcert_st **ret_chain,
                           unsigned *ret_length, gnutls_privkey_t *ret_key)
@@ -166,11 +168,12 @@ struct http_credentials *http_certificate_serve(struct http_certificate *c, stru
     credentials->refs++;
     pthread_mutex_unlock(&c->lock);
     gnutls_session_t session = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
-    (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials->tls); /* or the handshake fails */
+    /* On failure, the handshake fails. */
+    (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials->tls);
     return credentials;
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 int http_certificate_new(const struct http_tls *files, struct http_certificate **ret)
 {

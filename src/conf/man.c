@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes manual pages in roff (man.h). */
 #include "conf/man.h"
 
 #include <ctype.h>
 
-/* n bytes, escaped; a line that begins with a control character gets a zero-width one in front. */
+/* Appends n bytes, escaped. A line that begins with a control character gets a zero-width character in front. */
 static int escape(struct buf *out, const char *p, size_t n, bool line_start)
 {
     int r = 0;
@@ -86,8 +87,8 @@ int man_term(struct buf *out, const char *name, const char *text)
 
 int man_terms(struct buf *out, const char *lines)
 {
-    size_t column = 0;  /* of the second column in the term before; 0: there was none */
-    bool prose = false; /* the line before belongs to a paragraph, which continues */
+    size_t column = 0;  /* of the second column in the previous term; 0: there was none */
+    bool prose = false; /* the previous line belongs to a paragraph, which continues */
     for (int r; *lines; lines += strcspn(lines, "\n"), lines += *lines == '\n') {
         size_t n = strcspn(lines, "\n"), indent = strspn(lines, " "), gap = indent;
         if (indent >= n)

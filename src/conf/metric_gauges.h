@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expands METRICS_DEF into the fields of a set's gauges (see conf/metrics.h). No include guard: once a set. */
+/* Expands METRICS_DEF into the fields of a set's gauges (see conf/metrics.h). It has no include guard, because each set
+ * includes it. */
 #define COUNTER(name, help)
 #define COUNTERS(name, label, count, names, help)
 #define HISTOGRAM(name, help)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expands METRICS_DEF into the rows of struct metric (see conf/metrics.h). No include guard: once a set. */
+/* Expands METRICS_DEF into the rows of struct metric (see conf/metrics.h). It has no include guard, because each set
+ * includes it. */
 // clang-format off
 #define METRIC_ROW(name_, kind_, struct_, help_, ...)                                                                  \
     {.name = #name_, .kind = kind_, .offset = offsetof(struct_, name_), .help = help_, __VA_ARGS__},

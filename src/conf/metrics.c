@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The registry: per set the blocks of its threads, and one block of what threads that are gone had counted. Blocks
- * hold nothing but counters, so summing them is adding arrays of words.
- */
+/* The registry of metrics. For each set it has the blocks of the threads, and one block with the counts of threads that
+ * have ended. Blocks hold only counters, so summing them means adding arrays of words. */
 #include "conf/metrics_internal.h"
 
 #include <assert.h>
@@ -20,14 +18,14 @@ struct block {
 
 struct set_state {
     const struct metric_set *set;
-    struct block *blocks; /* of living threads */
-    uint64_t *gone;       /* sums of the others, block_size bytes */
+    struct block *blocks; /* of running threads */
+    uint64_t *gone;       /* the sums of ended threads, block_size bytes */
     void (*fill)(void *arg, void *gauges);
     void *fill_arg;
 };
 
 struct metrics {
-    pthread_mutex_t lock; /* guards all below; held during a scrape, never while counting */
+    pthread_mutex_t lock; /* protects the fields below; held during a scrape, never while counting */
     struct set_state sets[SETS_MAX];
     uint32_t n;
 };
@@ -58,7 +56,7 @@ struct metrics *metrics_free(struct metrics *m)
     return NULL;
 }
 
-/* Under the lock. The state of a set, new when it is not known yet. */
+/* Returns the state of a set, and creates it if necessary. The caller holds the lock. */
 static int find_set(struct metrics *m, const struct metric_set *set, struct set_state **ret)
 {
     assert(set->block_size % sizeof(uint64_t) == 0);
@@ -119,7 +117,7 @@ void metrics_block_free(struct metrics *m, const struct metric_set *set, void *b
     assert(r == 0);
     struct block **at = &s->blocks;
     while (*at != b) {
-        assert(*at); /* a block of this set, freed once */
+        assert(*at); /* the block must belong to this set, and be freed only once */
         at = &(*at)->next;
     }
     *at = b->next;
@@ -195,7 +193,7 @@ static void free_families(const struct metric_set *set, void *gauges)
             free(((struct gauge_family *)((char *)gauges + set->rows[i].offset))->items);
 }
 
-/* Each heartbeat sums the blocks of all loops, and most of their histograms are empty. */
+/* Skips empty histograms, because each heartbeat sums the blocks of all loops, and most of their histograms are empty. */
 static void add_row(uint64_t *sums, const struct counter *block, const struct metric *row)
 {
     size_t at = row->offset / sizeof(*sums);
@@ -208,7 +206,7 @@ static void add_row(uint64_t *sums, const struct counter *block, const struct me
     }
 }
 
-/* Under the lock. */
+/* The caller holds the lock. */
 static uint64_t *sum_blocks(const struct set_state *s)
 {
     uint64_t *sums = malloc(s->set->block_size + 1);
@@ -259,7 +257,7 @@ static int write_set(const struct set_state *s, const struct metrics_writer *w, 
         const struct metric *row = &set->rows[i];
         bool is_gauge = row->kind == METRIC_GAUGE || row->kind == METRIC_GAUGE_FAMILY;
         if (is_gauge && !s->fill)
-            continue; /* nobody knows it: absent, not zero */
+            continue; /* without a fill function, a gauge is absent rather than zero */
         r = w->metric(out, set, row, (is_gauge ? (char *)gauges : (char *)sums) + row->offset, first);
         first = false;
     }

@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Metrics: declared once as rows of a .def file, counted for an add, summed when somebody looks.
+ * Metrics are declared once as rows of a .def file. Counting costs one add, and a scrape sums the counts.
  *
  *     COUNTER(block_reads, "blocks served to clients")                                     worker/conf/worker_metrics.def
  *     COUNTERS(requests, op, OP_COUNT, op_names, "requests by operation")      an array, labelled by a const char *[]
- *     HISTOGRAM(read_ns, "time from request to answer")                        _ns is exported in seconds
+ *     HISTOGRAM(read_ns, "time from request to response")                      _ns is exported in seconds
  *     HISTOGRAMS(op_ns, op, OP_COUNT, op_names, "...")
- *     GAUGE(used_bytes, "bytes in use in all directories")                     asked for at the scrape
+ *     GAUGE(used_bytes, "bytes in use in all directories")                     computed at the scrape
  *     TOTAL(evicted_bytes, "bytes evicted since start")                        the same, but it only grows: a counter
  *     GAUGES(dir_used_bytes, dir, "bytes in use in this directory")            any number of labels, at the scrape
  *
- * Each thread that counts has a block (the set's struct) of its own and is the only one to write it: counting is a
- * plain load, add and store, no locked instruction, no shared cache line. A scrape sums the blocks and asks for the
+ * Each thread that counts has a private block (the set's struct) and is the only one to write it: counting is a
+ * plain load, add and store, no locked instruction, no shared cache line. A scrape sums the blocks and computes the
  * gauges. Names are exported as curvine_<set>_<name>, counters with _total.
  *
- * A set is declared by a header and a source of its own:
+ * A set is declared by a header and a source file:
  *
  *     #define METRICS_DEF "worker/conf/worker_metrics.def"          #define METRICS_DEF    "worker/conf/worker_metrics.def"
  *     struct worker_metrics {                                  #define METRICS_STRUCT struct worker_metrics
@@ -57,10 +57,8 @@ static inline uint64_t counter_get(const struct counter *c)
     return atomic_load_explicit(&c->value, memory_order_relaxed);
 }
 
-/*
- * Values in buckets that grow by the power of two, four to an octave: a quantile is right within 25 %. Bucket i holds
- * the values in (histogram_bound(i - 1), histogram_bound(i)]; values above 2^48 are counted in the last.
- */
+/* A histogram has four buckets for each power of two, so a quantile is right within 25 %. Bucket i holds the values in
+ * (histogram_bound(i - 1), histogram_bound(i)]. Values above 2^48 are counted in the last bucket. */
 #define HISTOGRAM_BUCKETS 188
 
 struct histogram {
@@ -78,7 +76,7 @@ static inline uint32_t histogram_bucket(uint64_t value)
     return min(i, HISTOGRAM_BUCKETS - 1u);
 }
 
-/* The largest value bucket i holds. */
+/* Returns the largest value that bucket i holds. */
 static inline uint64_t histogram_bound(uint32_t i)
 {
     return i < 4 ? i + 1 : (uint64_t)(4 + i % 4 + 1) << (i / 4 - 1);
@@ -90,20 +88,20 @@ static inline void histogram_add(struct histogram *h, uint64_t value)
     counter_add(&h->sum, value);
 }
 
-/* The value below which q (0 to 1) of what was counted lies: the bound of the bucket it falls in; 0 for an empty one. */
+/* Returns the quantile q (0 to 1) as the upper bound of its bucket, or 0 for an empty histogram. */
 uint64_t histogram_quantile(const struct histogram *h, double q);
 uint64_t histogram_count(const struct histogram *h);
 
 /* A labelled gauge while it is being filled. */
 struct gauge_family {
     struct gauge_item {
-        char label[96]; /* cut when longer */
+        char label[96]; /* truncated if longer */
         int64_t value;
     } * items;
     uint32_t n, capacity;
 };
 
-/* Items beyond this many are left out: a scrape stays bounded whatever the cluster holds. */
+/* Further items are left out, so that a scrape stays bounded however large the cluster is. */
 #define GAUGE_FAMILY_MAX 4096
 
 void gauge_family_add(struct gauge_family *f, const char *label, int64_t value);
@@ -115,8 +113,8 @@ struct metric {
     enum metric_kind kind;
     bool total;                /* read like a gauge, exported as a counter */
     uint32_t offset;           /* in the block, or in the struct of gauges */
-    uint32_t count;            /* of an array; 1 else */
-    const char *label;         /* of an array or family; NULL else */
+    uint32_t count;            /* of an array; otherwise 1 */
+    const char *label;         /* of an array or family; otherwise NULL */
     const char *const *labels; /* of an array: count names; NULL: numbers */
 };
 
@@ -138,27 +136,28 @@ int metrics_new(struct metrics **ret);
 struct metrics *metrics_free(struct metrics *m);
 DEFINE_CLEANUP(struct metrics *, metrics_free)
 
-/* A zeroed block for the calling thread to count in, of the set's struct; on cache lines of its own.
- * Errors: -ENOMEM; -ENOSPC too many sets. */
+/* Allocates a zeroed block of the set's struct, in which the calling thread counts. It shares no cache line. Errors:
+ * -ENOMEM; -ENOSPC too many sets. */
 int metrics_block_new(struct metrics *m, const struct metric_set *set, void *ret);
 
-/* The thread counts no more: its counts stay in the sums, the block is freed. */
+/* Frees a thread's block. Its counts stay in the sums. */
 void metrics_block_free(struct metrics *m, const struct metric_set *set, void *block);
 
-/* Who knows the gauges of a set: fill is called at each scrape, on the scraping thread, with the set's struct of
- * gauges zeroed; it must not call metrics_*(). One per set; fill NULL takes it back (and waits for a scrape under way).
- * Errors: -EEXIST the set has one; -ENOMEM; -ENOSPC. */
+/* Registers the function that computes the gauges of a set. `fill` is called at each scrape, on the scraping thread,
+ * with the set's zeroed struct of gauges. It must not call metrics_*(). A set has one such function. A NULL `fill`
+ * unregisters it, and waits for a scrape in progress. Errors: -EEXIST the set already has one; -ENOMEM; -ENOSPC. */
 int metrics_set_gauges(struct metrics *m, const struct metric_set *set, void (*fill)(void *arg, void *gauges),
                        void *arg);
 
-/* The sum of all blocks of a set, as the set's struct, for the caller to free. NULL: no memory, or m is NULL. */
+/* Returns the sum of all blocks of a set as the set's struct, which the caller frees. Returns NULL if memory runs out
+ * or m is NULL. */
 void *metrics_sum(struct metrics *m, const struct metric_set *set);
 
-/* Fill the set's struct of gauges, without the labelled ones. */
+/* Fills the set's struct of gauges, without the labelled ones. */
 void metrics_gauges(struct metrics *m, const struct metric_set *set, void *gauges);
 
-/* Append everything as Prometheus text (version 0.0.4), with the process_* metrics of this process. */
+/* Appends all metrics as Prometheus text (version 0.0.4), with the process_* metrics of this process. */
 int metrics_write_text(struct metrics *m, struct buf *out);
 
-/* Append everything as one JSON object {set: {name: value}}; a histogram is {count, sum, p50, p90, p99, max}. */
+/* Appends all metrics as one JSON object {set: {name: value}}; a histogram is {count, sum, p50, p90, p99, max}. */
 int metrics_write_json(struct metrics *m, struct buf *out);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two forms metrics are read in: Prometheus text, and JSON for the dashboard and scripts. */
+/* Writes metrics in two formats: Prometheus text, and JSON for the dashboard and scripts. */
 #include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,7 +31,7 @@ static int write_value(struct buf *out, struct unit unit, int64_t value)
     return unit.seconds ? buf_printf(out, "%.9g\n", (double)value / 1e9) : buf_printf(out, "%" PRId64 "\n", value);
 }
 
-/* A label value, escaped: backslash, quote and newline. */
+/* Writes a label. Backslash, quote and newline in its value are escaped. */
 static int write_label(struct buf *out, const char *label, const char *value, const char *before, const char *after)
 {
     int r = buf_printf(out, "%s%s=\"", before, label);
@@ -42,7 +42,7 @@ static int write_label(struct buf *out, const char *label, const char *value, co
     return r < 0 ? r : buf_printf(out, "\"%s", after);
 }
 
-/* The i-th label of an array. */
+/* Returns the i-th label of an array. */
 static const char *label_at(const struct metric *row, uint32_t i, char number[16])
 {
     if (row->labels && row->labels[i])
@@ -133,7 +133,7 @@ static int text_family(struct buf *out, const struct metric_set *set, const stru
     return r;
 }
 
-/* NULL: the row's own name follows the conventions. */
+/* Returns NULL if the row's name already follows the conventions. */
 static const char *conventional_name(const struct metric_set *set, const struct metric *row)
 {
     static const struct {
@@ -187,10 +187,10 @@ static uint64_t open_files(void)
     for (const struct dirent *e; (e = readdir(d));)
         n += e->d_name[0] != '.';
     closedir(d);
-    return n - 1; /* the one of opendir */
+    return n - 1; /* without the descriptor of opendir() */
 }
 
-/* The metrics every Prometheus client library has, under the names it gives them. */
+/* Writes the process metrics that every Prometheus client library has, under their usual names. */
 static int text_process(struct buf *out)
 {
     struct rusage usage;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the nearest word for a suggestion (nearest.h). */
 #include "conf/nearest.h"
 
 #include <ctype.h>
@@ -33,7 +34,7 @@ static bool continues_alike(struct text a, const char *a_start, struct text b, c
            memcmp(a.p + m, b.p + n, a.n - m) == 0;
 }
 
-/* Such words are near by their letters, but whoever follows the suggestion does the reverse of what they wanted. */
+/* Opposites are near by their letters, but a user who follows the suggestion would do the reverse of what they wanted. */
 static bool are_opposites(struct text a, struct text b)
 {
     static const char *const starts[][2] = {
@@ -51,7 +52,8 @@ void nearest_offer(struct nearest *n, const char *word)
     struct text w = text_of(word);
     if (n->wanted.n == 0 || n->wanted.n > NEAREST_WORD_MAX || w.n > NEAREST_WORD_MAX || are_opposites(n->wanted, w))
         return;
-    /* Near: one slip in a short word, one in three letters at most. A word that continues what was typed is near too. */
+    /* A word is near with one typo if it is short, or at most one in three letters. A word that begins with the typed
+     * text is near too. */
     uint32_t d = distance(n->wanted, w), limit = max(1u, min(n->wanted.n, w.n) / 3);
     if (d > limit && n->wanted.n >= 3 && w.n > n->wanted.n && memcmp(w.p, n->wanted.p, n->wanted.n) == 0)
         d = limit;

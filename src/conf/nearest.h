@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * "Did you mean": how far two words are apart, in insertions, removals, changes and swaps of neighbours (the optimal
- * string alignment distance), and whether that is near enough to suggest.
- */
+/* Finds the word for a "did you mean" suggestion. The distance of two words counts insertions, removals, changes and
+ * swaps of neighbours (the optimal string alignment distance). Only a near word is suggested. */
 #pragma once
 
 #include "base/text.h"
@@ -13,7 +11,7 @@
 /* Keeps the nearest of the words offered one by one. Start with {.wanted = ...}. */
 struct nearest {
     struct text wanted;
-    const char *word; /* best so far, NULL when none is near: borrowed from the offer */
+    const char *word; /* the best word so far, borrowed from the caller; NULL if none is near */
     uint32_t distance;
 };
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expands OPTIONS_DEF into the fields of a section's struct (see conf/options.h). No include guard: once a section. */
+/* Expands OPTIONS_DEF into the fields of a section's struct (see conf/options.h). It has no include guard, because each
+ * section includes it. */
 #define OPTION_FIELD_bool      bool
 #define OPTION_FIELD_u32       uint32_t
 #define OPTION_FIELD_u64       uint64_t

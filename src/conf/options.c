@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * One option: parse, check, write out. Numbers of all kinds pass through uint64_t; only load() and store() know how
- * wide a field is. Enum choices are the table's constants without the prefix they share: of LOG_LEVEL_WARN and
- * LOG_LEVEL_INFO "warn" and "info" is left.
- */
+/* Parses, validates and formats the value of one option. Numbers of all kinds pass through uint64_t, and only load()
+ * and store() know how wide a field is. The choices of an enum are the table's constants without their common prefix:
+ * LOG_LEVEL_WARN and LOG_LEVEL_INFO become "warn" and "info". */
 #include "conf/options.h"
 
 #include <assert.h>
@@ -18,7 +16,7 @@
 #include "conf/json.h"
 
 static const struct {
-    const char *name, *example; /* as documentation and messages say it */
+    const char *name, *example; /* as used in documentation and messages */
 } types[] = {
     [OPTION_BOOL] = {"bool", "true or false"},
     [OPTION_U32] = {"number", "a number"},
@@ -67,7 +65,7 @@ static void store(const struct option_def *o, void *options, uint64_t value)
     }
 }
 
-/* Step through "(ACK_QUORUM, ACK_LOCAL)": the next constant, false after the last. */
+/* Steps to the next constant in "(ACK_QUORUM, ACK_LOCAL)". Returns false after the last. */
 static bool next_constant(const char **at, struct text *ret)
 {
     const char *p = *at + strspn(*at, "(, ");
@@ -78,7 +76,7 @@ static bool next_constant(const char **at, struct text *ret)
     return true;
 }
 
-/* Length of what all constants of the list begin with, up to an underscore. */
+/* Returns the length of the common prefix of all constants, up to an underscore. */
 static uint32_t shared_prefix(const char *choices)
 {
     struct text first, c;
@@ -96,7 +94,7 @@ static uint32_t shared_prefix(const char *choices)
     return n;
 }
 
-/* The constant as people write it. */
+/* Formats a constant as users write it. */
 static void choice_written(struct text constant, uint32_t prefix, char out[OPTION_WRITTEN_MAX])
 {
     uint32_t n = min(constant.n - prefix, OPTION_WRITTEN_MAX - 1u);
@@ -107,7 +105,7 @@ static void choice_written(struct text constant, uint32_t prefix, char out[OPTIO
     out[n] = 0;
 }
 
-/* Step through the choices as written; *at starts at o->choices. */
+/* Steps through the choices as users write them. *at starts at o->choices. */
 static bool next_choice(const struct option_def *o, const char **at, char out[OPTION_WRITTEN_MAX])
 {
     struct text constant;
@@ -143,7 +141,7 @@ static int parse_bool(const char *s, uint64_t *ret)
 
 static int parse_u64(const char *s, uint64_t *ret)
 {
-    if (!isdigit((unsigned char)*s)) /* strtoull would take spaces and signs */
+    if (!isdigit((unsigned char)*s)) /* strtoull would accept spaces and signs */
         return -EINVAL;
     char *end;
     errno = 0;
@@ -164,7 +162,7 @@ static int parse_space(const char *s, uint64_t *ret)
     return percent <= 50 ? 0 : -EINVAL;
 }
 
-/* Without the range. */
+/* Does not check the range. */
 static int parse_number(const struct option_def *o, const char *s, uint64_t *ret)
 {
     switch (o->type) {
@@ -176,7 +174,8 @@ static int parse_number(const struct option_def *o, const char *s, uint64_t *ret
     }
 }
 
-/* The bounds of the table; what a row leaves empty is unbounded. They are code: they parse. */
+/* Returns the bounds of the table. An empty bound is unlimited. The bounds are part of the code, so parsing them cannot
+ * fail. */
 static void bounds(const struct option_def *o, uint64_t *ret_low, uint64_t *ret_high)
 {
     *ret_low = 0;
@@ -200,8 +199,8 @@ static bool in_bounds(const struct option_def *o, uint64_t value)
     return (value >= low && value <= high) || (o->form == OPTION_SPACE && value & OPTION_PERCENT);
 }
 
-/* Texts are one line of what YAML can hold in quotes: UTF-8 without control characters (also those from U+0080), line
- * breaks of Unicode, byte order marks. So what is written out can be read back. */
+/* A text must be one line that YAML can hold in quotes: UTF-8 without control characters (including those from U+0080),
+ * Unicode line breaks and byte order marks. So every value that is written out can be read back. */
 static bool one_line(const char *s)
 {
     for (const unsigned char *p = (const unsigned char *)s; *p;) {
@@ -216,14 +215,14 @@ static bool one_line(const char *s)
     return true;
 }
 
-/* Whether a text has the form that its row wants. Empty is for the row's bounds to judge. */
+/* Returns whether a text has the form that its row requires. The row's bounds decide whether it may be empty. */
 static bool has_form(const struct option_def *o, const char *s)
 {
     char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];
     const char *name;
     if (!*s)
         return true;
-    if (utf8_lookalike(s, &name) == s) /* of a quote that YAML does not know, say */
+    if (utf8_lookalike(s, &name) == s) /* for example a typographic quote, which YAML does not know */
         return false;
     if (o->form == OPTION_ANY)
         return true;
@@ -235,7 +234,7 @@ static bool has_form(const struct option_def *o, const char *s)
         if (strncmp(s, "unix:", 5) == 0)
             return s[5] != '\0';
         return address_split(s, 1, host, port) == 0 && address_is_host(host) && strcmp(port, "0") != 0;
-    default: return *s != '~'; /* nobody expands it */
+    default: return *s != '~'; /* nothing expands a tilde */
     }
 }
 
@@ -275,7 +274,7 @@ int option_set_list(const struct option_def *o, void *options, char *const *item
     return 0;
 }
 
-/* "a, b" as one text: cut at commas, blanks around the items dropped. */
+/* Splits a text such as "a, b" at the commas, and drops the blanks around the items. */
 static int set_list_from_text(const struct option_def *o, void *options, const char *value)
 {
     char *copy cleanup(freep) = strdup(value);
@@ -327,7 +326,7 @@ int option_set(const struct option_def *o, void *options, const char *value)
     return 0;
 }
 
-/* The default as a person would write it: the table's token without C's quotes or an enum constant's prefix. */
+/* Formats the default as a user would write it: the table's token without C's quotes or an enum constant's prefix. */
 static void default_written(const struct option_def *o, char *out, size_t size)
 {
     const char *at = o->initial;
@@ -366,7 +365,7 @@ void option_clear(const struct option_def *o, void *options)
     }
 }
 
-/* In the largest unit that divides it. */
+/* Formats the value in the largest unit that divides it. */
 static int format_in_units(struct buf *out, uint64_t value, const uint64_t *factors, const char *const *names, size_t n)
 {
     size_t i = 0;
@@ -399,7 +398,7 @@ static int format_number(const struct option_def *o, uint64_t value, struct buf 
     }
 }
 
-/* As a YAML scalar: plain where that reads back as the same text, else in double quotes. */
+/* Formats a YAML scalar: plain if that reads back as the same text, or else in double quotes. */
 static int format_text(const char *s, struct buf *out)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=";

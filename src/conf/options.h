@@ -3,7 +3,7 @@
  * Option tables: each section of curvine.yaml is declared once, as rows of a .def file, and everything else
  * (typed struct, defaults, range check, help, sample file, documentation) comes from those rows.
  *
- *     OPT(heartbeat_ms, duration, 3s, 100ms, 1m, "how often the master hears from us")        worker_options.def
+ *     OPT(heartbeat_ms, duration, 3s, 100ms, 1m, "time between two heartbeats")             worker_options.def
  *     OPT_DYNAMIC(...)                                 a number that a reload or cv config set changes in place: an atomic field
  *     OPT_ENUM(ack_mode, enum ack_mode, ACK_QUORUM, (ACK_QUORUM, ACK_LOCAL), "when ...")       written quorum, local
  *
@@ -17,7 +17,7 @@
  *
  * No option is a secret: secrets live in files of mode 0600 and options name them, so all options may be shown.
  *
- * A section is declared by a header and a source of its own:
+ * A section is declared by a header and a source file:
  *
  *     #define OPTIONS_DEF "worker/conf/worker_options.def"          #define OPTIONS_DEF    "worker/conf/worker_options.def"
  *     struct worker_options {                                  #define OPTIONS_STRUCT struct worker_options
@@ -48,19 +48,19 @@ enum option_type {
 /* A value of the type space with this bit is a percentage, 1 to 50. */
 #define OPTION_PERCENT (1ull << 63)
 
-/* The bytes that a value of the type space means on a file system of this size. */
+/* Returns the bytes that a value of the type space means on a file system of this size. */
 static inline uint64_t option_space_bytes(uint64_t space, uint64_t total_bytes)
 {
     return space & OPTION_PERCENT ? total_bytes / 100 * (space & ~OPTION_PERCENT) : space;
 }
 
-/* What a text, or each of a list, has to look like. */
+/* The form that a text, or each item of a list, must have. */
 enum option_form {
     OPTION_ANY,
     OPTION_HOST,    /* stored without the brackets of "[::1]" */
     OPTION_ADDRESS, /* base/address.h */
     OPTION_PATH,
-    OPTION_SPACE, /* of a size: it may be a percentage */
+    OPTION_SPACE, /* for a size that may be a percentage */
 };
 
 struct option_list {
@@ -72,7 +72,7 @@ struct option_def {
     const char *name, *help;
     enum option_type type;
     enum option_form form;
-    bool dynamic;             /* a reload or cv config set changes it; otherwise a restart does */
+    bool dynamic;             /* a reload or cv config set changes it; otherwise a change needs a restart */
     uint32_t offset;          /* of the field in the section's struct */
     const char *initial;      /* the default, as in the table */
     const char *low, *high;   /* as in the table */
@@ -86,8 +86,9 @@ struct option_section {
     const struct option_def *options;
     uint32_t n;
     uint32_t size; /* bytes of the struct */
-    /* What ranges cannot say, about options that depend on each other. Returns 0, or -CV_CONFIG_BAD with the reason
-     * in why, which begins with an option's name: "election_ms must be at least 4 times heartbeat_ms". May be NULL. */
+    /* Validates what ranges cannot express: options that depend on each other. Returns 0, or -CV_CONFIG_BAD with the
+     * reason in `why`, which begins with an option's name: "election_ms must be at least 4 times heartbeat_ms". May be
+     * NULL. */
     int (*check)(const void *options, char *why, size_t why_size);
 };
 
@@ -95,48 +96,48 @@ struct option_section {
     .name = (name_), .summary = (summary_), .options = (rows_), .n = sizeof(rows_) / sizeof((rows_)[0]),               \
     .size = sizeof(type_)
 
-/* The largest size of one option as text (lists and texts are cut to it in messages only). */
+/* The largest size of one option as text. Lists and texts are truncated to it only in messages. */
 #define OPTION_WRITTEN_MAX 64
 
-/* Parse value (zero-terminated, as written in a file) into the struct at options, after freeing what was there.
- * Errors: -EINVAL not of this type or out of range (option_allowed() says what is), -ENOMEM. Nothing changes then. */
+/* Parses `value` (zero-terminated, as written in a file) into the struct at `options`, and frees the old value. Errors,
+ * which change nothing: -EINVAL wrong type or out of range (option_allowed() describes the valid values); -ENOMEM. */
 int option_set(const struct option_def *o, void *options, const char *value);
 
-/* The same for the items of a list. */
+/* Like option_set(), for the items of a list. */
 int option_set_list(const struct option_def *o, void *options, char *const *items, uint32_t n);
 
-/* Whether an item may stand in a list. */
+/* Returns whether an item is valid in a list. */
 bool option_fits(const struct option_def *o, const char *item);
 
-/* Set to the default. The table's defaults are valid: a unit test holds all of them against their ranges. */
+/* Sets the default. The table's defaults are valid, because a unit test checks all of them against their ranges. */
 int option_set_default(const struct option_def *o, void *options);
 
-/* Free what an option's value owns. */
+/* Frees the memory of an option's value. */
 void option_clear(const struct option_def *o, void *options);
 
-/* Append the value as it would be written in a file: "3s", "64MiB", "quorum", "[a, b]". Errors: -ENOMEM. */
+/* Appends the value as it would be written in a file: "3s", "64MiB", "quorum", "[a, b]". Errors: -ENOMEM. */
 int option_format(const struct option_def *o, const void *options, struct buf *out);
 
-/* Append the default, likewise. */
+/* Appends the default in the same form. */
 int option_format_default(const struct option_def *o, struct buf *out);
 
-/* Append what is allowed: "a duration from 100ms to 1m", "one of quorum, local, applied". */
+/* Appends a description of the valid values: "a duration from 100ms to 1m", "one of quorum, local, applied". */
 int option_allowed(const struct option_def *o, struct buf *out);
 
-/* Append the value as JSON: numbers exact, durations in ms, sizes in bytes. */
+/* Appends the value as JSON: numbers exact, durations in ms, sizes in bytes. */
 int option_format_json(const struct option_def *o, const void *options, struct buf *out);
 
 bool option_equal(const struct option_def *o, const void *options_a, const void *options_b);
 
-/* "duration", "size", ... as the documentation names it. */
+/* Returns the name that the documentation uses: "duration", "size" and so on. */
 const char *option_type_name(enum option_type type);
 
-/* An option of a NULL-terminated list of sections. */
+/* Identifies an option in a NULL-terminated list of sections. */
 struct option_ref {
     const struct option_section *section;
     const struct option_def *option;
 };
 
-/* NULL when there is none. */
+/* These return NULL if the name is unknown. */
 const struct option_section *option_find_section(const struct option_section *const *sections, struct text name);
 const struct option_def *option_find(const struct option_section *section, struct text name);

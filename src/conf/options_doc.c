@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates the documentation of the options (options_doc.h). */
 #include "conf/options_doc.h"
 
 #include <stdarg.h>
@@ -7,7 +8,7 @@
 #include "base/cleanup.h"
 #include "conf/man.h"
 
-/* The pieces every form is made of, zero-terminated. */
+/* The zero-terminated texts that every output format uses. */
 struct described {
     struct buf initial, allowed;
 };
@@ -28,7 +29,7 @@ static int describe(const struct option_def *o, struct described *d)
     return r < 0 ? r : buf_append(&d->allowed, "", 1);
 }
 
-static const char *change(const struct option_def *o)
+static const char *how_to_change(const struct option_def *o)
 {
     return o->dynamic ? "reload (SIGHUP) or cv config set" : "restart";
 }
@@ -75,7 +76,7 @@ int options_explain(struct option_ref ref, struct buf *out)
                       "  default     %s\n"
                       "  to change   %s\n",
                       ref.section->name, ref.option->name, ref.option->help, option_type_name(ref.option->type),
-                      (char *)d.allowed.p, (char *)d.initial.p, change(ref.option));
+                      (char *)d.allowed.p, (char *)d.initial.p, how_to_change(ref.option));
 }
 
 static int write_sample(const struct option_section *s, const struct option_def *o, const char *initial,
@@ -101,7 +102,7 @@ int options_sample(const struct option_section *const *sections, struct buf *out
 static int write_markdown(const struct option_section *s, const struct option_def *o, const char *initial,
                           const char *allowed, struct buf *out)
 {
-    return buf_printf(out, "| `%s` | `%s` | %s | %s | %s |\n", o->name, initial, o->help, allowed, change(o));
+    return buf_printf(out, "| `%s` | `%s` | %s | %s | %s |\n", o->name, initial, o->help, allowed, how_to_change(o));
 }
 
 int options_markdown(const struct option_section *const *sections, struct buf *out)
@@ -121,7 +122,7 @@ static int write_man(const struct option_section *s, const struct option_def *o,
 {
     struct buf text cleanup(buf_fini) = {0};
     int r = buf_printf(&text, "%s. Default: %s. Allowed: %s. Changed by a %s.", o->help,
-                       *initial == '"' ? "empty" : initial, allowed, change(o));
+                       *initial == '"' ? "empty" : initial, allowed, how_to_change(o));
     if (r == 0)
         r = buf_append(&text, "", 1);
     return r < 0 ? r : man_term(out, o->name, (char *)text.p);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Help, sample file, markdown and manual page of the options, written from their tables. All functions append to out.
- * Errors: -ENOMEM.
- */
+/* Generates the help, the sample file, the markdown and the manual page of the options from their tables. All functions
+ * append to `out`. Errors: -ENOMEM. */
 #pragma once
 
 #include "conf/options.h"
@@ -10,7 +8,7 @@
 /* Lines for --help: key, default and help of each option of a section. */
 int options_help(const struct option_section *s, struct buf *out);
 
-/* What there is to say about one option: help, type, range, default, and what it takes to change it. */
+/* The full description of one option: help, type, range, default, and how to change it. */
 int options_explain(struct option_ref ref, struct buf *out);
 
 /* A commented curvine.yaml with every option at its default, commented out. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds and runs the other programs of the project (program.h). */
 #include "conf/program.h"
 
 #include <errno.h>
@@ -32,8 +33,9 @@ void program_path(const char *name, char *out, size_t size)
     snprintf(out, size, "%s", name);
 }
 
-/* In the child: its configuration is an empty file. A variable that names none is an error, and the usual file may be broken. */
-static void be_unconfigured(void)
+/* Gives the child an empty file as its configuration. A variable that names no file is an error, and the usual file may
+ * be broken. */
+static void use_empty_config(void)
 {
     char path[40];
     int fd = memfd_create("no configuration", 0);
@@ -42,7 +44,7 @@ static void be_unconfigured(void)
         setenv(CONFIG_VARIABLE, path, 1);
 }
 
-/* In the child. */
+/* Runs in the child. */
 static int become_owner(const char *dir)
 {
     struct stat st;
@@ -64,7 +66,7 @@ int program_capture(const char *const *argv, const char *dir, char *ret, size_t 
         dup2(null, STDIN_FILENO);
         dup2(out[1], STDOUT_FILENO);
         dup2(null, STDERR_FILENO);
-        be_unconfigured();
+        use_empty_config();
         if (become_owner(dir) == 0)
             execvp(path, (char *const *)(uintptr_t)argv);
         _exit(NOT_FOUND);
