@@ -20,7 +20,7 @@ int address_split(const char *text, uint16_t default_port, char host[ADDRESS_HOS
     } else {
         colon = strrchr(text, ':');
         end = colon ? colon : text + strlen(text);
-        if (memchr(text, ':', (size_t)(end - text))) /* a bare v6 address: which colon begins the port? */
+        if (memchr(text, ':', (size_t)(end - text))) /* in a bare IPv6 address, the port is ambiguous */
             return -EINVAL;
     }
     if (end - text >= ADDRESS_HOST_MAX)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Normalizes PEM files, and recognizes other formats of keys and certificates (armor.h). */
 #include "base/armor.h"
 
 #include <errno.h>
@@ -18,7 +19,8 @@ static bool begins(const uint8_t *p, size_t n, struct text with)
     return n >= with.n && memcmp(p, with.p, with.n) == 0;
 }
 
-/* UTF-16 shows by its mark, or by the zeros of its ASCII. */
+/* Converts UTF-16 to ASCII in place. UTF-16 is recognized by its byte order mark, or by the zero bytes of its ASCII
+ * characters. */
 static size_t narrow(uint8_t *p, size_t n)
 {
     const bool marked = begins(p, n, TEXT("\xff\xfe")) || begins(p, n, TEXT("\xfe\xff"));
@@ -33,7 +35,8 @@ static size_t narrow(uint8_t *p, size_t n)
     return to;
 }
 
-/* The bytes of a blank or invisible character at p; 0: it is none. Files that were joined have marks in the middle. */
+/* Returns the length of a blank or invisible character at p, or 0. Concatenated files have byte order marks in the
+ * middle. */
 static size_t blank_length(const uint8_t *p, size_t n)
 {
     const struct text blanks[] = {TEXT(" "), TEXT("\t"), TEXT("\x1a"), TEXT("\u00a0"), TEXT("\u200b"), TEXT("\ufeff")};
@@ -65,7 +68,7 @@ size_t armor_tidy(void *text, size_t n)
 /* ---- other formats ---- */
 
 struct format {
-    const char *name, *before, *after; /* the command has the file's name between these two */
+    const char *name, *before, *after; /* the converting command has the file's name between these two */
 };
 
 static struct format binary_format(const uint8_t *p, size_t n)

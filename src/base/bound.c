@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The values of the bounds, and CV_TEST_BOUNDS (bound.h). */
 #include "base/bound.h"
 
 #include <ctype.h>
@@ -67,7 +68,7 @@ int bounds_lower(const char *text)
     return r;
 }
 
-/* A misspelt bound would be a test that tests nothing: the program does not start. */
+/* With a misspelt bound a test would test nothing, so the program refuses to start. */
 __attribute__((constructor)) static void lower_by_environment(void)
 {
     const char *text = secure_getenv("CV_TEST_BOUNDS");

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bounds of caches, tables, queues and spare lists, which tests can make tiny. What goes wrong when a bound is reached
- * (an object freed while somebody uses it, a queue that is full) then happens at once instead of after thousands of files.
+ * Bounds of caches, tables, queues and free lists, which tests can make tiny. A bug that needs a bound to be reached
+ * (an object freed while it is in use, a full queue) then appears at once instead of after thousands of files.
  *
- * Each bound is a row of base/bound.def, and the code asks bound(name) instead of a constant. Tests lower bounds:
+ * Each bound is a row of base/bound.def, and the code uses bound(name) instead of a constant. Tests lower bounds:
  *
  *      CV_TEST_BOUNDS=least cv-fuse ...                                every bound at its least value
  *      CV_TEST_BOUNDS=least,client_blocks=7 ...                        the same, but one
  *      bounds_lower("client_backings=2");                              in a unit test, before threads are started
  *
- * A bound can only be lowered: arrays may have a capacity of just the normal value. Sizes that users set are options, not
- * bounds. Under the address and thread sanitizers spare lists keep nothing and each object of a pool is an allocation of
- * its own, so that a use after free is seen.
+ * A bound can only be lowered, because arrays may have a capacity of just the normal value. Sizes that users set are
+ * options, not bounds. Under the address and thread sanitizers, free lists keep nothing and each object of a pool is a
+ * separate allocation, so that a use after free is detected.
  */
 #pragma once
 
@@ -41,7 +41,7 @@ extern uint64_t bound_values[BOUND_COUNT]; /* changed only before other threads 
 
 #define bound(name) (bound_values[BOUND_##name])
 
-/* text: "least" and "NAME=VALUE", separated by commas. The program's own CV_TEST_BOUNDS is applied before main().
- * Errors: -ENOENT there is no such bound; -ERANGE the value is above the bound or below its least; -EINVAL not a number. Then
- * what came before it in the text is lowered already. */
+/* `text` has "least" and "NAME=VALUE", separated by commas. The program's CV_TEST_BOUNDS is applied before main().
+ * Errors: -ENOENT there is no such bound; -ERANGE the value is above the bound or below its least; -EINVAL not a
+ * number. After an error, the earlier items of the text are already applied. */
 int bounds_lower(const char *text);

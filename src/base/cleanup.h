@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Scope cleanup: a variable marked cleanup(fn) is handed to fn(&variable) when its scope ends, so each early
- * return frees what it must. take(x) moves the value out and leaves the empty value behind: ownership shows.
- */
+/* Scope cleanup. A variable marked cleanup(fn) is passed to fn(&variable) when its scope ends, so every early return
+ * frees it. take(x) moves the value out and leaves the empty value behind, which makes a transfer of ownership visible. */
 #pragma once
 
 #include <stdlib.h>
@@ -11,7 +9,7 @@
 
 #define cleanup(fn) __attribute__((cleanup(fn)))
 
-/* Move the pointer out of p, leaving NULL: what cleanup() then frees is nothing. */
+/* Moves the pointer out of p and leaves NULL, so cleanup() frees nothing. */
 #define take(p)                                                                                                        \
     ({                                                                                                                 \
         __typeof__(p) *take_p_ = &(p);                                                                                 \
@@ -28,7 +26,7 @@
         take_v_;                                                                                                       \
     })
 
-/* Define name_free_p(T **) for use with cleanup(), from a T *name_free(T *). */
+/* Defines name_free_p(T **) for use with cleanup(), from a T *name_free(T *). */
 #define DEFINE_CLEANUP(T, fn)                                                                                          \
     static inline void fn##_p(T *p)                                                                                    \
     {                                                                                                                  \
@@ -47,7 +45,7 @@ static inline void closep(int *fd)
         close(*fd);
 }
 
-/* Close and return -1, so that "fd = close_fd(fd)" leaves nothing to close twice. */
+/* Closes fd and returns -1, so that "fd = close_fd(fd)" leaves nothing to close twice. */
 static inline int close_fd(int fd)
 {
     if (fd >= 0)
@@ -59,7 +57,7 @@ static inline int close_fd(int fd)
 
 #define container_of(p, type, member) ((type *)((char *)(p)-offsetof(type, member)))
 
-/* Each use has names of its own, so that they nest. */
+/* Each use gets unique variable names, so that the macros nest. */
 #define BASE_PASTE_(a, b) a##b
 #define BASE_PASTE(a, b)  BASE_PASTE_(a, b)
 #define BASE_PICK(a, b, op, x, y)                                                                                      \

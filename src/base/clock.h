@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The two clocks of the project. Leases, sessions, deadlines and timers use clock_ns() (CLOCK_BOOTTIME: never set
- * back, counts suspend). Wall time is only for file times and for people. The pure cores get time as an argument.
+ * back, counts suspend). Wall time is only for file times and for display. The pure cores get time as an argument.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ static inline struct timespec ns_to_timespec(uint64_t ns)
     return (struct timespec){.tv_sec = seconds, .tv_nsec = (long)rest};
 }
 
-/* What lies outside becomes the first or last of them. */
+/* A time outside this range is clamped to it. */
 static inline uint64_t ns_of_timespec(int64_t seconds, uint32_t ns)
 {
     int64_t r;

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Which parts of a file a reader has read, in any order. The file has up to 1,024 cells. A cell counts when one of its bytes is read that
- * a hash has chosen, so small reads and strides do not count for more than they are. All zero is empty. Any thread, without a lock.
- */
+/* Tracks which parts of a file a reader has read, in any order. The file is divided into up to 1,024 cells. A hash
+ * chooses one byte of each cell, and the cell counts when that byte is read. So small reads and strides are not
+ * overestimated. A zeroed struct is empty. Any thread may use it, without a lock. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,5 +16,5 @@ struct coverage {
     _Atomic bool closed_gap;       /* a read has ended where an earlier one began */
 };
 
-/* [offset, end) of a file of this size was read. Returns whether that has added a cell. */
+/* Records that [offset, end) of a file of this size was read. Returns whether that has added a cell. */
 bool coverage_add(struct coverage *c, uint64_t size, uint64_t offset, uint64_t end);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The signal handlers that report a crash (crash.h). */
 #include "base/crash.h"
 
 #include <execinfo.h>
@@ -32,7 +33,7 @@ static size_t index_of(int number)
     return i;
 }
 
-static void say(int fd, const char *said)
+static void write_crash_line(int fd, const char *said)
 {
     const struct iovec line[] = {{(void *)program_name, strlen(program_name)}, {(void *)said, strlen(said)}};
     ssize_t written = writev(fd, line, array_size(line));
@@ -51,15 +52,15 @@ void crash_report(const siginfo_t *info)
     const char *said = signals[index_of(info->si_signo)].said;
     int fd = test_log ? open(test_log, O_WRONLY | O_APPEND | O_CLOEXEC) : -1;
     if (fd >= 0) {
-        say(fd, said);
+        write_crash_line(fd, said);
         close(fd);
     }
     void *frames[FRAMES_MAX];
-    say(STDERR_FILENO, said);
+    write_crash_line(STDERR_FILENO, said);
     backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), STDERR_FILENO);
 }
 
-/* After the return a fault happens again, so the earlier handler and the core dump see the place of the fault. */
+/* After the return, a fault happens again, so the earlier handler and the core dump get the place of the fault. */
 static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)sigaction(number, &signals[index_of(number)].before, NULL);
@@ -75,7 +76,7 @@ void crash_report_init(const char *program)
     program_name = program;
     test_log = secure_getenv("CV_TEST_CRASH_LOG");
     void *frame;
-    (void)backtrace(&frame, 1); /* the first call loads a library: not in the handler */
+    (void)backtrace(&frame, 1); /* the first call loads a library, which the handler must not do */
     const struct sigaction action = {.sa_sigaction = on_signal, .sa_flags = SA_SIGINFO | SA_ONSTACK};
     for (size_t i = 0; i < array_size(signals); i++)
         (void)sigaction(signals[i].number, &action, &signals[i].before);
@@ -88,6 +89,6 @@ void crash_dump_no_memory(void)
     if (fd < 0)
         return;
     ssize_t n = write(fd, "0", 1);
-    (void)n; /* the units allow no core dumps at all */
+    (void)n; /* a failure is harmless: the units allow no core dumps at all */
     close(fd);
 }

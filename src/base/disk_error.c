@@ -7,10 +7,10 @@
 
 static const int of_device[] = {
     EIO,       ENODATA, EILSEQ,    EREMOTEIO, /* the medium or the controller (blk_status_to_errno() of Linux) */
-    ETIMEDOUT, ENOLINK, EBADE,                /* the way to the device */
+    ETIMEDOUT, ENOLINK, EBADE,                /* the transport to the device */
     ENXIO,     ENODEV,  ENOMEDIUM,            /* the device is gone */
     EUCLEAN,   EBADMSG,                       /* the file system has found its structures damaged */
-    EROFS,                                    /* it has made itself read-only after such an error */
+    EROFS,                                    /* the file system has made itself read-only after such an error */
     ENOTCONN,  ESTALE,                        /* a FUSE or network file system has lost its server or its files */
 };
 

@@ -4,9 +4,10 @@
 
 #include <stdbool.h>
 
-/* Is it evidence against the device, or against the file system on it? Only such an error takes a disk out of service, or justifies
- * the advice to replace one. Every other error concerns one request: a limit, a permission, a missing name. */
+/* Returns whether the error is evidence of a failed device or file system. Only such an error takes a disk out of
+ * service, or justifies the advice to replace one. Every other error concerns one request: a limit, a permission, a
+ * missing name. */
 bool disk_error_condemns(int r);
 
-/* Does the process or the host lack descriptors or memory? Then the same call may work a moment later. */
+/* Returns whether the process or the host lacks descriptors or memory. Then the same call may work a moment later. */
 bool disk_error_is_shortage(int r);

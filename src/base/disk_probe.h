@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A test write, which shows a disk that hangs or has failed while nobody else writes. It blocks. */
+/* A test write, which detects a disk that hangs or has failed while nothing else writes to it. The call blocks. */
 #pragma once
 
 #define DISK_PROBE_BYTES 4096
 
-/* Write a page into a file without a name in dir, so nothing stays behind. *fd is -1 until that file exists, and the caller closes it.
- * O_DIRECT reaches the disk without a sync, which would flush the disk's cache and wait for the data of others.
- * Errors: errno, also where the file system lacks O_TMPFILE. */
+/* Writes a page into an unnamed file in `dir`, so nothing stays behind. *fd is -1 until that file exists, and the
+ * caller closes it. O_DIRECT reaches the disk without a sync, which would flush the disk's cache and wait for the data
+ * of others. Errors: errno, also where the file system lacks O_TMPFILE. */
 int disk_probe_write(const char *dir, int *fd);

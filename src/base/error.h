@@ -13,11 +13,12 @@ enum cv_error {
 #undef CV_ERR
 };
 
-/* "ENOENT", "CV_NOT_LEADER"; "E<number>" for codes nobody knows. Takes either sign. Static storage or thread-local. */
+/* Returns a name such as "ENOENT" or "CV_NOT_LEADER", or "E<number>" for an unknown code. Takes either sign. The result
+ * is static or thread-local. */
 const char *cv_error_name(int code);
 
-/* What to show a person: "no such file or directory". Takes either sign. Static or thread-local storage. */
+/* Returns the message for users: "no such file or directory". Takes either sign. The result is static or thread-local. */
 const char *cv_error_text(int code);
 
-/* The errno (positive) an application sees for this code. Takes either sign. */
+/* Returns the positive errno that an application gets for this code. Takes either sign. */
 int cv_error_errno(int code);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and replaces small local files (file.h). */
 #include "base/file.h"
 
 #include <errno.h>
@@ -50,7 +51,7 @@ int file_sync_dir(const char *dir)
     return sync_dir_at(AT_FDCWD, dir);
 }
 
-static int fill(int fd, const struct file_content *c)
+static int write_content(int fd, const struct file_content *c)
 {
     if ((c->group && fchown(fd, (uid_t)-1, *c->group) < 0) || (c->ignore_umask && fchmod(fd, c->mode) < 0))
         return -errno;
@@ -76,7 +77,7 @@ int file_replace(int dir_fd, const char *path, const struct file_content *c)
                c->ignore_umask ? 0600 : c->mode);
     if (fd < 0)
         return -errno;
-    int r = fill(fd, c);
+    int r = write_content(fd, c);
     if (r == 0 &&
         (c->exclusive ? linkat(dir_fd, temporary, dir_fd, path, 0) : renameat(dir_fd, temporary, dir_fd, path)) < 0)
         r = -errno;

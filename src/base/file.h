@@ -6,8 +6,9 @@
 
 #include "base/text.h"
 
-/* Append the rest of fd to *ret, and a zero that ret->n does not count. A regular file needs one allocation, so it leaves no copy
- * of a secret in freed memory. The caller frees *ret after an error, too. Errors: -EFBIG it has more than bytes_max. */
+/* Appends the rest of fd to *ret, and a zero that ret->n does not count. A regular file needs one allocation, so no
+ * copy of a secret stays in freed memory. The caller frees *ret, also after an error. Errors: -EFBIG the file has more
+ * than bytes_max. */
 int file_read_fd(int fd, size_t bytes_max, struct buf *ret);
 int file_read_whole(const char *path, size_t bytes_max, struct buf *ret);
 
@@ -21,10 +22,10 @@ struct file_content {
     bool exclusive;     /* fail with -EEXIST if the file exists */
 };
 
-/* Give the file this content durably. After a crash at any moment it has the old content or the new one. As with openat(2), a
- * relative path begins at dir_fd. */
+/* Replaces the file's content atomically and durably. After a crash at any moment it has the old content or the new
+ * one. As with openat(2), a relative path begins at dir_fd. */
 int file_replace(int dir_fd, const char *path, const struct file_content *content);
 int file_replace_in(const char *dir, const char *name, const struct file_content *content);
 
-/* Make the names in a directory durable. */
+/* Makes the names in a directory durable. */
 int file_sync_dir(const char *dir);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Cached mappings of open files for mincore(2) (file_view.h). */
 #include "base/file_view.h"
 
 #include <assert.h>
@@ -12,7 +13,7 @@
 
 #define FDS_MAX       (1 << 17)
 #define VIEWS_MAX     16384 /* a quarter of the default of vm.max_map_count */
-#define QUESTIONS_MIN 16    /* before a file gets a view, or a larger one */
+#define QUESTIONS_MIN 16    /* queries before a file gets a view, or a larger one */
 #define BYTES_MIN     (64ull << 20)
 
 struct view {
@@ -35,7 +36,7 @@ static struct descriptor *descriptor_of(int fd)
     return fd >= 0 && fd < FDS_MAX ? &descriptors[fd] : NULL;
 }
 
-/* An eighth of the address space, near whose end the stacks are. */
+/* Views may take an eighth of the address space. The address of a stack variable approximates its size. */
 static uint64_t bytes_max(void)
 {
     struct rlimit limit;
@@ -68,7 +69,7 @@ void file_view_allow(int fd)
     struct descriptor *d = descriptor_of(fd);
     if (!d)
         return;
-    assert(!d->view); /* it would show another file */
+    assert(!d->view); /* an old view would map another file */
     d->questions = 0;
     d->allowed = true;
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Checksums and hashes, each from one place: CRC32C (ISA-L) guards bytes on disk and on the wire, XXH64 (xxHash)
- * chains the log, hash_u64 spreads integers in tables. Results do not depend on the machine.
- */
+/* The checksums and hashes of the project. CRC32C (ISA-L) protects bytes on disk and on the wire, XXH64 (xxHash) chains
+ * the log, and hash_u64 spreads integers in tables. Results do not depend on the machine. */
 #pragma once
 
 #include <stddef.h>
@@ -11,13 +9,13 @@
 /* CRC32C (Castagnoli) of n bytes, continuing from an earlier result; start with 0. */
 uint32_t crc32c(uint32_t so_far, const void *p, size_t n);
 
-/* The same while it copies, in steps that stay in the processor's cache. */
+/* Computes the CRC32C while it copies, in steps that stay in the processor's cache. */
 uint32_t crc32c_copy(uint32_t crc, void *to, const void *from, size_t n);
 
 /* XXH64 of n bytes with a seed. */
 uint64_t hash_bytes(uint64_t seed, const void *p, size_t n);
 
-/* Spread the bits of an integer (the finaliser of splitmix64). */
+/* Spreads the bits of an integer (the finaliser of splitmix64). */
 static inline uint64_t hash_u64(uint64_t x)
 {
     x ^= x >> 30;

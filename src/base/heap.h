@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * malloc for daemons whose threads take turns at filling one cache. Each arena keeps what was freed in it, so with an arena for each
- * thread, each would keep a cache's worth. One arena for all is a lock that many cores wait for. So the number follows the cores.
- * Every daemon gives its free pages back to the kernel, or it would keep the memory of its busiest moment.
- */
+/* Tunes malloc for daemons whose threads alternate in filling one cache. Each arena keeps the memory that was freed in
+ * it, so with one arena per thread, each would keep a cache's worth. A single arena is a lock that many cores wait for.
+ * So the number of arenas depends on the number of cores. Every daemon returns its free pages to the kernel, or it
+ * would keep the memory of its busiest moment. */
 #pragma once
 
 #include <stddef.h>
@@ -12,6 +11,6 @@
 #define HEAP_TRIM_MS 10000 /* between two trims, at least */
 
 void heap_limit_arenas(void); /* before the second thread starts */
-/* free() leaves so much at the top of an arena. Buffers that come and go would otherwise get new pages each time. */
+/* Makes free() leave so many bytes at the top of an arena. Otherwise short-lived buffers would get new pages each time. */
 void heap_keep_free(size_t bytes);
 void heap_trim_if_due(uint64_t *due_ns);

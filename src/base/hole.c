@@ -5,7 +5,7 @@
 #include "base/cleanup.h"
 #include "base/hole.h"
 
-#define PAGE   4096u /* the smallest */
+#define PAGE   4096u /* the smallest page size */
 #define SAMPLE 32u   /* bytes */
 
 static bool is_zero(const uint8_t *p, uint32_t n)
@@ -14,7 +14,7 @@ static bool is_zero(const uint8_t *p, uint32_t n)
     return p[0] == 0 && memcmp(p, zeros, min(n, SAMPLE)) == 0;
 }
 
-/* With larger pages, the zeros after a cut count as data up to the end of their page. */
+/* With larger pages, the zeros after a truncation count as data up to the end of their page. */
 static bool is_hole(int fd, uint64_t offset)
 {
     const off_t at = (off_t)offset, page = getpagesize(), next = (at + page - 1) / page * page;
@@ -31,7 +31,7 @@ bool hole_was_read(int fd, uint64_t offset, const uint8_t *p, uint32_t n)
             return true;
         in_zeros = zero;
     }
-    /* The page in which the file was cut ends with zeros, and the hole follows it. */
+    /* The page in which the file was truncated ends with zeros, and the hole follows it. */
     return !in_zeros && n >= SAMPLE && is_zero(p + n - SAMPLE, SAMPLE) &&
            is_hole(fd, (offset + n + PAGE - 1) / PAGE * PAGE);
 }

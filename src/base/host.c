@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the cores and memory of this process, and derives the defaults (host.h). */
 #include "base/host.h"
 
 #include <limits.h>
@@ -47,7 +48,7 @@ struct host_defaults host_defaults_of(struct host h)
 
 /* ---- cgroups ---- */
 
-/* The number at this position in a file. 0: there is none, or it says "max" or -1. */
+/* Returns the number at this position in a file, or 0 if there is none or it is "max" or -1. */
 static uint64_t number_in(const char *dir, const char *name, unsigned position)
 {
     struct buf path cleanup(buf_fini) = {0}, text cleanup(buf_fini) = {0};
@@ -71,7 +72,8 @@ static void apply_group(const char *dir, struct host *h)
         h->memory_bytes = min(h->memory_bytes, number_in(dir, limits[i], 0) ?: UINT64_MAX);
 }
 
-/* A container without a cgroup namespace is told the host's path, and has its own group at the top. The way up finds it there. */
+/* A container without a cgroup namespace gets the host's path, but has its group mounted at the top. Walking up the
+ * path finds it there. */
 static void apply_hierarchy(const char *root, const char *controllers, char *group, struct host *h)
 {
     for (char *end = group + strlen(group); end; end = strrchr(group, '/')) {

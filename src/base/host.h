@@ -2,7 +2,7 @@
 /*
  * The cores and memory that this process may use, and all defaults that follow from them.
  *
- * Tests pretend another host: CV_TEST_HOST=64,512 in the environment of any program means 64 cores and 512 GiB.
+ * Tests simulate another host: CV_TEST_HOST=64,512 in the environment of any program means 64 cores and 512 GiB.
  */
 #pragma once
 
@@ -33,10 +33,11 @@ struct host_defaults {
     uint64_t worker_rights_bytes; /* of one connection, at most */
 };
 
-/* Lower *h to the limits of this process's cgroup and its ancestors, of version 1 or 2. root: "", or where a test has /proc and /sys. */
+/* Lowers *h to the limits of this process's cgroup and its ancestors, of version 1 or 2. `root` is "", or the directory
+ * in which a test has /proc and /sys. */
 void host_apply_cgroups(const char *root, struct host *h);
 
 struct host_defaults host_defaults_of(struct host h);
 
-/* Those of this process, by its affinity and cgroups at the first call. Any thread. */
+/* Returns the defaults of this process, from its affinity and cgroups at the first call. Any thread may call this. */
 const struct host_defaults *host_defaults(void);

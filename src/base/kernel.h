@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* For advice to people, and for faults that no call reveals. Vendors add features to old versions, so code that needs a feature tries it. */
+/* Checks the kernel's version. Use this only for advice to users, and for bugs that no call reveals. Vendors add
+ * features to old versions, so code that needs a feature tries it instead. */
 #pragma once
 
 #include <stdbool.h>

@@ -32,7 +32,7 @@ struct link *link_table_find(const struct link_table *t, uint64_t key)
     return l;
 }
 
-/* Twice the buckets; without memory the chains get longer. */
+/* Doubles the buckets. If memory runs out, the chains just get longer. */
 static void table_grow(struct link_table *t)
 {
     struct link_table wide = {

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A hash table by number whose links are part of the elements. Several elements may have the same key. It grows by
- * doubling: for thousands, not for millions. The owner does the locking.
- */
+/* An intrusive hash table with integer keys. Several elements may have the same key. It grows by doubling, so it suits
+ * thousands of elements, not millions. The owner does the locking. */
 #pragma once
 
 #include <stdint.h>
@@ -18,12 +16,12 @@ struct link_table {
 };
 
 int link_table_init(struct link_table *t);  /* -ENOMEM */
-void link_table_fini(struct link_table *t); /* the elements are the caller's */
+void link_table_fini(struct link_table *t); /* does not free the elements */
 
 void link_table_add(struct link_table *t, struct link *l, uint64_t key);
 void link_table_remove(struct link_table *t, struct link *l);
 
-/* The first link with this key, and the next one with the key of l. NULL: there is none. */
+/* Return the first link with this key, and the next one with the key of l, or NULL. */
 struct link *link_table_find(const struct link_table *t, uint64_t key);
 static inline struct link *link_table_next(const struct link *l)
 {

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Doubly linked list whose links are part of the elements. A list is a circle through its head; an element on no list
- * points at itself (list_init), so that list_remove() may be called on it.
- */
+/* An intrusive doubly linked list. A list is a circle through its head. An element on no list points at itself
+ * (list_init), so that list_remove() may be called on it. */
 #pragma once
 
 #include <stdbool.h>
@@ -54,7 +52,7 @@ static inline void list_remove(struct list *e)
     list_init(e);
 }
 
-/* The first element unlinked, or NULL. */
+/* Unlinks and returns the first element, or returns NULL. */
 static inline struct list *list_pop_front(struct list *head)
 {
     if (list_empty(head))
@@ -64,7 +62,7 @@ static inline struct list *list_pop_front(struct list *head)
     return e;
 }
 
-/* Move all of src to the end of dst; src is empty afterwards. */
+/* Moves all elements of src to the end of dst. */
 static inline void list_append_all(struct list *dst, struct list *src)
 {
     if (list_empty(src))

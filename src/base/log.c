@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes log lines to stderr, journald or a sink (log.h). */
 #include "base/log.h"
 
 #include <errno.h>
@@ -64,7 +65,8 @@ void log_set_sink(void (*sink)(enum log_level level, const char *line))
 
 enum style { STYLE_UNKNOWN = -1, STYLE_PLAIN, STYLE_TERMINAL, STYLE_JOURNALD };
 
-/* systemd names the stream by device and inode: a child whose stderr is a file has the variable, too. */
+/* JOURNAL_STREAM names the stream by device and inode. These are compared, because a child whose stderr is a file
+ * inherits the variable too. */
 static bool stderr_is_journal(void)
 {
     const char *stream = getenv("JOURNAL_STREAM");
@@ -74,7 +76,7 @@ static bool stderr_is_journal(void)
            st.st_dev == device && st.st_ino == inode;
 }
 
-/* Where and how lines go is found out once: stderr does not change under a daemon. */
+/* The style is determined only once, because the stderr of a daemon does not change. */
 static enum style line_style(void)
 {
     static _Atomic int style = STYLE_UNKNOWN;
@@ -88,8 +90,8 @@ static enum style line_style(void)
     return (enum style)s;
 }
 
-/* Into the journal with fields people can ask for, by its own protocol (systemd.io/JOURNAL_NATIVE_PROTOCOL):
- * journalctl CURVINE_ERROR=CV_LOCKED. Returns false when that is not possible, and stderr has to do. */
+/* Sends a line to journald with searchable fields (journalctl CURVINE_ERROR=CV_LOCKED), by its native protocol
+ * (systemd.io/JOURNAL_NATIVE_PROTOCOL). Returns false if that fails, and the caller then uses stderr. */
 static bool send_to_journal(enum log_level level, int r, const char *line, size_t n)
 {
     static _Atomic int fd = -1;
@@ -160,7 +162,7 @@ static void emit(enum log_level level, int r, const char *format, va_list args)
         errno = saved_errno;
         return;
     }
-    ssize_t written = write(STDERR_FILENO, line, n); /* one write: lines of threads do not mix */
+    ssize_t written = write(STDERR_FILENO, line, n); /* a single write, so that the lines of threads do not mix */
     (void)written;
     errno = saved_errno;
 }
@@ -181,6 +183,7 @@ _Noreturn void log_fatal(int r, const char *format, ...)
     emit(LOG_LEVEL_ERROR, r, format, args);
     va_end(args);
     if (r == -EIO || r == -ENOSPC || r == -EROFS || r == -EDQUOT)
-        signal(SIGABRT, SIG_DFL); /* a failed disk is no crash (crash.h), and the line above stays the last */
+        signal(SIGABRT,
+               SIG_DFL); /* a failed disk is not reported as a crash (crash.h), so the line above stays the last */
     abort();
 }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The log: one line an event on stderr. Under systemd lines carry the <level> prefix journald reads; elsewhere
- * a time and the level, coloured on a terminal. The level may change while running (log_set_level, any thread).
+ * The log: one line per event on stderr. Under systemd, lines carry the <level> prefix that journald reads. Elsewhere
+ * they have a time and the level, coloured on a terminal. The level may change while running (log_set_level, any
+ * thread).
  *
- * Only whoever decides what to do about an error logs it, once: "return log_error(r, "open '%s'", path);" logs
- * "open '/x': no such file or directory (ENOENT)" and returns r. Lines are lower case, what failed first.
+ * Only the code that decides what to do about an error logs it, once: "return log_error(r, "open '%s'", path);" logs
+ * "open '/x': no such file or directory (ENOENT)" and returns r. Lines are lower case, and begin with the action that
+ * failed.
  */
 #pragma once
 
@@ -16,16 +18,16 @@ enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBU
 void log_set_level(enum log_level level); /* any thread */
 enum log_level log_get_level(void);       /* any thread */
 
-/* Name shown in each line, usually the program's; not copied. */
+/* Sets the name shown in each line, usually the program's. The string is not copied. */
 void log_set_name(const char *name);
 
 /* From now on tap gets each warning and error too, on the thread that logs it. */
 void log_set_tap(void (*tap)(enum log_level level, int r, const char *text, size_t n));
 
-/* From now on sink gets each line in place of stderr, without time and name; NULL: stderr again. */
+/* From now on sink gets each line in place of stderr, without time and name. NULL restores stderr. */
 void log_set_sink(void (*sink)(enum log_level level, const char *line));
 
-/* Log at a level. r is an error code whose text is appended, or 0 for none. Returns r. */
+/* Logs at a level. r is an error code whose text is appended, or 0 for none. Returns r. */
 int log_line(enum log_level level, int r, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 #define log_at(level, r, ...)                                                                                          \
@@ -36,5 +38,5 @@ int log_line(enum log_level level, int r, const char *format, ...) __attribute__
 #define log_info(...)     ((void)log_at(LOG_LEVEL_INFO, 0, __VA_ARGS__))
 #define log_debug(...)    ((void)log_at(LOG_LEVEL_DEBUG, 0, __VA_ARGS__))
 
-/* Say what invariant broke and stop the process: state on disk is judged at the next start. */
+/* Logs the broken invariant and aborts the process. The next start checks the state on disk. */
 _Noreturn void log_fatal(int r, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Probes a FUSE mount from a child process (mount_probe.h). */
 #include "base/mount_probe.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@ static int query_root(const char *point)
     return statx(AT_FDCWD, point, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
 }
 
-/* In the child, which may call async-signal-safe functions only. If it hangs, it must not hold our output open. */
+/* Runs in the child, which may call only async-signal-safe functions. If it hangs, it must not hold our output open. */
 static void run_in_child(int (*question)(const char *), const char *point, int response_fd)
 {
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
@@ -53,7 +54,7 @@ static int probe(int (*question)(const char *), const char *point, uint32_t wait
         error = EIO;
     close(pair[0]);
     if (pid > 0) {
-        /* One that hangs in the kernel cannot be waited for: it goes when its server answers or ends. */
+        /* A child that hangs in the kernel cannot be waited for. It exits when the mount's server responds or ends. */
         kill(pid, SIGKILL);
         waitpid(pid, NULL, error == ETIMEDOUT ? WNOHANG : 0);
     }

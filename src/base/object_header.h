@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which headers an upload can give an object. The gateway refuses others, before it acknowledges a write. */
+/* The limits for the headers that an upload can give an object. The gateway refuses other headers before it
+ * acknowledges a write. */
 #pragma once
 
 #include <string.h>
@@ -8,7 +9,7 @@
 
 #define OBJECT_HEADERS_MAX       125 /* of a client */
 #define OBJECT_HEADERS_ADDED     4   /* by us: content type, checksum, tags and their directive */
-#define OBJECT_HEADER_NAME_BYTES 250 /* a name is shorter */
+#define OBJECT_HEADER_NAME_BYTES 250 /* a name must be shorter */
 
 static inline bool object_header_is_valid(struct text name, struct text value)
 {

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * What glibc 2.28 lacks, for which the portable wheel and jar are built (sdk/portable). Its timed waits go by the wall clock, so setting
- * that clock changes a wait that has begun.
- */
+/* Replacements for what glibc 2.28 lacks. The portable wheel and jar are built for that version (sdk/portable). Its
+ * timed waits use the wall clock, so setting that clock changes a wait that has begun. */
 #pragma once
 
 #include <string.h>

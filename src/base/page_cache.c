@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Queries the page cache with cachestat(2) or mincore(2) (page_cache.h). */
 #include "base/page_cache.h"
 
 #include <errno.h>
@@ -21,7 +22,7 @@
 #endif
 
 static bool queries_under_filter;
-static atomic_bool cachestat_works; /* it has found pages, and has not been refused since */
+static atomic_bool cachestat_works; /* cachestat(2) has found pages, and has not been refused since */
 
 void page_cache_query_under_filter(void)
 {
@@ -42,13 +43,13 @@ bool page_cache_may_query(uid_t owner)
     return geteuid() == owner || (owner != UID_UNMAPPED && acts_as_any_owner());
 }
 
-/* The quick way, since Linux 6.5. Its "no" does not count: it finds nothing through an overlay file system. */
+/* The fast check, since Linux 6.5. Its "no" is not reliable, because it finds nothing through an overlay file system. */
 static bool cachestat_has(int fd, uint64_t offset, size_t n)
 {
 #ifdef SYS_cachestat
     static atomic_bool refused;
     const uint64_t page = (uint64_t)getpagesize(), range[2] = {offset, n};
-    uint64_t counts[5]; /* the first is of cached pages */
+    uint64_t counts[5]; /* the first is the number of cached pages */
     if (atomic_load_explicit(&refused, memory_order_relaxed))
         return false;
     if (syscall(SYS_cachestat, fd, range, counts, 0) == 0) {
@@ -56,7 +57,8 @@ static bool cachestat_has(int fd, uint64_t offset, size_t n)
             cachestat_works = true;
         return counts[0] == (offset + n - 1) / page - offset / page + 1;
     }
-    if (errno != EOPNOTSUPP && errno != EBADF) { /* those are about this file; a filter may give any other */
+    /* Those two concern only this file; a filter may give any other error. */
+    if (errno != EOPNOTSUPP && errno != EBADF) {
         refused = true;
         cachestat_works = false;
     }

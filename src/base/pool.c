@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The slab pool of equal objects (pool.h). */
 #include "base/pool.h"
 
 #include <assert.h>
@@ -10,7 +11,7 @@
 /* Objects start one maximal alignment after the slab's link. */
 #define SLAB_HEAD (sizeof(max_align_t))
 
-/* ---- sanitizer builds: an allocation for each object, on a list while it is in use ------------------------------------ */
+/* ---- sanitizer builds: an allocation for each object, on a list while it is in use ---- */
 
 struct single {
     struct single *next, **at;
@@ -41,7 +42,7 @@ static void single_free(struct pool *p, void *object)
     free(s);
 }
 
-/* ---- the pool --------------------------------------------------------------------------------------------------------- */
+/* ---- the pool ---- */
 
 void pool_init(struct pool *p, size_t object_size, size_t slab_bytes, uint64_t limit)
 {

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Pool of equal objects in slabs: allocation and release are a few instructions, memory is given back only with
- * the pool. Owner: one thread. An empty pool with a limit says so (NULL): the caller pushes back.
- * Under the address and thread sanitizers (base/bound.h) each object is an allocation of its own: a use after release is seen.
- */
+/* A pool of equal objects in slabs. Allocation and release take a few instructions, and memory is freed only with the
+ * pool. One thread owns it. A pool that has reached its limit returns NULL, and the caller applies backpressure. Under
+ * the address and thread sanitizers (base/bound.h) each object is a separate allocation, so a use after release is
+ * detected. */
 #pragma once
 
 #include <stddef.h>
@@ -20,17 +19,17 @@ struct pool {
     uint64_t slab_count;
 };
 
-/* slab_bytes: how much to ask malloc for at a time (at least one object). */
+/* slab_bytes is the size of each allocation from malloc. A slab holds at least one object. */
 void pool_init(struct pool *p, size_t object_size, size_t slab_bytes, uint64_t limit);
 
-/* Free the slabs; objects still in use become invalid. */
+/* Frees the slabs. Objects that are still in use become invalid. */
 void pool_fini(struct pool *p);
 
-/* An object with undefined content, or NULL: no memory, or the limit is reached. */
+/* Returns an object with undefined content, or NULL if memory runs out or the limit is reached. */
 void *pool_alloc(struct pool *p);
 
 /* NULL is fine. */
 void pool_release(struct pool *p, void *object);
 
-/* Bytes held from malloc. */
+/* Returns the bytes that the pool has allocated from malloc. */
 uint64_t pool_bytes(const struct pool *p);

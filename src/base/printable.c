@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Escapes untrusted text for terminals, logs and shells (printable.h). */
 #include "base/printable.h"
 
 #include "base/cleanup.h"
@@ -14,7 +15,7 @@ static bool is_control(uint32_t c)
            (c >= 0x2028 && c <= 0x202e) || (c >= 0x2066 && c <= 0x2069);
 }
 
-/* The length of the character at this offset; 0: its first byte must be escaped. */
+/* Returns the length of the character at this offset, or 0 if its first byte must be escaped. */
 static size_t printable_at(struct text text, size_t at)
 {
     unsigned char p[5] = {0};
@@ -55,7 +56,8 @@ static __attribute__((format(printf, 2, 0))) int format_again(char **ret, const 
     return n;
 }
 
-/* The text is formatted twice, once without the line ends of the format. Those are where the results differ. */
+/* The text is formatted twice, once without the newlines of the format. The results differ exactly at those newlines,
+ * which are kept. */
 char *printable_format(const char *format, va_list args)
 {
     char *flat_format cleanup(freep) = strdup(format), *text cleanup(freep) = NULL, *flat cleanup(freep) = NULL;

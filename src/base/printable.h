@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Text that others chose, such as names and the errors of stores, on its way to a terminal, a log or a shell.
- * Control characters, direction marks, line separators and bytes that are not UTF-8 are shown as \xNN.
- */
+/* Escapes untrusted text, such as names and the errors of stores, for a terminal, a log or a shell. Control characters,
+ * direction marks, line separators and bytes that are not UTF-8 are shown as \xNN. */
 #pragma once
 
 #include <stdarg.h>
@@ -20,7 +18,8 @@ void print_text(FILE *to, const char *format, ...) __attribute__((format(printf,
 
 #define SHELL_WORD_SIZE 4608
 
-/* One word of a printed command, quoted if a shell needs that. It is printable. One that does not fit is TOO_LONG. */
+/* Returns one printable word for a printed command, quoted if a shell needs that. A word that does not fit becomes
+ * TOO_LONG. */
 const char *shell_word(struct text word, char out[SHELL_WORD_SIZE]);
 /* These are valid until the end of the enclosing block. */
 #define SHELL_TEXT(text) shell_word(text, (char[SHELL_WORD_SIZE]){0})

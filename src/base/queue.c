@@ -25,7 +25,7 @@ void queue_fini(struct queue *q)
     pthread_mutex_destroy(&q->lock);
 }
 
-/* Unlock and wake the consumer if it sleeps: after the unlock, so that it does not wake into a held lock. */
+/* Wakes a sleeping consumer after the unlock, so that it does not block on the lock at once. */
 static void unlock_and_wake(struct queue *q)
 {
     bool wake = q->sleeping;

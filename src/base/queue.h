@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Bounded queue from many threads to one: producers push single elements, the consumer takes all that is there in
- * one go. A full queue refuses (push back to the caller), it never grows. One short lock a push; the consumer is
- * woken only when it sleeps, so a busy consumer costs its producers no system call.
- */
+/* A bounded queue from many threads to one. Producers push single elements, and the consumer takes all elements at
+ * once. A full queue refuses a push, so the caller gets backpressure and the queue never grows. A push takes one short
+ * lock. The consumer is woken only when it sleeps, so a busy consumer costs its producers no system call. */
 #pragma once
 
 #include <pthread.h>
@@ -13,26 +11,27 @@
 #include "base/list.h"
 
 struct queue {
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* protects the fields below */
     pthread_cond_t filled;
     struct list elements;
     uint32_t count, limit;
     bool sleeping; /* the consumer waits on filled */
-    bool closed;   /* pushes are refused, queue_take_all returns what is left, then false */
+    bool closed;   /* pushes are refused; queue_take_all() returns the remaining elements, then false */
 };
 
-/* limit: elements the queue holds at most. */
+/* `limit` is the most elements that the queue holds. */
 void queue_init(struct queue *q, uint32_t limit);
 
 /* The queue must be empty. */
 void queue_fini(struct queue *q);
 
-/* Any thread. Errors: -CV_BUSY the queue is full; -CV_STOPPING it is closed. On error the element stays the caller's. */
+/* Any thread may push. Errors: -CV_BUSY the queue is full; -CV_STOPPING it is closed. After an error the caller keeps
+ * the element. */
 int queue_push(struct queue *q, struct list *element);
 
-/* Consumer: move all elements to out; waits up to timeout_ns (UINT64_MAX: for ever) for the first.
- * Returns false when the queue is closed and empty. */
+/* For the consumer: moves all elements to `out`. Waits up to timeout_ns (UINT64_MAX: forever) for the first. Returns
+ * false when the queue is closed and empty. */
 bool queue_take_all(struct queue *q, struct list *out, uint64_t timeout_ns);
 
-/* Any thread. */
+/* Any thread may close the queue. */
 void queue_close(struct queue *q);

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-/* 64 random bits from the kernel, never 0. Aborts when the kernel has none to give. */
+/* Returns 64 random bits from the kernel, never 0. Aborts if getrandom(2) fails. */
 uint64_t random_u64(void);
 
 struct prng {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A rate limit, as a leaky bucket: the owner adds the bytes that it moves, and asks how long to wait before it moves more.
- * The limit is an argument, so an option may change it at any time. Idle time earns no credit. All zero is an empty bucket.
- */
+/* A rate limit, as a leaky bucket. The owner adds the bytes that it moves, and gets the time to wait before it moves
+ * more. The limit is an argument, so an option may change it at any time. Idle time earns no credit. A zeroed struct is
+ * an empty bucket. */
 #pragma once
 
 #include "base/cleanup.h"
@@ -13,7 +12,8 @@ struct rate {
     uint64_t at_ns;
 };
 
-/* The time until the bucket holds no more than it leaks in burst_ns; 0: go on now. bytes_per_s 0 is no limit. */
+/* Returns the time until the bucket holds no more than it leaks in burst_ns, or 0 if the caller may continue now.
+ * bytes_per_s 0 means no limit. */
 static inline uint64_t rate_delay_ns(struct rate *r, uint64_t now_ns, uint64_t bytes_per_s, uint64_t burst_ns)
 {
     double leaked = (double)bytes_per_s * (double)(now_ns - min(r->at_ns, now_ns)) / NS_PER_S;
@@ -28,7 +28,7 @@ static inline void rate_add(struct rate *r, uint64_t bytes)
     r->bytes += (double)bytes;
 }
 
-/* These bytes were added, and then not moved. */
+/* Takes back bytes that were added but then not moved. */
 static inline void rate_refund(struct rate *r, uint64_t bytes)
 {
     r->bytes = max(r->bytes - (double)bytes, 0.0);

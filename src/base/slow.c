@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The slow-operation log of a process (slow.h). */
 #include "base/slow.h"
 
 #include <inttypes.h>
@@ -23,7 +24,7 @@ const char *const hop_names[HOP_COUNT] = {
 
 static _Atomic uint64_t limit_ns = NS_PER_S; /* programs that get no settings keep the default of log.slow_ms */
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards what follows */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* protects the variables below */
 static struct slow_op ring[RING_SIZE];
 static uint32_t first, count;
 static uint64_t second_began_ns, in_this_second, skipped;
@@ -38,8 +39,8 @@ bool slow_is(uint64_t took_ns)
     return took_ns >= atomic_load_explicit(&limit_ns, memory_order_relaxed);
 }
 
-/* Returns false when it is one too many for this second. */
-static bool keep(struct slow_op *s)
+/* Queues the operation. Returns false if it exceeds SLOW_PER_SECOND. */
+static bool enqueue_slow_op(struct slow_op *s)
 {
     pthread_mutex_lock(&lock);
     if (s->hops.last_ns >= second_began_ns + NS_PER_S) {
@@ -83,11 +84,11 @@ void slow_log(const char *op, int error, const struct hops *hops, const struct s
     va_start(args, format);
     vsnprintf(s.about, sizeof(s.about), format, args);
     va_end(args);
-    for (char *p = s.about; *p; p++) /* it holds names of files */
+    for (char *p = s.about; *p; p++) /* the text contains file names */
         if ((unsigned char)*p < ' ' || *p == '\x7f')
             *p = '?';
     hops_note(&s.hops, HOP_self, clock_ns());
-    if (keep(&s))
+    if (enqueue_slow_op(&s))
         write_line(&s);
 }
 

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The slow-operation log of a process. A request carries a struct hops and notes, each time it comes back from
- * somewhere, where it has been. That costs an addition, with a time that the caller has anyway. A request that took
- * log.slow_ms or longer is logged with its hops, and waits here until it is told to the leader (cv log slow).
- * Any thread.
- */
+/* The slow-operation log of a process. A request carries a struct hops, and each time it returns from a hop, it records
+ * the time spent there. That costs one addition, with a timestamp that the caller has anyway. A request that took
+ * log.slow_ms or longer is logged with its hops, and is queued here until it is reported to the leader (cv log slow).
+ * Any thread may call these functions. */
 #pragma once
 
 #include <stdbool.h>
@@ -25,21 +23,21 @@ struct hops {
     uint64_t ns[HOP_COUNT];
 };
 
-/* The time since the last note was spent there. */
+/* Charges the time since the last note to this hop. */
 static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 {
     if (now_ns <= h->last_ns)
-        return; /* a loop's time is that of the start of its turn */
+        return; /* a loop's time is that of the start of its iteration */
     h->ns[hop] += now_ns - h->last_ns;
     h->last_ns = now_ns;
 }
 
 #define SLOW_ABOUT_SIZE 192
-#define SLOW_PER_SECOND 10 /* further ones are only counted */
+#define SLOW_PER_SECOND 10 /* further operations are only counted */
 
 #define SLOW_PROGRAM_SIZE 32
 
-/* Who waited, and for what. Zero and empty mean "not known". */
+/* The caller and the target of an operation. Zero and empty mean "unknown". */
 struct slow_subject {
     uint64_t inode;
     char name[256]; /* below that inode */
@@ -61,9 +59,10 @@ struct slow_op {
 void slow_set_limit(uint64_t ms); /* 0: nothing is slow */
 bool slow_is(uint64_t took_ns);
 
-/* Log an operation that has just ended. The time since its last note counts as HOP_self. format: what it was about. */
+/* Logs an operation that has just ended. The time since its last note counts as HOP_self. `format` describes the
+ * operation. */
 void slow_log(const char *op, int error, const struct hops *hops, const struct slow_subject *subject,
               const char *format, ...) __attribute__((format(printf, 5, 6)));
 
-/* Take the oldest that waits. */
+/* Takes the oldest queued operation. Returns false if there is none. */
 bool slow_take(struct slow_op *ret);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects and predicts strided reads (strides.h). */
 #include "base/strides.h"
 
 #include "base/cleanup.h"
 
 #define SLACK_BYTES (256u << 10) /* a smaller gap is no jump, and jumps that differ by less are equal */
-#define JUMPS_LEAST 4u           /* that a pattern has to explain */
+#define JUMPS_LEAST 4u           /* a pattern has to explain so many jumps */
 
 static uint64_t start_of(const struct strides *s, uint64_t range)
 {
@@ -17,7 +18,7 @@ static bool have_equal_jumps(const struct strides *s, uint64_t a, uint64_t b)
     return max(to_a, to_b) - min(to_a, to_b) < SLACK_BYTES;
 }
 
-/* The shortest of those that repeat the most of the last jumps. */
+/* Returns the shortest of the periods that repeat the most of the last jumps. */
 static uint32_t find_period(const struct strides *s, uint64_t last)
 {
     const uint32_t jumps = (uint32_t)min(last, (uint64_t)STRIDES_RANGES - 1);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Growable buffers, and the parsing of sizes and durations (text.h). */
 #include "base/text.h"
 
 #include <ctype.h>
@@ -60,7 +61,8 @@ int buf_printf(struct buf *b, const char *format, ...)
     return 0;
 }
 
-/* A number and a unit of a table, in any case. Before a unit above the smallest it may have a fraction, and is rounded down. */
+/* A value is a number and a unit from a table, in any case. With a unit above the smallest, the number may have a
+ * fraction, which is rounded down. */
 struct unit {
     const char *name;
     uint64_t factor;
@@ -88,7 +90,8 @@ static int parse_with_units(const char *s, const struct unit *units, size_t n_un
             if (__builtin_mul_overflow((uint64_t)value, units[i].factor, &scaled) ||
                 __builtin_add_overflow(scaled, fraction, &scaled))
                 return -EINVAL;
-            if ((denominator > 1 && units[i].factor == 1) || (numerator && !scaled)) /* 0 often means "no limit" */
+            /* A fraction must not round to 0, which often means "no limit". */
+            if ((denominator > 1 && units[i].factor == 1) || (numerator && !scaled))
                 return -EINVAL;
             *ret = scaled;
             return 0;

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * struct text: bytes that somebody else owns, such as names, values and decoded fields. Not zero-terminated. struct
- * buf: a buffer that grows.
- */
+/* Strings and buffers. A struct text borrows bytes, such as names, values and decoded fields, and is not
+ * zero-terminated. A struct buf is a buffer that grows. */
 #pragma once
 
 #include <stdbool.h>
@@ -29,7 +27,7 @@ static inline bool text_equal(struct text a, struct text b)
     return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n) == 0);
 }
 
-/* Bytewise order, shorter first: the order RocksDB keeps keys in. */
+/* Compares bytewise, with a prefix first. This is the order of keys in RocksDB. */
 static inline int text_compare(struct text a, struct text b)
 {
     uint32_t n = a.n < b.n ? a.n : b.n;
@@ -37,7 +35,7 @@ static inline int text_compare(struct text a, struct text b)
     return c ? c : (a.n > b.n) - (a.n < b.n);
 }
 
-/* A growable buffer. All zero is an empty buffer; free with buf_fini(). */
+/* A growable buffer. A zeroed struct is empty. Free it with buf_fini(). */
 struct buf {
     uint8_t *p;
     size_t n, capacity;
@@ -45,20 +43,20 @@ struct buf {
 
 void buf_fini(struct buf *b);
 
-/* Reserve capacity for `extra` more bytes. Errors: -ENOMEM. */
+/* Reserves capacity for `extra` more bytes. Errors: -ENOMEM. */
 int buf_reserve(struct buf *b, size_t extra);
 
-/* Append n bytes. Errors: -ENOMEM, and then nothing is appended. */
+/* Appends n bytes. Errors: -ENOMEM, and then nothing is appended. */
 int buf_append(struct buf *b, const void *p, size_t n);
 
-/* Append formatted text (without the final zero). Errors: -ENOMEM. */
+/* Appends formatted text (without the final zero). Errors: -ENOMEM. */
 int buf_printf(struct buf *b, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Sizes as people write them: "64MiB", "10G" (G = GiB), "4096". Range error and junk: -EINVAL. */
+/* Parses a size: "64MiB", "10G" (G = GiB), "4096". Errors: -EINVAL out of range or malformed. */
 int parse_size(const char *s, uint64_t *ret);
 
-/* Durations: "10ms", "3s", "5m", "2h", "7d"; a bare number is milliseconds. Result in ms. */
+/* Parses a duration into ms: "10ms", "3s", "5m", "2h", "7d". A bare number is milliseconds. */
 int parse_duration_ms(const char *s, uint64_t *ret);
 
-/* "1.5 GiB" into out (at least 16 bytes); returns out. */
+/* Formats a size such as "1.5 GiB" into `out` (at least 16 bytes). Returns `out`. */
 char *format_size(uint64_t bytes, char *out, size_t size);

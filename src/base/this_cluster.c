@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the id of this process's cluster, and recognizes its mounts (this_cluster.h). */
 #include "base/this_cluster.h"
 
 #include <fcntl.h>
@@ -36,7 +37,7 @@ static bool is_in_own_mount(const char *directory)
     return fd >= 0 && ioctl(fd, CLUSTER_IOCTL, &id) == 0 && uuid_equal(id, this_cluster());
 }
 
-/* From the top down: a look-up inside the mount might wait for the very thread that asks. */
+/* Checks the path from the top down, because a lookup inside the mount might wait for the calling thread. */
 bool this_cluster_has_path(const char *path)
 {
     char start[PATH_MAX];

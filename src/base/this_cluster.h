@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The cluster that this process works for. It must not take itself as a store, under whatever address or path. So each request to a
- * store names the cluster, and a gateway refuses those of its own. A mount tells its cluster by an ioctl. Any thread.
- */
+/* The id of the cluster that this process works for. A cluster must not attach itself as a store, under whatever
+ * address or path. So each request to a store names the cluster, and a gateway refuses requests from its cluster. A
+ * mount reports its cluster through an ioctl. Any thread may call these functions. */
 #pragma once
 
 #include <sys/ioctl.h>
 
 #include "base/uuid.h"
 
-#define CLUSTER_HEADER      "x-curvine-cluster" /* of such a request, and of a gateway's answer to it */
+#define CLUSTER_HEADER      "x-curvine-cluster" /* of such a request, and of a gateway's response to it */
 #define CLUSTER_LOOP_STATUS 508                 /* Loop Detected */
 #define CLUSTER_USER_AGENT  "curvine"
 #define CLUSTER_IOCTL       _IOR(0xcf, 0x76, struct uuid)
@@ -17,5 +16,5 @@
 void this_cluster_set(struct uuid id);
 struct uuid this_cluster(void); /* none before it is set */
 
-/* Does this path lead into one of its mounts? The end of the path need not exist. */
+/* Returns whether this path leads into a mount of this cluster. The end of the path need not exist. */
 bool this_cluster_has_path(const char *path);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Named threads and timed waits (thread.h). */
 #include "base/thread.h"
 
 #include <assert.h>
@@ -123,7 +124,7 @@ bool thread_sem_wait(sem_t *sem, uint64_t until_ns)
 
 bool thread_mutex_lock(pthread_mutex_t *lock, uint64_t until_ns)
 {
-#ifdef __SANITIZE_THREAD__ /* that of gcc 12 does not see pthread_mutex_clocklock() */
+#ifdef __SANITIZE_THREAD__ /* the sanitizer of gcc 12 does not intercept pthread_mutex_clocklock() */
     while (pthread_mutex_trylock(lock) != 0) {
         if (clock_ns() >= until_ns)
             return false;

@@ -10,33 +10,35 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A background thread that works, rests, and ends on request. All zero is one that has not started. It needs no _fini. */
+/* A background thread that works, rests, and ends on request. A zeroed struct is a thread that has not started. It
+ * needs no _fini. */
 struct thread {
     size_t stack_bytes; /* set before the start; 0: the default */
     pthread_t id;
     bool running; /* started and not yet joined; only its owner reads this */
     _Atomic bool stopping;
-    pthread_mutex_t lock; /* guards woken */
+    pthread_mutex_t lock; /* protects woken */
     pthread_cond_t changed;
     bool woken;
 };
 
 int thread_start(struct thread *t, const char *name, void *(*run)(void *arg), void *arg);
-/* Any thread: end its present or next thread_rest(). */
+/* Ends the thread's current or next thread_rest(). Any thread may call this. */
 void thread_wake(struct thread *t);
-/* Any thread: ask it to end. */
+/* Requests that the thread ends. Any thread may call this. */
 void thread_stop(struct thread *t);
-/* Its owner: ask it to end, and wait until it has. It need not have started. */
+/* For the owner: requests that the thread ends, and waits for that. The thread need not have started. */
 void thread_join(struct thread *t);
 
-/* On the thread: wait for the deadline. thread_wake() ends a rest, but not a sleep. Both return false when it must end. */
+/* The thread itself calls these to wait until the deadline. thread_wake() ends a rest, but not a sleep. Both return
+ * false when the thread must end. */
 bool thread_rest(struct thread *t, uint64_t until_ns);
 bool thread_sleep(struct thread *t, uint64_t until_ns);
 
-/* Start a thread that waits for something else, such as a queue or a socket. With ret NULL it is detached. */
+/* Starts a thread that waits for something else, such as a queue or a socket. If ret is NULL, the thread is detached. */
 int thread_spawn(const char *name, size_t stack_bytes, void *(*run)(void *arg), void *arg, pthread_t *ret);
 
-/* These return false if the time ran out. The first may also wake without a reason, as pthread_cond_wait() may. */
+/* These return false if the time ran out. The first may also wake spuriously, as pthread_cond_wait() may. */
 bool thread_cond_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until_ns);
 bool thread_sem_wait(sem_t *sem, uint64_t until_ns);
 bool thread_mutex_lock(pthread_mutex_t *lock, uint64_t until_ns);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A pool of threads that grows and shrinks with the load (thread_pool.h). */
 #include "base/thread_pool.h"
 
 #include <assert.h>
@@ -28,7 +29,8 @@ static int start_thread(struct thread_pool *p)
     return r;
 }
 
-/* One at a time, and each summons the next: a burst of short tasks is done before it has a thread for each. */
+/* Wakes or starts one thread at a time, and that thread summons the next. So a burst of short tasks ends before each
+ * has a thread. */
 static void summon(struct thread_pool *p)
 {
     if (p->summoned || !p->queued)
@@ -44,7 +46,7 @@ static void summon(struct thread_pool *p)
     }
 }
 
-/* NULL: the thread ends. The last one stays, so a task needs no new thread to run. */
+/* Returns NULL if the thread should exit. The last thread stays, so a task never depends on starting a new one. */
 static struct thread_task *next_task(struct thread_pool *p, struct idler *self)
 {
     for (bool woken = true; !p->queued && !p->ending && (woken || p->threads == 1);) {

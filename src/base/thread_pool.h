@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Threads for tasks that mostly wait for answers. A thread starts when a task finds none idle, and idle threads end. Work whose result
- * belongs to an event loop uses io_work() instead. Any thread may call.
- */
+/* A pool of threads for tasks that mostly wait for responses. A thread starts when a task finds none idle, and idle
+ * threads exit. Work whose result belongs to an event loop uses io_work() instead. Any thread may call these functions. */
 #pragma once
 
 #include <pthread.h>
@@ -12,7 +10,8 @@
 
 #define THREAD_POOL_QUEUE 256
 
-/* Embed it. The pool does not touch it after its last run has begun, so that run may free it or post it again. */
+/* The caller embeds the task. The pool does not touch it after its last run has begun, so that run may free it or post
+ * it again. */
 struct thread_task {
     struct list link;
     void (*run)(struct thread_task *task);
@@ -24,25 +23,25 @@ struct thread_pool {
     unsigned threads_max;
     size_t stack_bytes;
 
-    pthread_mutex_t mutex; /* guards everything below */
+    pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t not_full, ended;
     struct list tasks, idle; /* the thread that became idle last is first */
     unsigned queued, threads;
-    bool summoned; /* a thread is woken or started, and has not looked for a task yet */
+    bool summoned; /* a thread was woken or started, and has not checked for a task yet */
     bool ending, has_exited;
-    pthread_t exited; /* the next thread that ends joins it */
+    pthread_t exited; /* the next thread that exits joins this one */
 };
 
 /* stack_bytes 0: the default. Errors: -EAGAIN, -ENOMEM no thread. */
 int thread_pool_init(struct thread_pool *p, const char *name, unsigned threads_max, size_t stack_bytes);
-/* Wait for all tasks, also for those that they add. */
+/* Waits for all tasks, including those that they add. */
 void thread_pool_fini(struct thread_pool *p);
 
-/* Tasks begin in the order in which they come. _post never waits; _push waits while THREAD_POOL_QUEUE tasks are queued. */
+/* Tasks start in their order of arrival. _post never blocks. _push blocks while THREAD_POOL_QUEUE tasks are queued. */
 void thread_pool_post(struct thread_pool *p, struct thread_task *task, void (*run)(struct thread_task *task));
 void thread_pool_push(struct thread_pool *p, struct thread_task *task, void (*run)(struct thread_task *task));
-/* Run a task that is not queued so many more times, before all others. It never waits. */
+/* Runs a task that is not queued `runs` more times, before all other tasks. Never blocks. */
 void thread_pool_share(struct thread_pool *p, struct thread_task *task, unsigned runs);
 
-/* Call run on up to count threads at once, of which the caller is one, and wait for all. */
+/* Calls `run` on up to `count` threads at once, including the caller, and waits for all. */
 void thread_run_parallel(const char *name, unsigned count, void *(*run)(void *arg), void *arg);

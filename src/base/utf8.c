@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Validates UTF-8, and decodes text files (utf8.h). */
 #include "base/utf8.h"
 
 #include <errno.h>
@@ -29,7 +30,7 @@ size_t utf8_length(const unsigned char *p)
     return n;
 }
 
-/* ---- files -------------------------------------------------------------------------------------------------------------- */
+/* ---- files ---- */
 
 static int append_character(struct buf *b, uint32_t c)
 {
@@ -47,7 +48,7 @@ static uint32_t unit(const uint8_t *p, bool big)
     return big ? (uint32_t)p[0] << 8 | p[1] : (uint32_t)p[1] << 8 | p[0];
 }
 
-/* What is not UTF-16 becomes a byte that is not UTF-8, which the reader finds, with its line. */
+/* Invalid UTF-16 becomes a byte that is invalid in UTF-8, so that utf8_read() reports it with its line. */
 static int from_utf16(const uint8_t *p, size_t n, bool big, struct buf *ret)
 {
     int r = 0;
@@ -64,7 +65,8 @@ static int from_utf16(const uint8_t *p, size_t n, bool big, struct buf *ret)
     return r == 0 && n % 2 ? buf_append(ret, "\xff", 1) : r;
 }
 
-/* Take out the mark, and UTF-16: by its mark, or by the zeros that its ASCII has. */
+/* Removes the byte order mark, and converts UTF-16. That is recognized by its mark, or by the zero bytes of its ASCII
+ * characters. */
 static int decode(const uint8_t *p, size_t n, struct buf *ret)
 {
     if (n >= 3 && memcmp(p, "\xef\xbb\xbf", 3) == 0)

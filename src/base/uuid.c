@@ -16,7 +16,7 @@ struct uuid uuid_new(void)
     return u;
 }
 
-/* Is there a dash before byte i? */
+/* Returns whether the text form has a dash before byte i. */
 static bool dash_before(int i)
 {
     return i == 4 || i == 6 || i == 8 || i == 10;

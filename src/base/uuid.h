@@ -18,7 +18,7 @@ struct uuid {
     uint8_t b[UUID_SIZE];
 };
 
-/* A new random one. */
+/* Returns a new random UUID. */
 struct uuid uuid_new(void);
 
 static inline bool uuid_equal(struct uuid a, struct uuid b)
@@ -31,19 +31,19 @@ static inline bool uuid_is_none(struct uuid u)
     return uuid_equal(u, (struct uuid){{0}});
 }
 
-/* As people write it, upper or lower case. Errors: -EINVAL. */
+/* Parses the text form, in upper or lower case. Errors: -EINVAL. */
 int uuid_parse(const char *s, struct uuid *ret);
 
-/* Into out (UUID_STRING bytes); returns out. */
+/* Formats the UUID into `out` (UUID_STRING bytes). Returns `out`. */
 char *uuid_format(struct uuid u, char out[UUID_STRING]);
 
-/* Its 16 bytes as they go over the wire; borrows from *u. */
+/* Returns the 16 bytes for the wire. The result borrows from *u. */
 static inline struct text uuid_bytes(const struct uuid *u)
 {
     return (struct text){(const char *)u->b, UUID_SIZE};
 }
 
-/* From the wire: none unless there are exactly 16 bytes. */
+/* Decodes the wire form. Anything but exactly 16 bytes gives the zero UUID. */
 static inline struct uuid uuid_from_bytes(struct text t)
 {
     struct uuid u = {{0}};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The names of the extended attributes that users have set or removed, and that a store has yet to get. Each ends with a NUL.
- * An empty name says that any attribute that the inode has may have been set.
+ * A list with the names of the extended attributes that users have set or removed, and that a store has yet to get.
+ * Each ends with a NUL. An empty name says that any attribute that the inode has may have been set.
  *
  * In a task, a name is removed if the task has no value for it. An empty list there replaces all attributes of the previous object.
  */
@@ -9,7 +9,7 @@
 
 #include "base/text.h"
 
-/* The list is stored and sent like an attribute of this name, which users can neither see nor set. */
+/* The list is stored and sent like an attribute of this name, which users can neither read nor set. */
 #define XATTR_CHANGES "curvine.changes"
 
 /* Takes the first name off the list. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Extended attributes in one piece of memory. Each is a u8 and a le16 with the lengths of name and value, then both. */
+/* Extended attributes in one piece of memory. Each entry is a u8 and a le16 with the lengths of name and value, then both. */
 #pragma once
 
 #include <errno.h>
@@ -10,7 +10,7 @@
 #define XATTR_LIST_COUNT 60u /* attributes */
 #define XATTR_LIST_HEAD  3u
 
-/* Takes the first one off the list. */
+/* Takes the first attribute off the list. */
 static inline bool xattr_list_next(struct text *list, struct text *ret_name, struct text *ret_value)
 {
     if (!list->n)
