@@ -4,7 +4,7 @@
  * chosen at run time: io_uring (loop_uring.c), and epoll with a few file threads (loop_epoll.c) where io_uring is
  * forbidden (containers, kernel.io_uring_disabled). They behave alike.
  *
- *      iteration:   submit everything queued and sleep: ONE system call -> done functions of finished ops
+ *      iteration:  submit everything queued and sleep: ONE system call -> done functions of finished ops
  *                  -> jobs posted by other threads -> timers due -> end hooks (one writev per connection)
  *
  * The rules, the same for both implementations:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves the paths that a job lists into its items. Each look-up may be a request to a bucket, so many run at once.
+ * Resolves the paths that a job lists into its items. Each lookup may be a request to a bucket, so many run at once.
  *
  * The leader either lists a directory or sends a HEAD for each file (master_import_plan.c). For 13 files or more in a directory, the job
  * pays at most twice the price of the cheaper method. It may pay more with -r, times=metadata, attributes=metadata, prefetch=no,

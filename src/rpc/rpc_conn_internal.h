@@ -6,7 +6,7 @@
  * files. A flush gives the memory segments at the head of the queue to one sendmsg; a file segment is sent alone by
  * sendfile. A segment that is being sent is not appended to.
  *
- * Frames arrive in a buffer of the connection; one that is larger gets a buffer of its own size, from where its bulk is
+ * Frames arrive in a buffer of the connection. A larger frame gets a separate buffer of its size, from where its bulk is
  * received without another copy, and which frame() may keep. Nothing may touch the buffer while a receive is in flight:
  * frames are parsed only when none is.
  */
