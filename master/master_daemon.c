@@ -34,7 +34,7 @@
 #include "master/writeback/master_writeback.h"
 #include "wire/replica.h"
 
-#define MEMORY_BYTES_MAX (32ull << 30) /* what the handles of meta_arena.h can address */
+#define MEMORY_BYTES_MAX (32ull << 30) /* the handles of meta_arena.h cannot address more */
 
 #define STOP_GRACE_MS 3000
 
@@ -70,7 +70,7 @@ static uint64_t memory_budget(const struct master_options *o)
     return o->memory_bytes ?: host_defaults()->master_memory_bytes;
 }
 
-/* The largest power of two that is not more, and that workers take. */
+/* Rounds the block size down to a power of two, and limits it to the size that workers accept. */
 static uint32_t block_shift(uint64_t block_bytes)
 {
     return min(63u - (uint32_t)__builtin_clzll(block_bytes | 1), (uint32_t)META_BLOCK_SHIFT);
@@ -90,7 +90,7 @@ static int open_state(struct master *m)
             o->dir);
     if (r < 0)
         return log_error(r, "data directory '%s'", o->dir);
-    master_checkpoint_remove_all(m->dir.path, MASTER_BACKUP_PREFIX); /* nobody copies them any more */
+    master_checkpoint_remove_all(m->dir.path, MASTER_BACKUP_PREFIX); /* no backup is still copying them */
     struct master_store_options so = {.path = m->dir.rows, .cache_bytes = o->cache_bytes};
     this_cluster_set(m->dir.cluster);
     r = master_store_open(&so, m->dir.cluster, &m->store);
@@ -109,7 +109,7 @@ static int open_state(struct master *m)
         .block_shift = block_shift(o->block_bytes),
         .level_max = o->feature_level_max,
         .notes_birth = true,
-        .first_handle = (uint32_t)(clock_wall_ns() / 1000), /* one a microsecond is more than we give */
+        .first_handle = (uint32_t)(clock_wall_ns() / 1000), /* a master issues less than one handle a microsecond */
     };
     r = master_core_init(&m->core, &mo, m->store);
     return r < 0 ? log_error(r, "namespace in '%s'", m->dir.rows) : 0;
@@ -323,7 +323,7 @@ void master_stop(struct master *m)
         master_costs_stop(m->costs);
         master_history_stop(m->history);
         master_applier_stop(m->applier, STOP_GRACE_MS);
-        master_import_end(m->import); /* what the apply thread had has come back */
+        master_import_end(m->import); /* the applier has returned all imports */
         master_server_end(m->server);
     }
     master_writeback_stop(m->writeback);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A whole master: opens its data directory, builds the namespace, connects to its journal, serves. Programs and tests
- * start and stop it.
+ * A complete master. It opens its data directory, builds the namespace, connects to its journal, and serves requests.
+ * Programs and tests start and stop it.
  */
 #pragma once
 
@@ -18,30 +18,33 @@ struct master_config {
     const struct master_options *options; /* borrowed, like all below */
     const struct cluster_options *cluster;
     struct metrics *metrics; /* may be NULL */
-    /* Any thread: the master cannot continue, which was logged. */
+    /* Called on any thread when the master cannot continue. The error is already logged. */
     void (*failed)(void *arg, int error);
     void *arg;
-    /* Any thread: another state was put in the place of ours: free this master and make it anew (master/master_supervisor.h). */
+    /* Called on any thread when a snapshot has replaced the state. The caller must free and recreate this master
+     * (master/master_supervisor.h). */
     void (*install)(void *arg);
-    /* Any thread: its disk is full: the same, when there is room. NULL: failed(). */
+    /* Called on any thread when the disk is full. The caller must recreate the master once there is free space. If
+     * NULL, failed() is called. */
     void (*no_space)(void *arg);
 };
 
-/* Open everything; logs what is wrong. Free with master_free(). */
+/* Opens the data directory and the database, and logs errors. Free with master_free(). */
 int master_new(const struct master_config *config, struct master **ret);
 struct master *master_free(struct master *m);
 DEFINE_CLEANUP(struct master *, master_free)
 
-/* Listen, connect to the journal, serve as soon as it may. Logs errors. */
+/* Listens, connects to the journal, and serves as soon as possible. Logs errors. */
 int master_start(struct master *m);
 
-/* Wait until it is ready (leads and serves, or follows a leader), at most so long. 0, or why not. */
+/* Waits until the master leads and serves, or follows a leader. Returns 0, or the last error of master_ready(). */
 int master_wait_ready(struct master *m, uint32_t timeout_ms);
 
-/* Refuse, answer what is in flight, hand over, write everything committed to the database. */
+/* Refuses new requests, finishes those in flight, hands the leadership over, and writes all committed rows to the
+ * database. */
 void master_stop(struct master *m);
 
-/* 0, or a negative code with the reason in why. Any thread. */
+/* Returns 0 if the master is ready, or a negative code with the reason in why. Any thread. */
 int master_ready(struct master *m, char *why, size_t why_size);
 int master_status_page(struct master *m, struct buf *out);
 

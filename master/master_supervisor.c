@@ -17,24 +17,24 @@
 enum { SPACE_BYTES = 16 << 20, SPACE_POLL_S = 1 };
 
 struct master_supervisor {
-    struct master_config config; /* as given to the master: failed and install are ours */
+    struct master_config config; /* the master's copy, with the supervisor's callbacks */
     void (*failed)(void *arg, int error);
     void *arg;
-    struct thread thread;  /* waking it makes the master begin anew */
-    _Atomic bool no_space; /* it begins when its disk has room again */
+    struct thread thread;  /* waking it restarts the master */
+    _Atomic bool no_space; /* the restart waits for free disk space */
 
     pthread_rwlock_t master_lock; /* guards master against the supervisor's thread replacing it */
-    struct master *master;        /* NULL: none now */
+    struct master *master;        /* NULL while no master exists */
 };
 
-static void has_failed(void *arg, int error)
+static void on_failed(void *arg, int error)
 {
     struct master_supervisor *k = arg;
     if (k->failed)
         k->failed(k->arg, error);
 }
 
-static void wants_install(void *arg)
+static void on_install(void *arg)
 {
     struct master_supervisor *k = arg;
     thread_wake(&k->thread);
@@ -47,14 +47,14 @@ static void ran_out_of_space(void *arg)
     thread_wake(&k->thread);
 }
 
-/* A database that is opened writes a little, and must not fail at it: some builds of it abort. */
+/* Opening the database writes a little, and some builds of RocksDB abort if that write fails. */
 static bool has_space(const struct master_supervisor *k)
 {
     struct statvfs fs;
     return statvfs(k->config.options->dir, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= SPACE_BYTES;
 }
 
-/* Without the lock. What the master gave away another one may have by now, so it is stopped first. */
+/* Call without the lock. The master is freed before the wait, because another master may have taken over its work. */
 static void wait_for_space(struct master_supervisor *k)
 {
     pthread_rwlock_wrlock(&k->master_lock);
@@ -65,8 +65,8 @@ static void wait_for_space(struct master_supervisor *k)
         ;
 }
 
-/* Under the write lock. */
-static int begin_anew(struct master_supervisor *k)
+/* The caller holds the write lock. */
+static int restart_master(struct master_supervisor *k)
 {
     uint64_t began = clock_ns();
     k->master = master_free(k->master);
@@ -88,12 +88,12 @@ static void *thread_main(void *arg)
             break;
         k->no_space = false;
         pthread_rwlock_wrlock(&k->master_lock);
-        int r = begin_anew(k);
+        int r = restart_master(k);
         pthread_rwlock_unlock(&k->master_lock);
         if (r == -ENOSPC)
             ran_out_of_space(k);
         else if (r < 0)
-            has_failed(k, r);
+            on_failed(k, r);
     }
     return NULL;
 }
@@ -106,8 +106,8 @@ int master_supervisor_new(const struct master_config *config, struct master_supe
     k->config = *config;
     k->failed = config->failed;
     k->arg = config->arg;
-    k->config.failed = has_failed;
-    k->config.install = wants_install;
+    k->config.failed = on_failed;
+    k->config.install = on_install;
     k->config.no_space = ran_out_of_space;
     k->config.arg = k;
     pthread_rwlock_init(&k->master_lock, NULL);
@@ -141,7 +141,7 @@ int master_supervisor_start(struct master_supervisor *k)
     if (r < 0)
         return log_error(r, "start the supervisor thread");
     pthread_rwlock_rdlock(&k->master_lock);
-    r = k->master ? master_start(k->master) : 0; /* it waits for room */
+    r = k->master ? master_start(k->master) : 0; /* without a master, the thread waits for space */
     pthread_rwlock_unlock(&k->master_lock);
     return r;
 }
@@ -153,7 +153,7 @@ void master_supervisor_stop(struct master_supervisor *k)
         master_stop(k->master);
 }
 
-/* ---- questions ------------------------------------------------------------------------------------------------------ */
+/* ---- readiness and status ---------------------------------------------------------------------------------------- */
 
 int master_supervisor_ready(struct master_supervisor *k, char *why, size_t why_size)
 {
