@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One function, on_iteration_end(), does the work, at the end of each turn of the loop; everything else only notes what
- * happened and asks for a turn: requests pushed, batches committed, timers. Roles and entries come from the link and are
- * handled when they come, in order.
+ * The applier's loop, its writing of the delta, and its start and stop. on_iteration_end() does the work at the end of
+ * each loop iteration. Pushed requests, commits and timers only record their event and schedule that function. Role
+ * changes and entries from the link are handled at once, in order.
  */
 #include "master/apply/master_applier.h"
 
@@ -18,15 +18,15 @@
 
 /* ---- the delta ---------------------------------------------------------------------------------------------------- */
 
-/* Somebody waits until the database has everything that is applied: for a snapshot, a backup. */
+/* Returns whether a snapshot or backup waits for the database to contain all applied entries. */
 static bool is_flush_wanted(const struct master_applier *s)
 {
     return (applier_snapshot_wants_flush(s) || applier_admin_wants_flush(s)) &&
            master_store_flushed(s->core->store) < s->applied;
 }
 
-/* [W] Hand the delta to the writer when there is enough of it, or it is old, or all of it is wanted: then also without rows, since
- * entries of the log that change none (a member added, a new leader) are applied, too. */
+/* [W] Passes the delta to the writer when it is large or old, or when a flush is wanted. A flush passes even an empty
+ * delta, because some log entries change no row (a new member, a new leader) but advance the applied index. */
 static void rotate_if_due(struct master_applier *s)
 {
     if (!master_writer_is_idle(s->writer) || s->broken || s->rotated_last)
@@ -69,7 +69,8 @@ static void on_flushed(void *arg)
     applier_schedule(s);
 }
 
-/* What is committed stays in memory and in the journal; nothing more is proposed or answered by a lease from here. */
+/* Committed rows stay in memory and in the journal. From now on, this master proposes nothing and does not rely on its
+ * leader lease. */
 static void on_no_space(void *arg, int error)
 {
     struct master_applier *s = arg;
@@ -86,9 +87,9 @@ static void on_no_space(void *arg, int error)
     applier_schedule(s);
 }
 
-/* ---- the turn ----------------------------------------------------------------------------------------------------- */
+/* ---- one iteration ----------------------------------------------------------------------------------------------- */
 
-/* The batch being filled stays open: close it when its window is over. */
+/* Keeps a timer running that closes the open batch when its window is over. */
 static void watch_window(struct master_applier *s, bool filling, uint64_t window_ns)
 {
     if (!filling) {
@@ -107,8 +108,8 @@ static void on_iteration_end(struct loop_hook *hook)
 {
     struct master_applier *s = container_of(hook, struct master_applier, iteration_hook);
     const uint64_t news = s->core->writeback_news + s->core->counter_news;
-    /* They have waited longest. But a client that attached is answered only when the thread ufs, which reads committed rows,
-     * can find the attachment. */
+    /* Released responses leave first, because they have waited longest. But the response to a change of attachments is
+     * held until the commit is applied, because the thread ufs reads only committed rows. */
     bool released = applier_release(s), held = released && s->attachments_change;
     if (released && !held)
         applier_post(s, true);
@@ -131,7 +132,8 @@ static void on_iteration_end(struct loop_hook *hook)
     applier_inner_fetch(s);
     watch_window(s, filling, window_ns);
     s->attachments_change &= filling || s->batches.count > 0;
-    /* Who asked for a leader waits, too, and so does write-back: its news come with the commit, after the release. */
+    /* Wake the loops also for clients that wait for a leader, and for write-back, whose events come with the commit,
+     * after the release. */
     applier_post(s, held || s->serves_anew || news != s->core->writeback_news + s->core->counter_news);
     s->serves_anew = false;
     s->in_flight = s->batches.count;
@@ -162,7 +164,7 @@ static void tick_fired(struct loop_timer *timer)
     loop_timer_start(s->loop, &s->tick, clock_ns() + ms * NS_PER_MS);
 }
 
-/* What commits set free: blocks that are nobody's, sessions that ended. */
+/* Passes the effects of a commit, such as freed blocks and closed sessions, to the other components. */
 static void on_effect(void *arg, const struct meta_effect *e)
 {
     struct master_applier *s = arg;
@@ -191,21 +193,21 @@ static void on_effect(void *arg, const struct meta_effect *e)
         master_ufs_attachments_changed(s->o.ufs);
 }
 
-/* Who keeps a new block. */
+/* Chooses the workers of a new block. */
 static uint32_t on_place(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret)
 {
     struct master_applier *s = arg;
     return master_workers_place(s->o.workers, inode, block, near, max, loop_now(s->loop), ret);
 }
 
-/* Of the incarnation that the state is of. */
+/* Returns whether the worker's blocks were checked in the namespace's current incarnation. */
 static bool on_checked(void *arg, uint64_t worker)
 {
     struct master_applier *s = arg;
     return master_workers_checked(s->o.workers, worker, meta_incarnation(s->core->meta));
 }
 
-/* ---- life --------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
 
 int master_applier_new(struct master_core *core, const struct master_applier_options *options,
                        struct master_applier **ret)
@@ -308,7 +310,7 @@ int master_applier_start(struct master_applier *s)
     return loop_call(s->loop, start_on_loop, s);
 }
 
-/* The chain rides on the job of its first request. */
+/* The job of the first request carries the whole chain. */
 static void pushed_run(struct loop_job *job)
 {
     struct master_request *first = container_of(job, struct master_request, job), *last = first;
@@ -321,8 +323,8 @@ static void pushed_run(struct loop_job *job)
     applier_schedule(s);
 }
 
-/* Counting comes before asking whether we refuse, and stopping refuses before it looks at the count: so either the
- * pusher sees that we stop, or stopping waits for what was pushed. */
+/* A push counts its requests before it reads `refusing`, and a stop sets `refusing` before it reads the count. So
+ * either the push fails, or the stop waits for its requests. */
 int master_applier_push(struct master_applier *s, struct master_chain *chain)
 {
     if (!chain->first)
@@ -341,14 +343,14 @@ int master_applier_push(struct master_applier *s, struct master_chain *chain)
     return 0;
 }
 
-/* ---- stopping ------------------------------------------------------------------------------------------------------
- * refuse -> what is in flight commits (or the grace is over) -> the delta is written -> the link is told and closed.
- * The delta is written only once, because a new leader may send entries faster than we flush. The journal keeps the rest. */
+/* The order of a stop: refuse requests, wait for the batches in flight or the grace period, write the delta, then
+ * notify and close the link. The delta is written only once, because a new leader may send entries faster than we
+ * flush. The journal keeps the rest. */
 
 static void link_stopped(void *arg)
 {
     struct master_applier *s = arg;
-    applier_step_down(s, true); /* if batches are left, the grace was over: nobody will tell us of them */
+    applier_step_down(s, true); /* batches that outlasted the grace period will get no result */
     applier_post(s, true);
     applier_admin_fail(s, -CV_STOPPING, true);
     loop_timer_stop(s->loop, &s->tick);
@@ -369,7 +371,7 @@ static void stop_step(struct master_applier *s)
     bool more =
         !s->rotated_last && meta_delta_load(s->core->meta).rows > 0 && !s->batches.count && applier_may_write(s);
     if (!master_writer_is_idle(s->writer) || more)
-        return; /* written() and flushed() ask for the next turn */
+        return; /* on_written() and on_flushed() schedule the next iteration */
     s->link_stopped = true;
     master_link_applied(s->link, s->applied, master_store_flushed(s->core->store), LINK_UNFIT_STOPS);
     master_link_stop(s->link, link_stopped, s);
@@ -395,8 +397,8 @@ static int stop_on_loop(void *arg)
     applier_refuse_waiting(s, -CV_STOPPING);
     applier_post(s, false);
     loop_timer_start(s->loop, &s->grace, clock_ns() + call->grace_ms * NS_PER_MS);
-    /* A leader that cannot lead hands over at once, and does not wait for the lease that ends here: answers that were found
-     * before go, others ask a majority. */
+    /* Give up the leader lease, so that the journal can hand over without waiting for it. Responses that were computed
+     * earlier may still leave. Later ones need a majority's confirmation. */
     atomic_store(&s->core->lease_until_ns, 0);
     master_link_applied(s->link, s->applied, master_store_flushed(s->core->store), LINK_UNFIT_STOPS);
     applier_schedule(s);

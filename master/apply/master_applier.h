@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The apply thread: the thread that changes the namespace. It takes prepared requests from the network loops, executes them in
- * small groups under the write lock, packs what changed into batches, proposes those on the link, and gives requests
- * back when what they depend on is as safe as the ack mode asks for. It also applies what other leaders committed,
- * decides when the delta is written, and runs what the master asks of itself (id grants, purges, ended sessions).
+ * The applier is the one thread that changes the namespace. It takes prepared requests from the network loops, and
+ * executes them in small groups under the write lock. It packs the changes into batches, and proposes those to the
+ * journal. It returns each request once the batches that it depends on are as safe as the ack mode requires. The
+ * applier also applies the entries of other leaders, decides when the delta is written, and runs the master's internal
+ * requests (id grants, purges, session expiry).
  *
- *      network loops --push--> waiting --execute--> batch being filled --close--> in flight --committed--> back home
- *                                                        |    (link: propose, committed)        |
- *                                                        '--- undone: outcome unknown ----------'
+ *      network loops --push--> waiting --execute--> open batch --close--> in flight --committed--> home loop
+ *                                                       |   (link: propose, committed)                 |
+ *                                                       '--- undone: outcome unknown ------------------'
  *
- * A batch is closed when it is full, when its window is over, or at once if nothing is in flight: a lone request never
- * waits for others. What cannot be proposed (journal's credit, batches in flight) stays in the batch being filled; when
- * that is full requests wait; when too many wait, pushing answers -CV_BUSY. Nothing grows without bound.
+ * A batch is closed when it is full or its window is over. If no batch is in flight, it is closed at once, so a lone
+ * request never waits for others. While the journal's credit or the limit of batches in flight prevents a proposal,
+ * changes collect in the open batch. When that is full, requests wait. When too many wait, a push fails with -CV_BUSY.
+ * So every queue is bounded.
  *
  *      DETACHED --attached--> FOLLOWING --leader, all up to start_index applied--> LEADING
  *          ^---- link lost ------'  ^------------- role lost ---------------------'  (--> STOPPING from any)
  *
- * The thread is a loop (named "scribe"): jobs, the link's socket and timers wake it, one system call a turn.
+ * The thread runs the event loop "scribe". Jobs, the link's socket and timers wake it. Each iteration makes one system
+ * call.
  */
 #pragma once
 
@@ -39,63 +42,67 @@ struct master_applier_options {
     const struct master_options *options; /* batches, queues, ack mode, flush, sessions; borrowed */
     const char *journal_socket;           /* borrowed */
     struct uuid cluster;
-    const char *dir, *state; /* the data directory and what in it is used; NULL: no snapshots; borrowed */
+    const char *dir, *state; /* the data directory and its current state folder; NULL: no snapshots; borrowed */
     struct metrics *metrics; /* may be NULL */
     uint32_t queue_max;      /* requests waiting; 0: 8192 */
     uint32_t io_backend;     /* enum loop_backend */
     struct master_sessions *sessions;
     struct master_workers *workers; /* may be NULL */
     struct master_ufs *ufs;         /* may be NULL */
-    /* On the apply thread: committed, the inode was cut to this size. May be NULL. */
+    /* Called on the applier when a truncation of the inode to this size has committed. May be NULL. */
     void (*on_truncate)(void *on_truncate_arg, uint64_t inode, uint64_t size);
     void *on_truncate_arg;
-    /* On the apply thread: the node cannot continue (logged already): a log entry it cannot read, another cluster's
-     * journal. */
+    /* Called on the applier when the master cannot continue, for example at an unreadable log entry or with another
+     * cluster's journal. The error is already logged. */
     void (*failed)(void *arg, int error);
-    /* On the apply thread: the directory was switched to another state. Stop this master and open it again. */
+    /* Called on the applier when the data directory has switched to a snapshot. The caller must stop and reopen this
+     * master. */
     void (*install)(void *arg);
-    /* On the apply thread: the database took no more, its disk is full (said already). Stop this master, and open it again when
-     * there is room. NULL: failed(). */
+    /* Called on the applier when a database write has failed on a full disk, which is already logged. The caller must
+     * stop this master, and reopen it once there is free space. If NULL, failed() is called. */
     void (*no_space)(void *arg);
     void *arg;
 };
 
-/* Errors: -ENOMEM and what loops, threads and the link's path give. */
+/* Errors: -ENOMEM, and those of creating the loop, the threads and the link. */
 int master_applier_new(struct master_core *core, const struct master_applier_options *options,
                        struct master_applier **ret);
 
-/* After master_applier_stop(), or when it never ran. NULL is fine. */
+/* Call after master_applier_stop(), or if the applier never started. Accepts NULL. */
 struct master_applier *master_applier_free(struct master_applier *s);
 DEFINE_CLEANUP(struct master_applier *, master_applier_free)
 
 #define MASTER_HOMES_MAX 256
 
-/* Make a loop known, before start. Errors: -ENOSPC. */
+/* Registers a network loop. Call before the start. Errors: -ENOSPC. */
 int master_applier_add_home(struct master_applier *s, struct master_home *home);
 
-/* Start the thread: connects to the journal. */
+/* Starts the thread, which connects to the journal. */
 int master_applier_start(struct master_applier *s);
 
-/* Any thread: give a chain of requests away, each prepared with 0 under the read lock. They come back through their
- * home, all of them, in any order. Errors: -CV_BUSY too many wait; -CV_STOPPING. Then they stay the caller's. */
+/* Any thread. Passes a chain of requests to the applier. Each must have been prepared successfully under the read lock.
+ * All of them return to their home loop, in any order. Errors: -CV_BUSY if too many wait; -CV_STOPPING. After an error
+ * the caller keeps the requests. */
 int master_applier_push(struct master_applier *s, struct master_chain *chain);
 
-/* Any thread while requests may be pushed: there is something the master has to ask of itself (a worker's row). */
+/* Any thread, while requests may be pushed. Signals that an internal request is due, such as storing a worker's row. */
 void master_applier_poke(struct master_applier *s);
-/* Any thread: the renewal of a silent session waits. */
+/* Any thread. Signals that the renewal of a silent session is waiting. */
 void master_applier_end_silence(struct master_applier *s);
-/* Any thread: a read waits for this batch, which may be open and have provisional changes only. */
+/* Any thread. Signals that a read waits for this batch, which may still be open because it has only provisional
+ * changes. */
 void master_applier_hurry(struct master_applier *s, uint64_t batch);
 
-/* Any thread: a response waits for core.confirmed_ns to pass now, and for its home to be woken then, or when we lead no
- * longer. */
+/* Any thread. Requests a confirmation of the leadership. The home loops are woken when core.confirmed_ns passes the
+ * current time, or when this master stops leading. */
 void master_applier_confirm(struct master_applier *s);
 
-/* Any thread: the cluster continues as core.later: the journal is told, and stops serving us. */
+/* Any thread. Notifies the journal that the cluster continues as incarnation core.later. The journal then stops serving
+ * this master. */
 void master_applier_leave(struct master_applier *s);
 
-/* Not on the apply thread: refuse what comes, let what is in flight commit (up to grace_ms), hand leadership over, write
- * and flush the delta, end the thread. All requests have been given back when it returns. */
+/* Refuses new requests, lets the batches in flight commit for up to grace_ms, hands the leadership over, flushes the
+ * delta, and ends the thread. All requests have been returned afterwards. Do not call it on the applier. */
 void master_applier_stop(struct master_applier *s, uint32_t grace_ms);
 
 /* Any thread. */

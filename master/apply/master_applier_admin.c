@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The apply thread's part in administration: passes questions to the journal, and flushes on demand. */
+/* Administrative requests on the applier: it forwards Raft commands to the journal, and flushes the database on
+ * demand. */
 #include <errno.h>
 #include <inttypes.h>
 
@@ -44,7 +45,7 @@ bool applier_admin_wants_flush(const struct master_applier *s)
     return false;
 }
 
-/* ---- questions for the journal ---------------------------------------------------------------------------------------- */
+/* ---- requests for the journal ------------------------------------------------------------------------------------ */
 
 static int forward_to_journal(struct master_applier *s, struct master_admin *a)
 {
@@ -61,7 +62,7 @@ static int forward_to_journal(struct master_applier *s, struct master_admin *a)
     return master_link_admin(s->link, &request);
 }
 
-/* This master has no journal now: it says so, and why. */
+/* Responds that this master has no link to its journal, and gives the reason. */
 static void respond_without_journal(struct master_applier *s, struct master_admin *a)
 {
     a->error = CV_UNREACHABLE;
@@ -111,7 +112,8 @@ void applier_on_admin_response(struct master_applier *s, const struct msg_link_a
     }
 }
 
-/* Nobody will answer: the link is gone, or (stopping) all of it. */
+/* Fails the requests that wait for the journal, whose link is lost. With `stopping`, it also fails those that wait for
+ * a flush. */
 void applier_admin_fail(struct master_applier *s, int error, bool stopping)
 {
     list_for_each_safe (e, &s->admins) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Backups, the apply thread's part (cv backup): makes a checkpoint beside the state for a program on this host, which copies
- * it and then releases it. A checkpoint that was never released is removed when the master starts again.
+ * The applier's part of cv backup. It creates a checkpoint beside the state, which a program on this host copies and
+ * then releases. A checkpoint that was never released is removed at the master's next start.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -24,7 +24,7 @@ static void finish(struct master_admin *a, int error)
     master_admin_done(a);
 }
 
-static int make(void *arg)
+static int make_checkpoint(void *arg)
 {
     struct master_applier *s = arg;
     return master_checkpoint_make(s->core->store, s->o.cluster, s->o.dir, MASTER_BACKUP_PREFIX,
@@ -32,7 +32,7 @@ static int make(void *arg)
                                   &s->backup.manifest);
 }
 
-static void made(struct io_op *op, int result)
+static void on_checkpoint_made(struct io_op *op, int result)
 {
     struct master_applier *s = container_of(op, struct master_applier, backup.op);
     struct master_admin *a = take(s->backup.admin);
@@ -46,17 +46,17 @@ static void made(struct io_op *op, int result)
         (void)buf_printf(&a->text, "checkpoint of the metadata in %s: %s", s->o.dir, cv_error_text(result));
     manifest_fini(&s->backup.manifest);
     finish(a, result);
-    applier_schedule(s); /* stopping may wait for us */
+    applier_schedule(s); /* a stop may be waiting for this operation */
 }
 
-static int drop(void *arg)
+static int remove_checkpoint(void *arg)
 {
     struct master_applier *s = arg;
     char *path cleanup(freep) = master_checkpoint_path(s->o.dir, MASTER_BACKUP_PREFIX, s->backup.admin->message.node);
     return path ? manifest_remove_dir(path) : -ENOMEM;
 }
 
-static void dropped(struct io_op *op, int result)
+static void on_checkpoint_removed(struct io_op *op, int result)
 {
     struct master_applier *s = container_of(op, struct master_applier, backup.op);
     finish(take(s->backup.admin), result);
@@ -70,7 +70,7 @@ void applier_backup_flushed(struct master_applier *s, struct master_admin *a)
     if (s->backup.admin)
         return finish(a, -CV_BUSY);
     s->backup.admin = a;
-    io_work(s->loop, &s->backup.op, make, s, made);
+    io_work(s->loop, &s->backup.op, make_checkpoint, s, on_checkpoint_made);
 }
 
 void applier_on_backup_request(struct master_applier *s, struct master_admin *a)
@@ -89,7 +89,7 @@ void applier_on_backup_request(struct master_applier *s, struct master_admin *a)
         return finish(a, -CV_BUSY);
     if (text_equal(a->message.command, TEXT("backup-end"))) {
         s->backup.admin = a;
-        io_work(s->loop, &s->backup.op, drop, s, dropped);
+        io_work(s->loop, &s->backup.op, remove_checkpoint, s, on_checkpoint_removed);
         return;
     }
     if (s->applied < a->message.to) {

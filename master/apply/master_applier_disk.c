@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Watches the file system of the metadata database. When less than the reserve is free, another master should lead, and
- * does if one can; committed rows are still written. When much less is free, nothing is written, because a database
- * that fails in the middle of a write has to be opened again. Committed rows then stay in memory (APPLIER_DELTA_STALL
- * bounds them) and in the journal, which has them on disk.
+ * does if one can; committed rows are still written. When much less is free, the master writes nothing, because a
+ * database that fails in the middle of a write has to be opened again. Committed rows then stay in memory
+ * (APPLIER_DELTA_STALL bounds them) and in the journal, which has them on disk.
  *
- *      room --< reserve--> low: hands over, refuses nothing --nobody else can: the journal says so--> refuses what is new
+ *      fine --< reserve--> low: hands over, refuses nothing --the journal finds no successor--> refuses new data
  *       ^                   |
  *       '-- an eighth more -'--< a quarter of it, 64 MiB at most--> held: writes nothing
  *
- * A write that fails with ENOSPC all the same ends in master_supervisor.h: the database is opened again when there is room.
+ * If a write still fails with ENOSPC, master_supervisor.h reopens the database once there is free space.
  *
- * A disk that is slow or hangs holds up every request for metadata that is not in memory. Then another master should lead, too.
+ * A disk that is slow or hangs holds up every request for metadata that is not in memory. Then another master should
+ * lead, too.
  *
- * Another member has 3 s to take the lead from a full disk. A client gets the error of an unreadable row only if nobody takes over in 5 s.
+ * Another member has 3 s to take the lead from a full disk. A client gets the error of an unreadable row only if nobody
+ * takes over in 5 s.
  */
 #include <sys/statvfs.h>
 
@@ -24,7 +26,8 @@ enum { HELD_BYTES = 64 << 20 };
 /* An imported name takes a quarter of this. The rest is for the journal, for compaction, and for a snapshot's second database. */
 enum { DISK_BYTES_A_NAME = 400 };
 
-/* Others may fill the disk. The leader then forgets all that it can, and begins before it has to refuse new names. */
+/* Other programs may fill the disk. The leader then forgets all the names that it can, and begins before it has to
+ * refuse new ones. */
 static uint64_t names_max_of(const struct master_applier *s, const struct statvfs *fs)
 {
     if (s->core->disks_low || s->core->disk_free / 2 < s->options->disk_reserve_bytes)
@@ -32,7 +35,8 @@ static uint64_t names_max_of(const struct master_applier *s, const struct statvf
     return s->options->names_max ?: (uint64_t)fs->f_blocks * fs->f_frsize / DISK_BYTES_A_NAME;
 }
 
-/* A follower reports half as long a wait. So when all disks become slow, the leader finds no successor that seems better. */
+/* A follower calls its disk slow at half the leader's threshold. So when all disks become slow, no successor seems
+ * better than the leader. */
 static void check_speed(struct master_applier *s)
 {
     const uint64_t wait_ms = master_probe_wait_ms(&s->probe);

@@ -28,7 +28,8 @@ void applier_commit_some(struct master_applier *s)
     }
 }
 
-/* Let the others compare what they have with what we had at the last commit. */
+/* Periodically proposes the digest of the last commit, so that the followers can compare their state with the
+ * leader's. */
 static void propose_digest(struct master_applier *s)
 {
     if (++s->since_digest < s->options->digest_entries || !master_batches_may_close(&s->batches, MASTER_DIGEST_SIZE))
@@ -73,8 +74,8 @@ static bool is_worth_waiting(const struct master_applier *s)
     return !s->window_over && (is_unhurried(s) || (s->batches.count && s->options->batch_window_ms));
 }
 
-/* Close the batch being filled if it is full, or if nothing is gained by waiting. Returns false when it is full and may
- * not be closed: nothing more can be executed. */
+/* Closes the open batch if it is full, or if waiting gains nothing. Returns false if the batch is full but cannot be
+ * closed, which stops execution. */
 bool applier_close_if_due(struct master_applier *s, bool end_of_iteration)
 {
     struct meta_open_batch now = meta_batch_now(s->core->meta);
@@ -105,7 +106,7 @@ void applier_propose_some(struct master_applier *s)
         p.crc = e->crc = crc32c(0, p.bytes, p.n);
         int r = master_link_propose(s->link, &p);
         if (r < 0) {
-            /* The link is going down: lost() takes the batch back. */
+            /* The link is closing, and on_lost() will undo the batch. */
             log_debug("batch %llu cannot be proposed: %s", (unsigned long long)e->number, cv_error_name(r));
             return;
         }
@@ -128,7 +129,7 @@ static void put_waiting_back(struct master_applier *s, struct master_request *q)
     atomic_fetch_add_explicit(&s->queued, 1, memory_order_relaxed);
 }
 
-/* It has spoken just before its end, and gets new terms. */
+/* Takes a session off the list of expired ones, because its client made contact just in time. */
 static void extend_session(struct master_applier *s, uint64_t session)
 {
     for (uint32_t i = 0; i < s->expired_count; i++)
@@ -149,7 +150,7 @@ static void note_changes(struct master_applier *s, const struct meta_request *q)
     }
 }
 
-/* Returns whether the request is done with (not: it has to wait for a commit). */
+/* Returns false if the request has to wait for a commit. */
 static bool execute_one(struct master_applier *s, struct master_request *q, uint64_t wall_ns)
 {
     uint32_t ops_before = meta_batch_now(s->core->meta).op_count;
@@ -159,18 +160,19 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
         s->stalled = s->batches.count > 0 || meta_batch_now(s->core->meta).op_count > 0;
         if (s->stalled || s->inner_busy)
             return false;
-        q->meta.error = -CV_BUSY; /* no commit will come to change that */
+        q->meta.error = -CV_BUSY; /* no commit is pending that could unblock it */
         applier_give_back(s, q);
         return true;
     }
-    if (r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED) { /* meta_prepare() says what is missing */
+    /* meta_prepare() will find the missing rows. */
+    if (r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED) {
         COUNT(s, not_prepared, 1);
         q->again = true;
         applier_give_back(s, q);
         return true;
     }
     COUNT(s, executed, 1);
-    if (!q->meta.changed) { /* what changed something proves by its commit that it was us who led */
+    if (!q->meta.changed) { /* a change needs no check: its commit proves the leadership */
         q->term = s->term;
         q->executed_ns = clock_ns();
         q->certain = master_core_certain(s->core, q->term, q->executed_ns, q->executed_ns) == 0;
@@ -190,7 +192,7 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
     return true;
 }
 
-/* What came too late or to the wrong master is not executed. Returns its error, or 0. */
+/* Returns the error for a request that is late, is cancelled or has reached the wrong master, or 0. */
 static int refuse(struct master_applier *s, const struct master_request *q, uint64_t now)
 {
     if (applier_state(s) != APPLIER_LEADING)
@@ -202,7 +204,7 @@ static int refuse(struct master_applier *s, const struct master_request *q, uint
     return q->deadline_ns < now ? -CV_DEADLINE : 0;
 }
 
-/* Returns whether it stopped only to let readers in. */
+/* Returns true if it stopped only to let readers take the lock. */
 bool applier_execute_some(struct master_applier *s)
 {
     uint64_t wall_ns = master_clock_steady_ns(&s->core->clock), now = loop_now(s->loop);

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of the apply thread. All of it belongs to its thread but for what is marked. [W]: under the write lock. Each line calls
- * those below it, never above:
+ * The applier's internal state. All fields belong to its thread unless marked otherwise. [W] means under the write
+ * lock. Each file calls only the files below it:
  *
- *      master_applier.c           the turn, the delta, life
- *      master_applier_link.c      what the link tells: roles, entries, commits
- *      master_applier_disk.c      the file system of the database: how full, and what that means
- *      master_applier_role.c      leading: beginning, taking back, is it still us
- *      master_applier_inner.c     what the master asks of itself      master_applier_admin.c     what administrators ask
- *      master_applier_snapshot.c  checkpoints, states to switch to    master_applier_backup.c    (of the journal; backups)
+ *      master_applier.c           the loop iteration, the delta, start and stop
+ *      master_applier_link.c      the journal's messages: roles, entries, commits
+ *      master_applier_disk.c      free space and speed of the database's file system
+ *      master_applier_role.c      taking, losing and confirming the leadership
+ *      master_applier_inner.c     the master's internal requests      master_applier_admin.c     administrative
+ *                                 requests
+ *      master_applier_snapshot.c  making and installing snapshots     master_applier_backup.c    checkpoints for
+ *                                 backups
  *      master_applier_clock.c     the record of the cluster's time
- *      master_applier_execute.c   requests, and the batches that come of them
- *      master_applier_response.c    when answers may leave, and how they get home
+ *      master_applier_execute.c   executing requests, and their batches
+ *      master_applier_response.c  when responses may leave, and their way to the network loops
  */
 #pragma once
 
@@ -31,8 +33,9 @@
 #include "master/db/master_writer.h"
 #include "master/workers/master_workers.h"
 
-#define APPLIER_EXPIRE_MAX  64
-#define APPLIER_DELTA_STALL 4 /* times flush_bytes: above it nothing is executed or fed until the writer caught up */
+#define APPLIER_EXPIRE_MAX 64
+/* times flush_bytes: a larger delta stops execution and the journal's entries until the writer catches up. */
+#define APPLIER_DELTA_STALL 4
 
 enum applier_state { APPLIER_DETACHED, APPLIER_FOLLOWING, APPLIER_LEADING };
 
@@ -42,10 +45,10 @@ enum applier_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAP
 struct applier_snapshot {
     enum applier_snapshot_state state;
     struct io_op op;
-    uint64_t context, index; /* as asked for */
-    uint64_t until_ns;       /* FLUSH */
+    uint64_t context, index; /* from the journal's request */
+    uint64_t until_ns;       /* the deadline of SNAPSHOT_FLUSH */
     struct manifest manifest;
-    char directory[64]; /* LOOK */
+    char directory[64]; /* the state that SNAPSHOT_CHECK opens */
 };
 
 struct master_applier {
@@ -66,43 +69,43 @@ struct master_applier {
     /* Any thread, atomic. */
     _Atomic uint32_t queued; /* pushed and not executed yet */
     _Atomic bool refusing;
-    _Atomic int state; /* enum applier_state; the apply thread's to write, as all below */
+    _Atomic int state; /* enum applier_state; only the applier writes this and the next fields */
     _Atomic uint64_t term, applied, committed, attached;
     _Atomic uint32_t in_flight;
 
     struct master_chain waiting;
-    int attach_error; /* why the last attach did not last, as it was logged; 0: it did */
+    int attach_error; /* the logged error of the last attach, or 0 */
     uint8_t role;
-    uint64_t start_index;                  /* of our leadership: execute only on top of it */
-    uint64_t elected_ns, elected_behind;   /* when the role came, and how many entries were missing then */
+    uint64_t start_index;                  /* of our term: execution waits until it is applied */
+    uint64_t elected_ns, elected_behind;   /* when the role changed, and how many entries were unapplied then */
     bool applied_unreported;               /* the journal waits for link_applied: see applier_report_applied() */
-    uint64_t applied_reported;             /* what it was told last */
-    bool disk_unreported, damage_reported; /* what the disk is like has to be told; that it is damaged was noticed */
+    uint64_t applied_reported;             /* the index last reported to the journal */
+    bool disk_unreported, damage_reported; /* the disk's state must be reported; its damage has been noticed */
     struct master_probe probe;
     enum link_unfit disk_speed;           /* LINK_FIT, _SLOW or _HUNG */
-    int broken;                           /* the writer gave up with this: we are about to be made anew */
+    int broken;                           /* the writer's fatal error: the master is about to restart */
     uint64_t sequence;                    /* of the last proposal since role_seen */
-    uint64_t commit_index, durable_index; /* as told by the journal */
-    uint64_t filling_since_ns;            /* 0: the batch being filled is empty */
-    uint64_t opened_ns;                   /* its first operation was executed; 0: none was by a client */
+    uint64_t commit_index, durable_index; /* as reported by the journal */
+    uint64_t filling_since_ns;            /* 0: the open batch is empty */
+    uint64_t opened_ns;                   /* when a client's first change joined the open batch, or 0 */
     uint32_t modes;                       /* bit 1 << enum ack_mode of each that is in use */
-    struct master_ack_book acks;          /* what was answered early and then taken back */
-    struct master_digests digests;        /* of what was applied last */
-    uint32_t since_digest;                /* batches of ours since the last one proposed */
-    uint64_t lost_counted;                /* of acks.lost, in the metrics */
-    bool window_over;                     /* close the batch being filled although others are in flight */
-    uint32_t unhurried_ops;  /* in the batch being filled: provisional changes, and the purges that follow them */
-    uint64_t provisional_ns; /* when the last provisional change was answered */
-    _Atomic uint64_t wanted; /* any thread, atomic: the highest batch that a read has waited for */
-    bool stalled;            /* the core wants a commit before it executes more */
+    struct master_ack_book acks;          /* changes that were acknowledged early and then undone */
+    struct master_digests digests;        /* of the most recently applied entries */
+    uint32_t since_digest;                /* batches since the last proposed digest */
+    uint64_t lost_counted;                /* the part of acks.lost that the metrics have counted */
+    bool window_over;                     /* close the open batch although others are in flight */
+    uint32_t unhurried_ops;               /* in the open batch: provisional changes, and the purges that follow them */
+    uint64_t provisional_ns;              /* when the last provisional change was acknowledged */
+    _Atomic uint64_t wanted;              /* any thread, atomic: the highest batch that a read has waited for */
+    bool stalled;                         /* the core needs a commit before it executes more */
     bool purge_allowed;
-    bool serves_anew;                                      /* nobody was told yet */
+    bool serves_anew;                                      /* serving has begun, and the loops are not yet woken */
     bool attachments_change;                               /* in a batch that is not committed yet */
     bool stopping, grace_over, rotated_last, link_stopped; /* see stop_step() */
     uint64_t last_rotation_ns, last_expiry_ns;
 
-    /* Is it still us who leads: one question at a time (master_applier_role.c). */
-    _Atomic bool confirm_wanted; /* any thread, atomic: a response waits for a question not asked yet */
+    /* Confirmation of the leadership, one request at a time (master_applier_role.c). */
+    _Atomic bool confirm_wanted; /* any thread, atomic: a response needs a new confirmation */
     _Atomic bool confirm_posted; /* any thread, atomic */
     struct loop_job confirm;
     struct loop_timer confirm_again;
@@ -111,15 +114,15 @@ struct master_applier {
     bool confirming;
     uint64_t confirm_context, confirm_requested_ns;
 
-    /* What the master asks of itself: one at a time. */
+    /* The master's internal requests, one at a time. */
     struct meta_request inner;
     bool inner_busy;         /* holds a request */
-    bool inner_fetching;     /* its rows are on the way; then it is prepared again */
-    bool inner_failed;       /* do not ask for more before the next tick */
+    bool inner_fetching;     /* its rows are being read; then it is prepared again */
+    bool inner_failed;       /* start no more before the next tick */
     bool owes_clock;         /* the journal has rejected the record of the time */
     uint64_t clock_revision; /* of the last such record that we have made */
     struct io_op inner_fetch;
-    struct master_worker_row inner_worker; /* of a request that stores it */
+    struct master_worker_row inner_worker; /* the row that the current request stores */
     _Atomic bool poked;                    /* any thread, atomic: poke is posted */
     struct loop_job poke;
     uint64_t expired[APPLIER_EXPIRE_MAX];
@@ -136,7 +139,7 @@ struct master_applier {
     uint64_t admin_context;
 
     struct master_home *homes[MASTER_HOMES_MAX];
-    struct master_chain outs[MASTER_HOMES_MAX]; /* to be given back at the end of the turn */
+    struct master_chain outs[MASTER_HOMES_MAX]; /* returned at the end of the iteration */
     uint32_t home_count;
 };
 
@@ -150,7 +153,7 @@ static inline enum applier_state applier_state(const struct master_applier *s)
     return (enum applier_state)s->state;
 }
 
-/* Metrics, if anybody wants them. */
+/* These update a metric, if the master has metrics. */
 #define COUNT(s, name, n)                                                                                              \
     do {                                                                                                               \
         if ((s)->metrics)                                                                                              \
@@ -163,30 +166,32 @@ static inline enum applier_state applier_state(const struct master_applier *s)
     } while (0)
 
 /* --- master_applier_response.c */
-/* Give requests back to their homes; they leave with applier_post(). released: reads may wait for that, too. */
+/* Queues requests for their home loops, and applier_post() sends them. With `released`, it also wakes the loops whose
+ * reads wait. */
 void applier_give_back(struct master_applier *s, struct master_request *q);
-void applier_give_back_all(struct master_applier *s, struct master_chain *chain, int error); /* error 0: as it is */
+/* error 0 keeps each result. */
+void applier_give_back_all(struct master_applier *s, struct master_chain *chain, int error);
 void applier_post(struct master_applier *s, bool released);
-struct master_request *applier_take_waiting(struct master_applier *s); /* the next that was pushed, or NULL */
+struct master_request *applier_take_waiting(struct master_applier *s); /* the next pushed request, or NULL */
 void applier_refuse_waiting(struct master_applier *s, int error);
-/* [W] It was executed: it leaves when its ack mode allows. */
+/* [W] Returns an executed request to its loop, or holds it until its ack mode allows that. */
 void applier_respond_or_wait(struct master_applier *s, struct master_request *q);
-/* Let answers go that depend on what is safe now. Returns whether any may: applier_post(s, true). */
+/* Releases the responses whose batches are safe now. If it returns true, call applier_post(s, true). */
 bool applier_release(struct master_applier *s);
-void applier_release_early(struct master_applier *s); /* [W] Mode "applied": reads see at once what was executed */
-/* [W] Find out which ack modes are in use. changed: modes of attachments may be others than before; a weaker one counts when all
- * sessions were told, or have nothing they were told before to go by any more. */
+void applier_release_early(struct master_applier *s); /* [W] in mode "applied", reads see executed changes at once */
+/* [W] Determines which ack modes are in use. `changed` means that an attachment's mode may have changed. A weaker mode
+ * then takes effect only when the leases of all sessions on the old mode have expired. */
 void applier_check_ack_modes(struct master_applier *s, bool changed);
 
 /* --- master_applier_execute.c */
-/* [W] Requests that wait. Returns whether it stopped only to let readers in. */
+/* [W] Executes waiting requests. Returns true if it stopped only to let readers take the lock. */
 bool applier_execute_some(struct master_applier *s);
-/* [W] Bring what the journal told committed into the namespace. */
+/* [W] Applies the commits that the journal has reported to the namespace. */
 void applier_commit_some(struct master_applier *s);
-/* [W] May something be executed, as far as batches go? Closes the one being filled when it is full. */
+/* [W] Closes the open batch if that is due. Returns whether the batch can take another request. */
 bool applier_close_if_due(struct master_applier *s, bool end_of_iteration);
 void applier_propose_some(struct master_applier *s);
-/* [R] For how long the batch being filled may stay open, counted from its first operation. */
+/* [R] Returns how long the open batch may stay open, counted from its first operation. */
 uint64_t applier_window_ns(const struct master_applier *s);
 
 /* Nobody waits for provisional changes, so their batch stays open for the commit of their file. */
@@ -202,8 +207,8 @@ void applier_clock_undone(struct master_applier *s); /* [W] rejected batches may
 /* --- master_applier_inner.c */
 void applier_inner_init(struct master_applier *s);
 void applier_inner_run(struct master_applier *s);   /* [W] */
-void applier_inner_fetch(struct master_applier *s); /* after the lock, if applier_inner_run() found rows missing */
-void applier_inner_tick(struct master_applier *s);  /* now and then: sessions that did not renew, orphans */
+void applier_inner_fetch(struct master_applier *s); /* after unlocking, if applier_inner_run() found rows missing */
+void applier_inner_tick(struct master_applier *s);  /* periodically: expired sessions, orphans */
 
 /* --- master_applier_admin.c, master_applier_backup.c */
 void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_response *response);
@@ -221,26 +226,27 @@ bool applier_snapshot_wants_flush(const struct master_applier *s);
 void applier_snapshot_step(struct master_applier *s);
 
 /* --- master_applier_disk.c */
-/* How full and how fast is it? disk_unreported: the journal has to hear of it. */
+/* Checks the disk's free space and speed. Sets disk_unreported if the journal must be notified. */
 void applier_check_disk(struct master_applier *s);
-/* May the writer be given something, and checkpoints be made? */
+/* Returns whether the disk allows writing the delta and making checkpoints. */
 bool applier_may_write(const struct master_applier *s);
-/* Why we should not lead. */
+/* Returns why this master should not lead, or LINK_FIT. */
 enum link_unfit applier_unfit(const struct master_applier *s);
 
 /* --- master_applier_role.c */
 void applier_role_init(struct master_applier *s);
 void applier_lead(struct master_applier *s);
-/* If the cluster continues as a later incarnation: tell the journal. */
+/* Notifies the journal if the cluster continues as a later incarnation. */
 void applier_report_incarnation(struct master_applier *s);
 void applier_serve_if_formatted(struct master_applier *s); /* [W] */
-/* [W] Take back all from this position in the book on, and what is being filled, answering their requests with error.
- * unknown: they may be in the log all the same. */
+/* [W] Undoes the batches in flight from this position on, and the open batch. Their requests fail with error. `unknown`
+ * means that the batches may still be in the log. */
 void applier_undo(struct master_applier *s, uint32_t position, int error, bool unknown);
-/* Lose the leadership, if there is one. lost: and the link, so everything in flight has to be taken back. */
+/* Gives up the leadership, if this master has it. `lost` means that the link is lost too, so all batches in flight are
+ * undone. */
 void applier_step_down(struct master_applier *s, bool lost);
-void applier_count_lost(struct master_applier *s);                          /* acks.lost, in the metrics */
-void applier_on_read_index(void *arg, const struct msg_link_read_index *m); /* it is, or is not, still us */
+void applier_count_lost(struct master_applier *s);                          /* adds acks.lost to the metrics */
+void applier_on_read_index(void *arg, const struct msg_link_read_index *m); /* the result of a confirmation */
 
 /* --- master_applier_link.c */
 extern const struct master_link_events applier_link_events;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles what the journal tells the apply thread, in the order in which it comes: who leads, what is durable and committed,
- * entries of other leaders, and what was truncated.
+ * Handles the journal's messages to the applier, in order: role changes, durable and committed indexes, entries of
+ * other leaders, and truncations of the log.
  */
 #include <assert.h>
 #include <errno.h>
@@ -17,12 +17,14 @@ static void on_attaching(void *arg, struct msg_link_attach *attach)
     struct master_applier *s = arg;
     attach->applied = s->applied;
     attach->flushed = master_store_flushed(s->core->store);
-    attach->can_lead = applier_unfit(s) != LINK_UNFIT_STOPS; /* whether it should: when it is attached */
+    /* other reasons not to lead are reported after the attach. */
+    attach->can_lead = applier_unfit(s) != LINK_UNFIT_STOPS;
     attach->directory = text_of(s->o.dir);
     attach->state = text_of(s->o.state);
 }
 
-/* The state here belongs to this journal, or does from now on. The link tries again for ever: what is wrong is said once. */
+/* Checks that the state belongs to this journal, or binds it to the journal. The link retries forever, so each error is
+ * logged once. */
 static int bind_journal(struct master_applier *s, uint64_t node)
 {
     int r = s->o.dir ? master_dir_bind(s->o.dir, node, s->applied) : 0;
@@ -66,7 +68,7 @@ static int on_attached(void *arg, const struct msg_link_welcome *w)
     log_info("attached to the journal: term %llu, applied %llu of %llu", (unsigned long long)w->term,
              (unsigned long long)s->applied, (unsigned long long)w->commit);
     if (applier_unfit(s) != LINK_FIT)
-        applier_report_applied(s); /* and why */
+        applier_report_applied(s); /* the report carries the reason */
     return 0;
 }
 
@@ -80,14 +82,15 @@ static void lead_if_caught_up(struct master_applier *s)
 static void on_role(void *arg, const struct msg_link_role *m)
 {
     struct master_applier *s = arg;
-    uint64_t lease_ns = applier_unfit(s) == LINK_UNFIT_STOPS ? 0 : m->lease_until_ns; /* it was given back */
+    /* An unfit master has given up its lease. */
+    uint64_t lease_ns = applier_unfit(s) == LINK_UNFIT_STOPS ? 0 : m->lease_until_ns;
     master_core_set_leader(s->core, m->leader, m->term, m->leader_address);
     if (m->term == s->term && m->role == s->role) {
         s->core->lease_until_ns = lease_ns;
         return;
     }
     applier_step_down(s, false);
-    s->core->lease_until_ns = lease_ns; /* not before the lead of another term is over */
+    s->core->lease_until_ns = lease_ns; /* only after stepping down from the previous term */
     s->term = m->term;
     s->role = m->role;
     s->start_index = m->start_index;
@@ -106,7 +109,7 @@ static void on_proposed(void *arg, const struct msg_link_proposed *m)
     master_batches_indexed(&s->batches, m->first_sequence, m->first_index, m->count);
 }
 
-/* Not appended, and neither is what came behind: as if it had not been executed. */
+/* The journal appended neither this proposal nor the later ones, so they are undone. */
 static void on_rejected(void *arg, const struct msg_link_rejected *m)
 {
     struct master_applier *s = arg;
@@ -122,7 +125,7 @@ static void on_rejected(void *arg, const struct msg_link_rejected *m)
     applier_clock_undone(s);
     master_core_unlock(s->core);
     applier_post(s, true);
-    if (error == -CV_BUSY) { /* still ours: begin counting anew */
+    if (error == -CV_BUSY) { /* still the leader: restart the sequence numbers */
         s->sequence = 0;
         master_link_role_seen(s->link, s->term);
     }
@@ -144,8 +147,9 @@ static void on_committed(void *arg, uint64_t index, uint64_t term)
     applier_schedule(s);
 }
 
-/* While the writer is far behind, nothing is acknowledged: the journal stops feeding us, so memory has a bound. A leader
- * in waiting takes what there is: it comes from memory, and the cluster waits for it. Whether we can lead is told always. */
+/* While the writer is far behind, the reported index does not advance. The journal then stops sending entries, which
+ * bounds memory. An elected leader is exempt, because its entries come from memory and the cluster waits for it. The
+ * fitness to lead is always reported. */
 void applier_report_applied(struct master_applier *s)
 {
     bool late = meta_delta_load(s->core->meta).bytes > APPLIER_DELTA_STALL * s->options->flush_bytes;
@@ -156,7 +160,8 @@ void applier_report_applied(struct master_applier *s)
     master_link_applied(s->link, s->applied_reported, flushed, applier_unfit(s));
 }
 
-/* Who has another state than the leader had must not lead, nor answer, nor be copied: it stops, for good. */
+/* A master whose state differs from the leader's must not lead, respond or supply snapshots. So it stops, and never
+ * uses that state again. */
 static int compare_digest(struct master_applier *s, struct text payload)
 {
     struct master_digest_pair d;
@@ -177,8 +182,8 @@ static int compare_digest(struct master_applier *s, struct text payload)
 
 static int apply_entry(struct master_applier *s, const struct rec_link_entry *e, struct text payload)
 {
-    /* What changes the name space and is not ours may not come while batches of ours are in flight: they would have been
-     * cut, or committed before it. Others may: a configuration within our own term. */
+    /* Another leader's batch must not arrive while ours are in flight, because ours would have been truncated or
+     * committed first. Other entries may, such as a configuration within our own term. */
     if (e->index != s->applied + 1 || (e->type == LINK_BATCH && s->batches.count))
         return -CV_LOG_DIVERGED;
     int r = e->type == LINK_DIGEST ? compare_digest(s, payload) : 0;
@@ -195,8 +200,8 @@ static int apply_entry(struct master_applier *s, const struct rec_link_entry *e,
     return r;
 }
 
-/* Say what is wrong and what to do, for those whom that helps. */
-static void explain(const struct rec_link_entry *e, struct text payload, int error)
+/* Logs why an entry cannot be applied, and the remedy if there is one. */
+static void log_apply_error(const struct rec_link_entry *e, struct text payload, int error)
 {
     struct redo_reader r;
     if (error != -CV_FORMAT_TOO_NEW)
@@ -213,7 +218,7 @@ static void explain(const struct rec_link_entry *e, struct text payload, int err
 static int on_entry(void *arg, const struct rec_link_entry *e, struct text payload, bool more)
 {
     struct master_applier *s = arg;
-    if (master_batches_committed(&s->batches, s->commit_index)) { /* what was told before it comes before it */
+    if (master_batches_committed(&s->batches, s->commit_index)) { /* apply earlier commits first */
         applier_release(s);
         master_core_write_lock(s->core);
         applier_commit_some(s);
@@ -222,7 +227,7 @@ static int on_entry(void *arg, const struct rec_link_entry *e, struct text paylo
     }
     int r = apply_entry(s, e, payload);
     if (r < 0) {
-        explain(e, payload, r);
+        log_apply_error(e, payload, r);
         s->o.failed(s->o.arg, r);
         return r;
     }
@@ -279,7 +284,7 @@ static void on_lost(void *arg, int error)
     applier_admin_fail(s, -CV_UNREACHABLE, false);
     s->core->left = error == -CV_WRONG_INCARNATION && master_link_is_refused(s->link);
     if (s->core->left)
-        return; /* we go on answering who asks: that we do not serve, and why */
+        return; /* keep running, to report why this master does not serve */
     if (error == -CV_WRONG_CLUSTER || error == -CV_LOG_DAMAGED || error == -CV_WRONG_INCARNATION) {
         log_error(error, "this master and the journal at %s do not belong together", s->o.journal_socket);
         s->o.failed(s->o.arg, error);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When answers may leave the apply thread, and how they return to their network loop. What a response rests on must be as safe
- * as its ack mode asks: applied here, durable here, or committed.
+ * Decides when responses may leave the applier, and returns them to their network loop. The batches that a response
+ * depends on must be as safe as its ack mode requires: applied here, durable here, or committed.
  */
 #include "master/apply/master_applier_internal.h"
 #include "wire/meta_flags.h"
 
 #define MODE_DRIFT 10 /* clocks of sessions may be slower by a tenth */
 
-/* ---- giving back ---------------------------------------------------------------------------------------------- */
+/* ---- returning requests ------------------------------------------------------------------------------------------ */
 
 void applier_give_back(struct master_applier *s, struct master_request *q)
 {
@@ -24,7 +24,7 @@ void applier_give_back_all(struct master_applier *s, struct master_chain *chain,
     }
 }
 
-/* Wake a loop whose reads wait for `released`, unless it comes to life anyway. */
+/* Wakes a loop whose reads wait for a release, unless it is awake already. */
 static void wake_home(struct master_home *h)
 {
     int waits = HOME_WAITS;
@@ -63,9 +63,10 @@ void applier_refuse_waiting(struct master_applier *s, int error)
     }
 }
 
-/* ---- when they may leave -------------------------------------------------------------------------------------- */
+/* ---- when responses may leave ------------------------------------------------------------------------------------ */
 
-/* In increasing order of readers: they look at the mode's own first. Returns whether it moved. */
+/* Raises the last batch that is safe in this mode, and returns whether it rose. Readers check their own mode's value
+ * first. */
 static bool safe_up_to(struct master_core *c, enum ack_mode mode, uint64_t batch)
 {
     if (batch <= c->safe[mode])
@@ -74,7 +75,7 @@ static bool safe_up_to(struct master_core *c, enum ack_mode mode, uint64_t batch
     return true;
 }
 
-/* What is late in mode "applied" waits for the commit, like everything in mode "quorum". */
+/* A response that could not leave early in mode "applied" waits for the commit, as in mode "quorum". */
 bool applier_release(struct master_applier *s)
 {
     struct master_core *c = s->core;
@@ -93,8 +94,8 @@ bool applier_release(struct master_applier *s)
     return waited || durable || replicated;
 }
 
-/* Mode "applied": may a response leave before anything of it is replicated? Not when what is older waits for long: then
- * we may be a leader that nobody follows any more, and what we acknowledge is lost. */
+/* Returns whether a response in mode "applied" may leave before its change is replicated. It may not if an older batch
+ * has waited too long. This master may then have lost its followers, and an acknowledged change would be lost. */
 static bool may_respond_early(const struct master_applier *s, uint64_t now)
 {
     if (!(s->modes & 1u << ACK_APPLIED) || now >= s->core->lease_until_ns)
@@ -103,7 +104,7 @@ static bool may_respond_early(const struct master_applier *s, uint64_t now)
     return !oldest || now - min(oldest, now) <= s->options->max_unreplicated_ms * NS_PER_MS;
 }
 
-/* Reads, too, see at once what was executed. [W] */
+/* [W] Lets reads see executed changes at once. */
 void applier_release_early(struct master_applier *s)
 {
     if (applier_state(s) != APPLIER_LEADING || !may_respond_early(s, loop_now(s->loop)))
@@ -125,8 +126,8 @@ void applier_check_ack_modes(struct master_applier *s, bool changed)
                      clock_ns() + s->options->lease_ms * NS_PER_MS / MODE_DRIFT * (MODE_DRIFT + 1));
 }
 
-/* It was executed. A change joins the batch being filled, perhaps one that answers have left early from: each decides anew
- * whether it may. */
+/* A change may join an open batch from which other responses have left early. So each request decides for itself
+ * whether it may leave. */
 void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
 {
     struct master_core *c = s->core;
@@ -137,7 +138,7 @@ void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
         s->opened_ns = now;
     struct master_batch_waits *w = master_batches_waits(&s->batches, depends);
     struct rec_provision *provision = &q->meta.provision;
-    if (provision->number && clock_ns() >= c->lease_until_ns) /* another master may lead: only the commit can tell */
+    if (provision->number && clock_ns() >= c->lease_until_ns) /* another master may lead, so wait for the commit */
         *provision = (struct rec_provision){.done = provision->number};
     if (mode != ACK_QUORUM)
         provision->done = 0;

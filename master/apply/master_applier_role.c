@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Leading: how it begins, how executed requests are taken back when it ends, and whether this master still leads, for
- * which some answers have to wait.
+ * Taking and losing the leadership, undoing executed requests when it is lost, and confirming it for the responses that
+ * need that.
  *
- * When the lead is lost, proposals with a log index may still be committed and stay; the others are void. When the link to the journal is lost,
- * everything not known to be committed is undone, and comes back as an entry if the log has it. Whoever waits gets "outcome unknown", or
- * "not the leader" when surely nothing happened. A retry with the same slot finds out.
+ * When the lead is lost, proposals with a log index may still be committed and stay; the others are void. When the link
+ * to the journal is lost, everything not known to be committed is undone, and comes back as an entry if the log has it.
+ * A waiting request gets "outcome unknown", or "not the leader" when surely nothing happened. A retry with the same
+ * slot gets the outcome.
  *
- * A follower with over 4,096 entries left to apply lets the others stand for election first. When a client asks who leads, a follower holds
- * the question for up to 100 ms, in case it hears of a leader. A master exits at a log entry that it cannot apply. It refuses the journal of
- * another cluster, or of an earlier incarnation.
+ * A follower with over 4,096 entries left to apply lets the others stand for election first. When a client asks who
+ * leads, a follower holds the request for up to 100 ms, in case it learns of a leader. A master exits at a log entry
+ * that it cannot apply. It refuses the journal of another cluster, or of an earlier incarnation.
  *
  * A master may respond only if it was still the leader when it computed the response. For a change, the commit proves
  * that. For any other request, the master relies on Raft's leader lease, or waits until a majority confirms that it
@@ -28,17 +29,17 @@
 
 #define CONFIRM_AGAIN_MS 10
 
-/* ---- is it still us? ------------------------------------------------------------------------------------------------- */
+/* ---- confirming the leadership ----------------------------------------------------------------------------------- */
 
-/* A change of role is on its way, or too many ask. */
+/* Retries the confirmation, which fails during a change of role or when the journal has too many. */
 static void confirm_later(struct master_applier *s)
 {
     atomic_store(&s->confirm_wanted, true);
     loop_timer_start(s->loop, &s->confirm_again, clock_ns() + CONFIRM_AGAIN_MS * NS_PER_MS);
 }
 
-/* The journal answers when a majority has followed it after we asked: then what was read before we asked was the truth.
- * The index it names is no matter to a leader: its memory is ahead of what is committed. */
+/* The journal responds once a majority has followed it after our request. That proves that all earlier reads were
+ * current. A leader ignores the index in the response, because its memory is ahead of the commits. */
 static void confirm(struct master_applier *s)
 {
     if (s->confirming || applier_state(s) != APPLIER_LEADING || !atomic_exchange(&s->confirm_wanted, false))
@@ -116,7 +117,7 @@ void applier_role_init(struct master_applier *s)
 
 /* ---- leading -------------------------------------------------------------------------------------------------------- */
 
-/* Requests are served from the moment there is a root, and counters are those of this incarnation. */
+/* Serving begins once the root exists and the namespace's counters belong to this incarnation. */
 void applier_serve_if_formatted(struct master_applier *s)
 {
     if (s->core->leading || applier_state(s) != APPLIER_LEADING || !meta_is_formatted(s->core->meta) ||
@@ -145,7 +146,7 @@ static bool has_sessions(const struct meta *m)
     return any;
 }
 
-static bool know_worker(void *arg, const struct meta_worker_row *row)
+static bool load_worker(void *arg, const struct meta_worker_row *row)
 {
     struct master_applier *s = arg;
     int r = master_workers_known(s->o.workers, row, clock_ns());
@@ -154,13 +155,13 @@ static bool know_worker(void *arg, const struct meta_worker_row *row)
     return true;
 }
 
-/* [R] */
-static void know_workers(struct master_applier *s)
+/* [R] Loads the stored workers into the table of workers. */
+static void load_workers(struct master_applier *s)
 {
     if (!s->o.workers)
         return;
     master_workers_lead(s->o.workers, s->term);
-    meta_workers(s->core->meta, know_worker, s);
+    meta_workers(s->core->meta, load_worker, s);
 }
 
 void applier_count_lost(struct master_applier *s)
@@ -197,8 +198,8 @@ void applier_lead(struct master_applier *s)
     meta_set_clock(m, master_clock_state(&s->core->clock, clock_ns()));
     meta_await_replays(m, clock_ns());
     master_leases_lead(&s->core->leases, m);
-    applier_check_ack_modes(s, false); /* sessions of before ask until they are told by us */
-    know_workers(s);
+    applier_check_ack_modes(s, false); /* older sessions query the mode until this leader sends it */
+    load_workers(s);
     if (s->o.ufs)
         master_ufs_attachments_changed(s->o.ufs);
     if (!s->o.sessions || !has_sessions(m)) { /* nobody can hold an orphan open */
@@ -210,8 +211,8 @@ void applier_lead(struct master_applier *s)
     applier_schedule(s);
 }
 
-/* What was answered early and is taken back: lost, unless the log may still have it. */
-static void take_notes(struct master_applier *s, uint32_t position, bool unknown)
+/* Records the undone changes that were acknowledged early. They count as lost, unless the log may still have them. */
+static void record_undone_acks(struct master_applier *s, uint32_t position, bool unknown)
 {
     for (uint32_t i = position; i < s->batches.count; i++) {
         struct master_batch_entry *e = master_batches_at(&s->batches, i);
@@ -224,20 +225,18 @@ static void take_notes(struct master_applier *s, uint32_t position, bool unknown
     applier_count_lost(s);
 }
 
-/* Take back all from this position in the book on, and what is being filled, answering their requests with error. unknown:
- * they may be in the log all the same. Under the write lock. */
 void applier_undo(struct master_applier *s, uint32_t position, int error, bool unknown)
 {
     struct meta *m = s->core->meta;
     struct meta_open_batch now = meta_batch_now(m);
     uint32_t before = s->batches.count;
     struct master_chain chain = {0};
-    take_notes(s, position, unknown);
+    record_undone_acks(s, position, unknown);
     uint64_t first = master_batches_undo(&s->batches, position, &chain);
     COUNT(s, batches_undone, before - s->batches.count);
     if (first || now.op_count)
         meta_batch_undo(m, first ? first : now.number);
-    if (s->core->early >= (first ? first : now.number)) { /* a part of what was answered is gone */
+    if (s->core->early >= (first ? first : now.number)) { /* some acknowledged changes are gone */
         s->core->generation++;
         s->core->early = s->batches.count ? master_batches_at(&s->batches, s->batches.count - 1)->number : 0;
     }
@@ -255,9 +254,9 @@ void applier_undo(struct master_applier *s, uint32_t position, int error, bool u
     applier_give_back_all(s, &chain, error);
 }
 
-/* Answer those who wait for a commit, and tell from which position on nothing can be committed any more. The journal says
- * "proposed" before it says that our role is over, so what it has not said that of will never be in the log. When the
- * link is lost nobody knows, but of what was never sent. */
+/* Fails the requests that wait for a commit, and returns the position from which batches must be undone. The journal
+ * reports "proposed" before it reports the end of our role, so a batch without an index will never be in the log. After
+ * a lost link, the outcome of every sent batch is unknown. */
 static uint32_t give_up_waiting(struct master_applier *s, bool lost)
 {
     uint32_t void_from = s->batches.count;
@@ -272,14 +271,14 @@ static uint32_t give_up_waiting(struct master_applier *s, bool lost)
     return lost ? 0 : void_from;
 }
 
-/* We lead no longer. What was proposed may still be committed, if the link told us so (not lost). */
+/* Proposed batches stay in flight, because they may still commit, unless the link is lost. */
 void applier_step_down(struct master_applier *s, bool lost)
 {
     bool led = applier_state(s) == APPLIER_LEADING;
     s->state = lost ? APPLIER_DETACHED : APPLIER_FOLLOWING;
     if (!led && !s->batches.count)
         return;
-    applier_release(s); /* what was told committed is, whatever comes now */
+    applier_release(s); /* reported commits stay valid */
     master_core_write_lock(s->core);
     applier_commit_some(s);
     s->core->leading = 0;
@@ -287,7 +286,7 @@ void applier_step_down(struct master_applier *s, bool lost)
         master_core_note_counters(s->core, slot);
     if (s->o.workers)
         master_workers_follow(s->o.workers);
-    /* Requests wait no longer: a retry with the same slot finds out what became of them. */
+    /* Waiting requests fail now. A retry with the same slot gets their outcome. */
     applier_undo(s, give_up_waiting(s, lost), -CV_NOT_LEADER, lost);
     if (led)
         meta_follow(s->core->meta);

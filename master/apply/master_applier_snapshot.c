@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots, the apply thread's part. To give one: the journal asks for a checkpoint; the apply thread flushes the delta if the
- * database is not far enough, then a file thread makes it. To take one: the journal has put another state beside ours.
- * When that state opens and is the expected one, the directory switches to it and the master is restarted.
+ * The applier's part of snapshots. To send one, the journal requests a checkpoint. The applier flushes the delta if the
+ * database is behind, and a file thread then makes the checkpoint. To install one, the journal puts another state
+ * beside ours. If that state opens and has the expected index, the directory switches to it and the master restarts.
  *
- *      asked --(flushed >= index)--> file thread: checkpoint, manifest --> snapshot_ready
- *      install --> file thread: open read-only, switch ------------------> install(): the master reopens
+ *      request --(flushed >= index)--> file thread: checkpoint, manifest --> snapshot_ready
+ *      install --> file thread: open read-only, switch --------------------> install(): the master reopens
  *
- * One of them at a time.
+ * Only one of these runs at a time.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@
 #include "master/db/master_checkpoint.h"
 #include "master/db/master_dir.h"
 
-#define FLUSH_WAIT_NS (10 * NS_PER_S) /* for the delta to reach what was asked for */
+#define FLUSH_WAIT_NS (10 * NS_PER_S) /* for the flush to reach the requested index */
 
 static void respond(struct master_applier *s, int result)
 {
@@ -35,23 +35,23 @@ static void respond(struct master_applier *s, int result)
     master_link_send(s->link, MSG_link_snapshot_ready, &m);
 }
 
-static int make(void *arg)
+static int make_checkpoint(void *arg)
 {
     struct master_applier *s = arg;
     return master_checkpoint_make(s->core->store, s->o.cluster, s->o.dir, MASTER_CHECKPOINT_PREFIX, 0,
                                   master_clock_wall_ns(&s->core->clock), &s->snapshot.manifest);
 }
 
-static void made(struct io_op *op, int result)
+static void on_checkpoint_made(struct io_op *op, int result)
 {
     struct master_applier *s = container_of(op, struct master_applier, snapshot.op);
     if (result < 0)
         log_error(result, "checkpoint of the metadata in %s", s->o.dir);
     respond(s, result);
-    applier_schedule(s); /* stopping may wait for us */
+    applier_schedule(s); /* a stop may be waiting for this operation */
 }
 
-/* After a flush, and each turn while something is wanted. */
+/* Runs in each iteration, and starts the checkpoint once the database is flushed far enough. */
 void applier_snapshot_step(struct master_applier *s)
 {
     struct applier_snapshot *n = &s->snapshot;
@@ -59,7 +59,7 @@ void applier_snapshot_step(struct master_applier *s)
         return;
     if (master_store_flushed(s->core->store) >= n->index) {
         n->state = SNAPSHOT_MAKE;
-        io_work(s->loop, &n->op, make, s, made);
+        io_work(s->loop, &n->op, make_checkpoint, s, on_checkpoint_made);
     } else if (clock_ns() > n->until_ns || s->stopping) {
         respond(s, -EAGAIN);
     }
@@ -87,7 +87,7 @@ void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_reque
     applier_schedule(s);
 }
 
-/* ---- another state ------------------------------------------------------------------------------------------------ */
+/* ---- installing a snapshot --------------------------------------------------------------------------------------- */
 
 static int check_and_switch(void *arg)
 {
