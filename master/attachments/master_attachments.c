@@ -30,7 +30,7 @@ bool master_attachments_is_secret(struct text param)
         if (!text_equal(param, text_of(params[i].name)))
             continue;
         known = true;
-        if (params[i].secret) /* of any scheme */
+        if (params[i].secret) /* secret in any scheme */
             return true;
     }
     return !known;
@@ -53,11 +53,11 @@ static int copy(struct buf *texts, struct text *t)
  * attachment that has them. */
 static bool is_needed(struct text param, bool for_worker)
 {
-    if (text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* every worker of its feature level knows it */
+    if (text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* every worker at its feature level knows this parameter */
         return true;
-    if (text_equal(param, TEXT("attributes"))) /* for listings */
+    if (text_equal(param, TEXT("attributes"))) /* only listings need it */
         return !for_worker;
-    if (attachment_is_cache_param(param)) /* only the volumes follow these */
+    if (attachment_is_cache_param(param)) /* only the workers' volumes use these */
         return for_worker;
     for (size_t i = 0; i < array_size(params); i++)
         if (text_equal(param, text_of(params[i].name)))
@@ -65,7 +65,8 @@ static bool is_needed(struct text param, bool for_worker)
     return true;
 }
 
-/* A row as a record, as who opens the store needs it; its params go into `params`, everything else borrows from the row. */
+/* Converts a row to the record that opening the store needs. The parameters go into `list`. All other fields borrow
+ * from the row. */
 static int record_of(const struct meta_attachment_row *row, bool for_worker, struct buf *list,
                      struct rec_attachment *ret)
 {
@@ -133,7 +134,7 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
         r = record_of(&row, false, &list, ret);
         size_t size = row.uri.n + row.path.n + list.n;
         if (r == 0)
-            r = buf_reserve(texts, size); /* so that what is copied does not move */
+            r = buf_reserve(texts, size); /* so that the copies do not move */
         if (r == 0) {
             copy(texts, &ret->uri);
             copy(texts, &ret->path);
@@ -147,7 +148,8 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
     return r;
 }
 
-/* Clients must know which store this is, also where only a secret says it. Returns how many parameters it has added. */
+/* Adds the account and endpoint that only a secret connection string names, because clients must be able to identify
+ * the store. Returns the number of added parameters. */
 static int add_place_in_secret(const struct rec_attachment *m, const struct rec_attachment_param *p, struct buf *list)
 {
     struct buf clear cleanup(auth_buf_wipe) = {0};
@@ -219,7 +221,7 @@ struct silent {
     uint32_t count;
 };
 
-/* Names that only last for moments are meant to be asked for each time. */
+/* A max_staleness below one second is meant to query the store each time, so it causes no warning. */
 static bool is_too_slow(const struct silent *s, uint32_t attachment, const struct master_ufs_slow *slow)
 {
     const uint64_t allowed_ns = meta_staleness_ns(s->meta, attachment);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of one attachment that cannot be shown: its under file system has them, the namespace does not. `cv mount` and `cv load` count
- * them and name one of each directory. A listing replaces what the last listing of its directory left out. Only so many
- * directories are remembered (bound(master_left_out)); `more`: there are
- * others, which their next listing counts when a slot is free.
+ * Tracks the names of an attachment's store that the namespace cannot show. `cv mount` and `cv load` report their
+ * count, and one example for each directory. Each listing replaces its directory's previous result. At most
+ * bound(master_left_out) directories are kept. `more` means that there are others, which their next listing counts once
+ * a slot is free.
  */
 #pragma once
 
@@ -19,8 +19,9 @@ struct left_out {
 void left_out_init(struct left_out *l);
 void left_out_fini(struct left_out *l);
 
-/* A listing of this directory (its path below the attachment) left out so many names; 0: none. name: one of them. */
+/* Records that a listing of this directory left out `count` names, which may be 0. directory is relative to the
+ * attachment, and name is one example. */
 void left_out_set(struct left_out *l, uint64_t inode, struct text directory, uint64_t count, struct text name);
 
-/* All of them as records, appended to list. Errors: -ENOMEM. */
+/* Appends a record for each directory to list. Errors: -ENOMEM. */
 int left_out_list(const struct left_out *l, struct buf *list, uint32_t *count);

@@ -8,14 +8,14 @@
 #include "ufs/ufs_text.h"
 #include "attachment/attachment_commit.h"
 
-#define VALUE_BYTES 32 /* of the words that choose an API */
+#define VALUE_BYTES 32 /* enough for the values that select an API */
 
-/* These say who gets a token, or whose it is. */
+/* These parameters decide who receives a token, or whose token it is. */
 static const char *const directing[] = {
     "endpoint", "region",  "account",     "authority_host", "namenodes", "metadata_endpoint",
     "insecure", "ca_file", "credentials", "client_id",      "tenant_id", "user",
     "api",      "proxy",   "no_proxy",    "allow"};
-/* Unlike keys that sign, these travel as they are. */
+/* Unlike signing keys, these secrets are sent verbatim. */
 static const char *const tokens[] = {"sas_token",        "connection_string", "client_secret", "credentials_json",
                                      "delegation_token", "authorization",     "token"};
 
@@ -27,7 +27,7 @@ static const char *value_of(const struct master_ufs_check *c, const char *name)
     return "";
 }
 
-/* A long value is cut. */
+/* Truncates a long value. */
 static bool find(const struct wire_list *params, const char *name, char *ret, size_t size)
 {
     rec_for_each (attachment_param, p, params)
@@ -41,7 +41,8 @@ static bool has_scheme(const struct master_ufs_check *c, const char *scheme)
     return strncasecmp(c->uri, scheme, strlen(scheme)) == 0;
 }
 
-/* Amazon's keys only sign. But a web identity is shown to the token service, whose address follows endpoint and region. */
+/* Amazon's keys only sign. But a web identity is sent to the token service, whose address depends on endpoint and
+ * region. */
 static bool sends_token_of_host(const struct master_ufs_check *c)
 {
     const char *source = value_of(c, "credentials"), *region = value_of(c, "region");

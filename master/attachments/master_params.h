@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parameters of an attachment that the master refuses before it asks the store. Any thread. */
+/* Checks an attachment's new parameters for leaked tokens and for changes of identity, before the master contacts the
+ * store. Any thread. */
 #pragma once
 
 #include "master/attachments/master_ufs.h"
 
 /* c has the parameters that the attachment would get. A refusal sets c->result and c->message. */
 
-/* For an administrator of a subtree. Whoever receives a token can use it, so he may not direct one that he has not given himself. */
+/* Refuses a change by a subtree's administrator that could redirect a token which the change itself does not supply.
+ * Whoever receives a token can use it. */
 void master_params_guard_tokens(struct master_ufs_check *c, const struct wire_list *given);
 
-/* After the check and master_ufs_check_amend(): a new attachment of one repository gets the commit that the check has found. */
+/* Pins a new attachment of one repository to the commit that the check has found. Call it after
+ * master_ufs_check_amend(). */
 void master_params_fix_commit(struct master_ufs_check *c, struct wire_list *params);
 
-/* Other credentials may need another API, in which every object has another identity. Another commit has other files. */
+/* Refuses credentials that need another API, in which every object has another identity. Also refuses another commit,
+ * which has other files. */
 void master_params_guard_api(struct master_ufs_check *c, const struct wire_list *before);

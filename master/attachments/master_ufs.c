@@ -22,30 +22,30 @@
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
 
-#define CHECK_NS   (15 * NS_PER_S) /* a preflight takes at most */
-#define RECHECK_NS (5 * NS_PER_S)  /* after a failure, if nobody else asks the store */
-#define SILENT_NS  (2 * NS_PER_S)  /* without a response while somebody waits; then the store is probed */
-#define PROBE_NS   (3 * NS_PER_S)  /* more without one; then it is down */
+#define CHECK_NS   (15 * NS_PER_S) /* the limit of a preflight */
+#define RECHECK_NS (5 * NS_PER_S)  /* the interval of probes after a failure */
+#define SILENT_NS  (2 * NS_PER_S)  /* a store that is silent this long while a request waits is probed */
+#define PROBE_NS   (3 * NS_PER_S)  /* a store that stays silent this much longer is down */
 #define PARAMS_MAX 32
 
 struct attachment {
     struct list link;
     uint32_t id;
     struct ufs *ufs;
-    struct buf params; /* it was opened with these */
-    bool doubted;      /* its store refuses the keys; the job renew finds out whether there are others */
+    struct buf params; /* the parameters that the store was opened with */
+    bool doubted;      /* the store refuses the keys, and the job `renew` checks for new ones */
     bool closed;
     bool restores; /* see master_ufs_restores() */
     enum master_ufs_guess guess;
     bool writable;
     struct master_ufs *of;
     struct loop_job renew;
-    struct loop_timer recheck, verdict; /* the next probe; the end of the time for this one */
+    struct loop_timer recheck, verdict; /* the next probe; the deadline of the current one */
     bool probing;
-    bool silent; /* that is why it is down, so any response ends that */
+    bool silent; /* it is down because of silence, so any response ends that */
     uint64_t probed_ns;
     uint64_t up_ns, down_ns; /* when a probe last found it up; since when it is down, or 0 */
-    uint64_t failed_ns;      /* of the last failure; 0: something has worked since */
+    uint64_t failed_ns;      /* of the last failure; 0: a request has succeeded since */
     char probe_said[400];
     char failing[400];           /* under the lock */
     uint64_t stale_responses;    /* under the lock: since it began to fail */
@@ -65,10 +65,10 @@ struct master_ufs {
     void *arg;
     pthread_mutex_t lock; /* guards the list of attachments against readers on other threads */
     struct list attachments;
-    struct list checks; /* that run */
-    uint32_t closing;   /* under file systems on their way out, and jobs */
+    struct list checks; /* the running preflights */
+    uint32_t closing;   /* stores that are closing, and pending jobs */
     bool refusing, stopping;
-    struct ufs_counters closed; /* of those that are gone */
+    struct ufs_counters closed; /* the sums of the closed stores */
     uint64_t stale_responses;   /* under the lock */
 };
 
@@ -120,7 +120,7 @@ void master_ufs_set_describe(struct master_ufs *u,
     u->arg = arg;
 }
 
-/* ---- stopping: checks are cancelled and end, attachments close, then the loop may -------------------------------- */
+/* ---- stopping: cancel the checks, close the attachments, then stop the loop -------------------------------------- */
 
 static void stop_if_done(struct master_ufs *u)
 {
@@ -166,7 +166,7 @@ static void close_attachment(struct master_ufs *u, struct attachment *m)
         explicit_bzero(m->params.p, m->params.n); /* secrets */
     buf_fini(&m->params);
     m->closed = true;
-    if (!m->doubted) /* else its job is on the way, and frees it */
+    if (!m->doubted) /* otherwise the pending job frees it */
         free(m);
 }
 
@@ -214,7 +214,7 @@ static char *copy_text(struct text t)
     return strndup(t.n ? t.p : "", t.n);
 }
 
-/* Names and values as ufs_open() wants them. Errors: -ENOMEM; -EINVAL. */
+/* Copies the parameters into the form that ufs_open() takes. Errors: -ENOMEM; -EINVAL. */
 static int copy_params(const struct wire_list *list, struct ufs_param **ret, unsigned *count)
 {
     if (list->count > PARAMS_MAX)
@@ -290,7 +290,8 @@ __attribute__((format(printf, 2, 3))) static void add_remark(struct master_ufs_c
 
 static void check_open(struct master_ufs_check *c);
 
-/* A public bucket may refuse the leader's identity, and lie elsewhere than the leader's endpoint. */
+/* Retries without the leader's settings. A public bucket may refuse the leader's identity, or be at another
+ * endpoint. */
 static void retry_as_given(struct master_ufs_check *c, int result)
 {
     c->host_result = result;
@@ -333,7 +334,7 @@ static int count_upload(struct ufs_op *op, const struct ufs_open_upload *upload)
     return 0;
 }
 
-/* They may be those of another cluster, so they stay. */
+/* Unfinished uploads may belong to another cluster, so they are only reported. */
 static void uploads_counted(struct ufs_op *op)
 {
     struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
@@ -448,7 +449,7 @@ void master_ufs_attachments_changed(struct master_ufs *u)
 
 /* ---- is the store down? ---- */
 
-/* The message that a user's request got says more than a probe's. */
+/* Keeps the error of a user's request, which is more informative than a probe's. */
 static void set_down(struct attachment *m, bool silent)
 {
     loop_timer_stop(m->of->loop, &m->verdict);
@@ -459,7 +460,7 @@ static void set_down(struct attachment *m, bool silent)
     m->silent = silent;
 }
 
-/* It may outlive its attachment. */
+/* A running probe. It may outlive its attachment. */
 struct probe {
     struct ufs_op op;
     struct master_ufs *u;
@@ -467,7 +468,7 @@ struct probe {
     bool may_be_empty;
 };
 
-/* The message of a failed request stays for a while: its user may ask for it. */
+/* The message of a failed request stays for a while after a successful probe, because its user may query it. */
 static void probe_ended(struct ufs_op *op)
 {
     struct probe *p cleanup(freep) = container_of(op, struct probe, op);
@@ -487,7 +488,7 @@ static void probe_ended(struct ufs_op *op)
     }
 }
 
-static void on_verdict(struct loop_timer *timer)
+static void on_probe_deadline(struct loop_timer *timer)
 {
     struct attachment *m = container_of(timer, struct attachment, verdict);
     if (m->ufs && ufs_last_contact_ns(m->ufs) >= m->probed_ns)
@@ -521,7 +522,7 @@ static void on_recheck(struct loop_timer *timer)
 {
     struct attachment *m = container_of(timer, struct attachment, recheck);
     loop_timer_start(m->of->loop, timer, clock_ns() + RECHECK_NS);
-    probe(m->of, m->id); /* that frees m if it was detached */
+    probe(m->of, m->id); /* this frees m if it was detached */
 }
 
 bool master_ufs_is_down(struct master_ufs *u, uint32_t id)
@@ -562,7 +563,7 @@ static int find_or_add(struct master_ufs *u, uint32_t id, struct attachment **re
     m->id = id;
     left_out_init(&m->left_out);
     loop_timer_init(&m->recheck, on_recheck);
-    loop_timer_init(&m->verdict, on_verdict);
+    loop_timer_init(&m->verdict, on_probe_deadline);
     m->of = u;
     pthread_mutex_lock(&u->lock);
     list_push_back(&u->attachments, &m->link);
@@ -623,7 +624,7 @@ static int open_attachment(struct master_ufs *u, struct attachment *m, const str
     pthread_mutex_lock(&u->lock);
     m->ufs = ufs;
     pthread_mutex_unlock(&u->lock);
-    if (r < 0 && r != -ENOMEM) /* "no such directory" is not said of a name below it */
+    if (r < 0 && r != -ENOMEM) /* a missing store must not look like a missing name below it */
         r = -CV_UFS_FAILED;
     master_ufs_note(u, m->id, r, message);
     m->down_ns = r == -CV_UFS_FAILED ? clock_ns() : 0;
@@ -631,9 +632,9 @@ static int open_attachment(struct master_ufs *u, struct attachment *m, const str
     return r;
 }
 
-/* ---- what changed -------------------------------------------------------------------------------------------------------- */
+/* ---- changed attachments ----------------------------------------------------------------------------------------- */
 
-/* With other parameters now? What runs goes on with them. */
+/* Reopens the store if its parameters have changed. Running requests continue with the new ones. */
 static void renew(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
 {
     struct ufs *old = m->ufs;
@@ -671,7 +672,7 @@ static void poll_for_changes(struct master_ufs *u)
             renew_or_close(u, list_entry(e, struct attachment, link));
 }
 
-/* The response to doubted(). */
+/* The job that doubted() posts when the store refuses the keys. It checks whether the attachment has new ones. */
 static void renew_run(struct loop_job *job)
 {
     struct attachment *m = container_of(job, struct attachment, renew);
@@ -696,7 +697,7 @@ static void doubted(void *arg)
     if (m->doubted)
         return;
     m->doubted = true;
-    m->of->closing++; /* until it has run */
+    m->of->closing++; /* until the job has run */
     m->renew.run = renew_run;
     loop_post(m->of->loop, &m->renew);
 }
@@ -783,7 +784,7 @@ void master_ufs_count_stale(struct master_ufs *u, uint32_t id)
     pthread_mutex_unlock(&u->lock);
 }
 
-#define EXPIRED_MANY 5000 /* in a minute: a data set has that many, but a few commands do not */
+#define EXPIRED_MANY 5000 /* in a minute: reading a data set causes that many, but a few commands do not */
 
 void master_ufs_count_expired(struct master_ufs *u, uint32_t id)
 {
@@ -801,7 +802,7 @@ void master_ufs_count_expired(struct master_ufs *u, uint32_t id)
     pthread_mutex_unlock(&u->lock);
 }
 
-/* It keeps the slowest directory, until that one is listed again or forgotten. */
+/* Keeps the slowest directory until it is listed again, or for an hour. */
 void master_ufs_note_listed(struct master_ufs *u, uint32_t id, uint64_t inode, struct text directory, uint64_t took_ns)
 {
     struct attachment *m = find(u, id);
@@ -865,7 +866,7 @@ void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret)
     list_for_each (e, &u->attachments) {
         const struct attachment *m = list_entry(e, struct attachment, link);
         if (m->ufs)
-            add_counters(&sum, ufs_counters(m->ufs)); /* a figure or two may be old */
+            add_counters(&sum, ufs_counters(m->ufs)); /* some counters may be slightly stale */
         ret->open += m->ufs != NULL;
         ret->failing += m->failing[0] != 0;
     }

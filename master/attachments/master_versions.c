@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "wire/freeze.h"
 
-/* Servers cache the header Date. So we add this, and respond when it has passed. */
+/* Servers cache the header Date. So the freeze adds this margin, and responds only when it has passed. */
 #define MARGIN_NS (2 * NS_PER_S)
 
 static void time_has_come(struct loop_timer *timer)
@@ -16,7 +16,7 @@ static void time_has_come(struct loop_timer *timer)
     c->versions_done(c, 0);
 }
 
-static void take_time(struct master_ufs_check *c)
+static void set_freeze_time(struct master_ufs_check *c)
 {
     struct rec_freeze *f = c->freeze;
     const bool has_history = f->versions == FREEZE_HISTORY;
@@ -48,10 +48,10 @@ static void conclude(struct master_ufs_check *c, int r)
         snprintf(c->message, sizeof(c->message), "the keys may not %s", c->versions_right);
     if (r < 0 && !refused)
         return c->versions_done(c, r);
-    take_time(c);
+    set_freeze_time(c);
 }
 
-/* Only a refusal counts: the object may be archived, or gone by now. */
+/* Only a denial counts, because the object may be archived or deleted by now. */
 static void on_version_stat(struct ufs_op *op)
 {
     const bool counts = op->result == -EACCES || op->result == -ECANCELED;
@@ -65,7 +65,7 @@ static int take_first(struct ufs_op *op, const struct ufs_entry *e)
     return buf_append(&c->first_key, e->key.p, e->key.n);
 }
 
-static void listed(struct ufs_op *op)
+static void on_versions_listed(struct ufs_op *op)
 {
     struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
     if (op->result < 0 || !*c->first_version)
@@ -84,7 +84,7 @@ static void on_versioning_response(struct ufs_op *op)
     c->store_ns = op->entry.mtime_ns;
     c->versions_right = "list versions (s3:ListBucketVersions)";
     *op = (struct ufs_op){.deadline_ns = c->deadline_ns, .as_of_ns = UINT64_MAX, .plain = true};
-    ufs_list(c->ufs, op, TEXT(""), TEXT(""), 1, true, take_first, listed);
+    ufs_list(c->ufs, op, TEXT(""), TEXT(""), 1, true, take_first, on_versions_listed);
 }
 
 void master_versions_query(struct master_ufs_check *c, struct loop *loop,

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Before a freeze: does the store keep versions, and may we list and read them? On the thread ufs. */
+/* Checks before a freeze whether the store keeps versions, and whether we may list and read them. It runs on the thread
+ * ufs. */
 #pragma once
 
 #include "master/attachments/master_ufs.h"
 
-/* Completes c->freeze. Without versions, c->message says why, or is empty if the store keeps none. Errors: the store gave no
- * answer; -EINVAL it cannot show the time that was asked for. */
+/* Completes c->freeze. If versions cannot be used, c->message has the reason, or is empty if the store keeps none.
+ * Errors: those of a store that does not respond; -EINVAL if it cannot show the requested time. */
 void master_versions_query(struct master_ufs_check *c, struct loop *loop,
                            void (*done)(struct master_ufs_check *c, int result));
