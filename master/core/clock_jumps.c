@@ -11,7 +11,8 @@
 #define JUMP_BYTES 16u
 #define SUM_MAX_NS (UINT64_MAX / 4) /* 146 years: callers add dates to it */
 
-/* Two neighbours become one with the younger age, which only delays expiry. We take those that span the least time. Returns the free place. */
+/* Merges the two neighbouring jumps that span the least time. They get the younger age, which only delays expiry.
+ * Returns the free index. */
 static uint32_t merge_two(struct clock_jumps *j)
 {
     uint32_t best = 1;

@@ -46,7 +46,7 @@ bool master_ack_is_strict(const struct meta_request *q)
     case MSG_close: return m->head.flags & OP_DURABLE;
     case MSG_sync: return true;
     case MSG_setattr: return m->head.flags & OP_DURABLE || m->setattr.valid & SETATTR_SIZE;
-    /* What was there is opened: the response says where its content is. */
+    /* A create that opens an existing file responds with its layout. */
     case MSG_create: return m->head.flags & OP_DURABLE || !q->changed || !q->response.create.created;
     default: return true;
     }
@@ -78,7 +78,7 @@ struct note {
 };
 #define NOTE_SIZE(name_n) ((offsetof(struct note, name) + (name_n) + 7) & ~(size_t)7)
 
-/* What it is about. */
+/* Returns the name and the inode that the request concerns. */
 static struct text subject(const struct meta_request *q, uint64_t *inode)
 {
     const union meta_message *m = &q->message;
@@ -123,7 +123,7 @@ void master_ack_note(struct buf *notes, const struct meta_request *q)
         log_warn(-ENOMEM, "note an operation answered before it was replicated");
 }
 
-/* Control characters and what is not ASCII as '?': a name is a client's, and this is one line of a log. */
+/* Replaces control and non-ASCII characters with '?', because a client's name goes into a log line. */
 static void printable(char *p, uint16_t n)
 {
     for (uint16_t i = 0; i < n; i++)
@@ -150,7 +150,7 @@ void master_ack_lost(struct master_ack_book *b, struct buf *notes)
     notes->n = 0;
 }
 
-/* ---- fates not known --------------------------------------------------------------------------------------------------- */
+/* ---- unknown outcomes -------------------------------------------------------------------------------------------- */
 
 void master_ack_fini(struct master_ack_book *b)
 {

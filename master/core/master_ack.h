@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Acks: which answers may leave before a majority has what they rest on (modes "local" and "applied"), and what became
- * of those operations. Each operation that was answered early is noted with its batch. When the batch is committed, the
- * note is deleted; when it can no longer be committed, the operation is counted and logged (audit). When nobody knows,
- * because the link to the journal broke, the notes are kept until the log shows it: the log has that very entry, or has
- * passed the place where it could have been.
+ * Decides which responses may leave before a majority has their batches (ack modes "local" and "applied"), and tracks
+ * the outcome of those operations. Each operation that is acknowledged early gets a note in its batch. A commit deletes
+ * the notes. If the batch can no longer commit, its operations are counted and logged as lost. If a broken link to the
+ * journal leaves the outcome unknown, the notes stay until the log either has that entry or has passed its place.
  *
- * Owner: the apply thread. No I/O but the log lines.
+ * Owner: the applier. The only I/O is logging.
  */
 #pragma once
 
@@ -17,16 +16,16 @@
 #include "master/core/master_options.h"
 #include "meta/meta.h"
 
-/* After it ran: must its response wait for a majority in every mode? What was asked for so (OP_DURABLE); what changes or tells
- * who may write where (a grant or a cut that is lost would be given again under the same epoch, while workers
- * have acted on it); sessions and attachments. */
+/* Returns whether an executed request's response waits for a majority in every mode. That holds for OP_DURABLE, for
+ * sessions and attachments, and for requests that change or report who may write where. A lost grant or truncation
+ * would be issued again under the same epoch, after workers have acted on it. */
 bool master_ack_is_strict(const struct meta_request *q);
 
-/* After it ran: what its response waits for. If it touched attachments with modes of their own, the strictest mode counts.
- * If `attachments` is false, modes that are weaker than the cluster's do not count yet. */
+/* Returns the ack mode of an executed request. If it touched attachments that have a mode, the strictest one counts. If
+ * `attachments` is false, modes that are weaker than the cluster's do not count yet. */
 enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluster, bool attachments);
 
-/* Note that q, which changed something, is answered although it may still be lost. Without memory it is not listed. */
+/* Notes that the change q is acknowledged although it may still be lost. If memory is short, the note is dropped. */
 void master_ack_note(struct buf *notes, const struct meta_request *q);
 
 struct master_ack_batch {
@@ -36,17 +35,17 @@ struct master_ack_batch {
 };
 
 struct master_ack_book {
-    struct master_ack_batch *pending; /* fate unknown */
+    struct master_ack_batch *pending; /* batches with an unknown outcome */
     uint32_t count, capacity;
     uint64_t lost; /* operations, since start */
 };
 void master_ack_fini(struct master_ack_book *b);
 
-/* All of these take the notes away. */
+/* Both functions consume the notes. */
 void master_ack_lost(struct master_ack_book *b, struct buf *notes);
 void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t term, uint32_t crc, uint32_t n);
 
-/* The log has this entry: batches of it are not lost, those of earlier terms that were not seen are. */
+/* Reports an entry of the log. A pending batch that matches it has survived. Those of earlier terms are lost. */
 void master_ack_seen(struct master_ack_book *b, uint64_t term, uint32_t crc, uint32_t n);
-/* All of the log was seen. */
+/* Reports that the whole log is applied, so all pending batches are lost. */
 void master_ack_settle(struct master_ack_book *b);

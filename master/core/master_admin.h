@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Administration of the journal through its master (cv raft). Any master takes MSG raft_admin and hands it to the
- * apply thread, whose link carries it to the journal beside it. The response goes back the same way.
+ * Administration of the journal through its master (cv raft). Any master accepts MSG raft_admin and passes it to the
+ * applier, which sends it over the link to the local journal. The response returns the same way.
  *
- *      cv --raft_admin--> network loop --job--> apply thread --link_admin--> journal
- *         <--answer------              <--job--        <--answer-------
+ *      cv --raft_admin--> network loop --job--> applier --link_admin--> journal
+ *         <--response----              <--job--         <--response----
  *
- * Why this way: cv knows the addresses of masters (cluster.masters), and masters already tell administrators from
- * others. A journal listens only to its peers and, on a unix socket, to its master. Every master answers, leading or
- * not, also when there is no leader. Only the leader's journal makes changes; the others answer CV_NOT_LEADER, and cv
- * asks the next.
+ * This route is used because cv knows the masters' addresses (cluster.masters), and masters already authorize
+ * administrators. A journal listens only to its peers and, on a unix socket, to its master. Every master responds, even
+ * without a leader. Only the leader's journal makes changes. The others return CV_NOT_LEADER, and cv tries the next
+ * master.
  *
- * "snapshot" is for the master itself: it writes and flushes what it has applied.
+ * The master handles "snapshot" itself: it writes and flushes all applied entries.
  */
 #pragma once
 
@@ -23,35 +23,36 @@ struct master_net;
 struct master_applier;
 struct rpc_request;
 
-/* A request for administration, on its network loop: answered from there, now or later. */
+/* Handles an administrative request on its network loop, which also sends the response. */
 void master_admin_request(struct master_net *n, struct rpc_request *rpc);
 
-/* One question on its way. */
+/* An administrative request in progress. */
 struct master_admin {
     struct loop_job job; /* to the apply thread, and back */
     struct list link;    /* the apply thread's */
     struct master_net *net;
-    struct loop *home;                  /* of net, where it is answered */
-    void (*back)(struct loop_job *job); /* there */
+    struct loop *home;                  /* the loop of net, which sends the response */
+    void (*back)(struct loop_job *job); /* runs on home */
     struct master_applier *applier;
     struct rpc_request *rpc;
-    struct msg_raft_admin message; /* texts lie in the request */
+    struct msg_raft_admin message; /* its strings point into the request */
     uint64_t received_ns;
     uint64_t context; /* of link_admin; 0: waits for a flush */
     uint64_t flushed_to;
-    bool backup; /* and then a checkpoint, see master/apply/master_applier_backup.c */
+    bool backup; /* a checkpoint follows the flush: see master/apply/master_applier_backup.c */
 
-    int result;      /* nobody could be asked */
-    uint32_t error;  /* the journal's */
-    struct buf text; /* its words */
+    int result;      /* an error before the journal could respond */
+    uint32_t error;  /* the journal's error */
+    struct buf text; /* the journal's message */
 };
 
-/* On the apply thread: result, error and text are set; the question is gone afterwards. */
+/* Returns the request to its loop. The applier calls this after setting result, error and text, and must not use `a`
+ * afterwards. */
 static inline void master_admin_done(struct master_admin *a)
 {
     a->job.run = a->back;
     loop_post(a->home, &a->job);
 }
 
-/* Any thread: hand it to the apply thread (master/apply/master_applier_admin.c). */
+/* Any thread. Passes the request to the applier (master/apply/master_applier_admin.c). */
 void master_applier_admin(struct master_applier *s, struct master_admin *a);

@@ -43,7 +43,7 @@ bool master_batches_may_close(const struct master_batches *b, uint32_t bytes)
     return b->count == 0 ? b->credit_bytes > 0 : b->bytes + bytes <= b->credit_bytes;
 }
 
-/* A place at the end of the ring; it reuses the old entry's buffer for notes. */
+/* Appends an entry to the ring, and reuses the slot's buffer for notes. */
 static struct master_batch_entry *push(struct master_batches *b, struct master_batch_entry what)
 {
     assert(b->count < b->size);
@@ -100,7 +100,7 @@ void master_batches_proposed(struct master_batches *b, struct master_batch_entry
 
 struct master_batch_waits *master_batches_waits(struct master_batches *b, uint64_t number)
 {
-    /* Nearly always the one being filled, or the last. */
+    /* Search backwards, because it is nearly always the open batch or the last one. */
     for (uint32_t i = b->count; i-- > 0;) {
         struct master_batch_entry *e = at(b, i);
         if (e->number == number && e->type == LINK_BATCH)
@@ -120,7 +120,7 @@ void master_batches_indexed(struct master_batches *b, uint64_t first_sequence, u
     }
 }
 
-/* Answered, and not committed: what changed something is noted. */
+/* Releases the responses of an uncommitted batch, and notes the changes among them. */
 static void release_early(struct master_batch_waits *w, struct master_chain *ret)
 {
     for (const struct master_request *q = w->mode.first; q; q = q->next)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The apply thread's list of batches: one being filled, and those in flight, oldest first. Each knows the requests whose
- * answers wait for it, and what the journal has given it: first a sequence, then a log index. Digests stand among them.
+ * The applier's queue of batches: one open batch, and those in flight, oldest first. Each batch holds the requests
+ * whose responses wait for it. It gets a sequence number when it is proposed, and then a log index from the journal.
+ * Digests are queued between the batches.
  *
  *      fill --close--> to propose --proposed--> in flight --indexed--> --durable--> --committed--> gone
  *
- * Owner: the apply thread. No I/O, no clock: a unit test drives it.
+ * Owner: the applier. It has no I/O and no clock, so a unit test can drive it.
  */
 #pragma once
 
@@ -18,21 +19,21 @@
 
 #define MASTER_SMALL_MAX 32
 
-/* Who waits for one batch, and who did not. */
+/* The requests that wait for one batch, and notes of those that did not wait. */
 struct master_batch_waits {
-    struct master_chain mode;   /* for what the ack mode asks */
-    struct master_chain strict; /* for the commit, whatever the mode */
-    struct buf acked;           /* notes of what was answered before (master/core/master_ack.h) */
+    struct master_chain mode;   /* these wait as the ack mode requires */
+    struct master_chain strict; /* these wait for the commit in every mode */
+    struct buf acked;           /* notes of early acknowledgements (master/core/master_ack.h) */
 };
 
 struct master_batch_entry {
     uint8_t type;      /* enum link_entry_type: a batch, or a digest */
-    uint64_t number;   /* the core's; of what is no batch: of the batch before it */
+    uint64_t number;   /* the core's batch number; a digest has that of the previous batch */
     uint64_t sequence; /* on the link; 0: not proposed yet */
-    uint64_t term;     /* it was proposed in */
+    uint64_t term;     /* of the proposal */
     uint64_t index;    /* in the log; 0: not known yet */
     uint32_t bytes, op_count, crc;
-    struct meta_payload *payload; /* of a batch until it is proposed; a reference */
+    struct meta_payload *payload; /* a reference, held until the batch is proposed */
     uint8_t small[MASTER_SMALL_MAX];
     struct master_batch_waits waits;
     uint64_t opened_ns, proposed_ns; /* opened: its first operation was executed */
@@ -41,14 +42,14 @@ struct master_batch_entry {
 struct master_batches {
     struct master_batch_entry *ring; /* oldest first: ring[head], count of them */
     uint32_t size, head, count;
-    uint32_t unproposed;               /* the last so many are not proposed yet */
+    uint32_t unproposed;               /* the number of entries at the end that are not proposed yet */
     uint64_t bytes;                    /* of all in the ring */
-    struct master_batch_waits filling; /* of the batch being filled */
-    uint64_t credit_bytes;             /* what may be in the ring; from the journal */
+    struct master_batch_waits filling; /* of the open batch */
+    uint64_t credit_bytes;             /* the journal's limit on the ring's bytes */
     uint32_t credit_entries;
 };
 
-/* in_flight_max: batches in the ring at most. Errors: -ENOMEM. */
+/* in_flight_max is the ring's capacity. Errors: -ENOMEM. */
 int master_batches_init(struct master_batches *b, uint32_t in_flight_max);
 void master_batches_fini(struct master_batches *b); /* must be empty */
 
@@ -57,37 +58,37 @@ static inline struct master_batch_entry *master_batches_at(const struct master_b
     return &b->ring[(b->head + position) % b->size];
 }
 
-/* May a batch of so many bytes be closed? One always may when none is in flight and there is any credit. */
+/* Returns whether a batch of this size may be closed. If none is in flight, any credit suffices. */
 bool master_batches_may_close(const struct master_batches *b, uint32_t bytes);
 
-/* The batch being filled is closed: payload (the reference moves here) is to be proposed. Its requests move along. */
+/* Closes the open batch, and queues it for proposal with its requests. Takes over the reference to payload. */
 struct master_batch_entry *master_batches_close(struct master_batches *b, struct meta_payload *payload);
 
-/* Something small to propose after the last batch; the ring must have a free slot: master_batches_may_close(). */
+/* Queues a small entry after the last batch. master_batches_may_close() must have confirmed a free slot. */
 struct master_batch_entry *master_batches_add(struct master_batches *b, enum link_entry_type type, const void *bytes,
                                               uint32_t n);
 
-/* The next to propose, or NULL; then say that it was. */
+/* Returns the next entry to propose, or NULL. Call master_batches_proposed() after proposing it. */
 struct master_batch_entry *master_batches_next(struct master_batches *b);
 void master_batches_proposed(struct master_batches *b, struct master_batch_entry *e, uint64_t term, uint64_t sequence,
                              uint64_t now_ns);
 
-/* What belongs to batch `number`: one in the ring, or the one being filled. */
+/* Returns the waiting requests of batch `number`, which is in the ring or is the open batch. */
 struct master_batch_waits *master_batches_waits(struct master_batches *b, uint64_t number);
 
-/* The journal gave sequences from first on these indexes. */
+/* Records the log indexes that the journal has assigned to `count` proposals. */
 void master_batches_indexed(struct master_batches *b, uint64_t first_sequence, uint64_t first_index, uint32_t count);
 
-/* Up to `index` all is as safe as the mode asks for, up to `commit` it is committed: move the requests that waited for it
- * to ret; those that are not committed and changed something are noted. Returns the number of the last batch up to each of
- * the two, 0: none. */
+/* Moves the requests whose wait is over to ret. Entries up to `index` are as safe as the mode requires, and those up to
+ * `commit` are committed. Uncommitted changes get a note. Returns the number of the last safe batch, and sets
+ * *ret_committed to that of the last committed one. Both are 0 if there is none. */
 uint64_t master_batches_release(struct master_batches *b, uint64_t index, uint64_t commit, struct master_chain *ret,
                                 uint64_t *ret_committed);
 
-/* Committed: the oldest, if its index is known and up to index. Give them one by one, then drop each. */
+/* Returns the oldest entry if it is committed at `index`, or NULL. Drop it before the next call. */
 const struct master_batch_entry *master_batches_committed(const struct master_batches *b, uint64_t index);
 void master_batches_drop(struct master_batches *b);
 
-/* Take back everything from this position in the ring on, and the batch being filled: requests move to ret. Returns the
- * number of the first batch among them, 0: only the one being filled. Their notes must have been taken away. */
+/* Removes the entries from this position on, and moves their requests and those of the open batch to ret. Returns the
+ * number of the first removed batch, or 0 if there is none. The caller must have consumed their notes. */
 uint64_t master_batches_undo(struct master_batches *b, uint32_t position, struct master_chain *ret);

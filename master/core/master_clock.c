@@ -10,7 +10,7 @@
 
 #define NEAR_NS   ((int64_t)(CLOCK_SKEW_MAX_MS * NS_PER_MS))
 #define HOLD_NS   (60 * NS_PER_S)
-#define VOTING_NS (5 * NS_PER_S) /* by then a new leader has heard the other clocks */
+#define VOTING_NS (5 * NS_PER_S) /* by then a new leader has received the other clocks */
 #define TRIAL_NS  (3600 * NS_PER_S)
 #define FAR_NS    (72 * TRIAL_NS) /* a single host may be off for a weekend */
 #define SAVE_NS   (600 * NS_PER_S)
@@ -30,7 +30,7 @@ static int by_host(const void *a, const void *b)
     return (x->host > y->host) - (x->host < y->host);
 }
 
-/* Clocks that agree. */
+/* A group of clocks that agree. */
 struct party {
     int64_t offset_ns;
     size_t hosts, daemons;
@@ -79,7 +79,7 @@ static void move_steady(struct master_clock *c, uint64_t now_ns)
     c->ticked_ns = now_ns;
 }
 
-/* Both times have moved already. */
+/* Records a jump. The caller has already moved both times. */
 static void note_step(struct master_clock *c, int64_t step_ns, uint64_t now_ns)
 {
     if (llabs(step_ns) <= NEAR_NS)
@@ -159,7 +159,8 @@ uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint
     return n;
 }
 
-/* Until the vote, the last change may itself be dated by a wrong clock: everything is in doubt. */
+/* Returns how much time is in doubt. Until the vote all of it is, because a wrong clock may have dated the last
+ * change. */
 static uint64_t doubt_of(const struct master_clock *c, uint64_t now_ns)
 {
     return c->ticked_ns < c->led_ns + VOTING_NS ? now_ns + (uint64_t)c->steady_ns : clock_jumps_sum(&c->doubted);

@@ -1,18 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The cluster's time, as the leader keeps it. Any host's clock may be wrong, the leader's too. So there are two times, and both advance
- * with the elapsed time (clock_ns()):
+ * The cluster's time, as the leader keeps it. Any host's clock may be wrong, the leader's too. So there are two times,
+ * and both advance with the elapsed time (clock_ns()):
  *
- *      wall     The date, for the times of files and for what people see. It is the leader's clock, unless most hosts agree on another
+ *      wall     The date, for the times of files and for what people see. It is the leader's clock, unless most hosts
+ *               agree on another
  *               time. It goes back at once. It jumps forward when two hosts confirm that, or else after a minute.
- *      steady   For waits and for the order of changes: meta_execute() gets it. It never goes back, not under another leader either.
- *               It is the wall time, unless a clock was once ahead. Then it runs a sixteenth slower, until the wall time has caught up.
+ *      steady   For waits and for the order of changes: meta_execute() gets it. It never goes back, not under another
+ *               leader either.
+ *               It is the wall time, unless a clock was once ahead. Then it runs a sixteenth slower, until the wall
+ *               time has caught up.
  *
- * A jump forward is *in doubt*: either the new time is wrong, or the old one has dated files back. Nothing is deleted for its age on
- * account of it. The time since the last change of an earlier leader is such a jump, until a second host confirms it. The leader stores
- * the jumps in a record, so they stay in doubt under later leaders.
+ * A jump forward is *in doubt*: either the new time is wrong, or the old one has dated files back. Nothing is deleted
+ * for its age because of such a jump. The time since the last change of an earlier leader is such a jump, until a
+ * second host confirms it. The leader stores the jumps in a record, so they stay in doubt under later leaders.
  *
- * The apply thread calls _lead() and _tick(); the rest is for any thread. now_ns is clock_ns(). An offset is a time less now_ns.
+ * The apply thread calls _lead() and _tick(); any thread may call the rest. now_ns is clock_ns(). An offset is a time
+ * minus now_ns.
  */
 #pragma once
 
@@ -36,7 +40,7 @@ struct master_clock {
     _Atomic uint64_t save_ns; /* when the record is due */
     pthread_mutex_t lock;     /* guards all below */
     int64_t majority_ns;      /* offset */
-    uint32_t hosts;           /* that have it; 0: there is no majority */
+    uint32_t hosts;           /* the hosts that agree on it; 0: there is no majority */
     uint64_t led_ns, ticked_ns;
     uint64_t held_ns;   /* since when a jump waits; 0: none does */
     uint64_t jumped_ns; /* when either time last jumped */
@@ -45,11 +49,12 @@ struct master_clock {
     uint64_t pause_ns; /* the part of the newest jump that a second host can confirm */
 };
 
-/* stored_ns: the time of the last change. saved: the record of an earlier leader, or NULL. own_ns: our clock. */
+/* stored_ns is the time of the last change, and own_ns is this host's clock. saved is an earlier leader's record, or
+ * NULL. */
 void master_clock_lead(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved, uint64_t own_ns,
                        uint64_t now_ns);
 void master_clock_tick(struct master_clock *c, uint64_t own_ns, uint64_t now_ns);
-/* Find the time that most hosts have. It sorts the readings, among which is our own. */
+/* Finds the time that most hosts agree on. It sorts the readings, which include this host's. */
 void master_clock_vote(struct master_clock *c, struct clock_reading *readings, size_t count);
 
 /* Forgets the jumps that are older than any TTL. Returns the length of the record. */
@@ -66,7 +71,7 @@ struct clock_date {
 };
 struct clock_date master_clock_date(struct master_clock *c, uint64_t now_ns);
 
-/* A master that does not lead has only its own clock. */
+/* A follower uses its host's clock. */
 static inline uint64_t master_clock_wall_ns(const struct master_clock *c)
 {
     return c->leads ? clock_ns() + (uint64_t)c->wall_ns : clock_wall_ns();
@@ -77,7 +82,7 @@ static inline uint64_t master_clock_steady_ns(const struct master_clock *c)
     return c->leads ? clock_ns() + (uint64_t)c->steady_ns : clock_wall_ns();
 }
 
-/* By how much this host's clock is ahead of the wall time. */
+/* Returns how far this host's clock is ahead of the cluster's wall time. */
 static inline int64_t master_clock_own_error_ms(const struct master_clock *c)
 {
     return (int64_t)(clock_wall_ns() - master_clock_wall_ns(c)) / (int64_t)NS_PER_MS;

@@ -14,11 +14,12 @@
 #include "meta/meta_record.h"
 #include "rpc/rpc_incarnation.h"
 
-/* A while longer than the journal takes to find another one, LINK_HAND_OVER_MS there. */
+/* Somewhat longer than the journal takes to find a successor (its LINK_HAND_OVER_MS). */
 #define HAND_OVER_NS (5 * NS_PER_S)
 #define DOUBT_NS     (500 * NS_PER_MS)
 
-/* "Only the disk knows" is the core's "not prepared". A file that cannot be opened because of a limit or a permission is not damaged. */
+/* A read that needs the disk is "not prepared" for the core. A file that cannot be opened because of a limit or a
+ * permission is not damaged. */
 static int base_error(int r)
 {
     return r == -EAGAIN ? -CV_NOT_PREPARED : rocks_error_is_refusal(r) ? -CV_BUSY : r;
@@ -77,7 +78,8 @@ void master_core_set_leader(struct master_core *c, uint64_t leader, uint64_t ter
     master_core_unlock(c);
 }
 
-/* Our lease is over and the journal does not confirm us. It may be frozen, and then it cannot tell us that another master leads. */
+/* Returns whether the leader lease has expired and the journal does not confirm us. A frozen journal cannot report that
+ * another master leads. */
 static bool is_in_doubt(const struct master_core *c)
 {
     uint64_t requested_ns = c->requested_ns, now = clock_ns();
@@ -91,7 +93,7 @@ void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE]
     *ret = (struct msg_leader_response){.node = c->leader, .term = c->leader_term, .address = text_of(address)};
     master_core_unlock(c);
     ret->serving = master_core_leads(c) && !is_in_doubt(c);
-    ret->incarnation = c->incarnation; /* last: it is known before anybody leads */
+    ret->incarnation = c->incarnation; /* read last: it is set before any master leads */
 }
 
 bool master_core_note_incarnation(struct master_core *c, uint32_t incarnation)

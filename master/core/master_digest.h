@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Digests show whether all masters have the same state. Each master keeps the hash of the rows it applied (meta_digest)
- * for the last entries. Now and then the leader proposes one of its own as a log entry. A master with another value for
- * the same index has another state, and must stop.
+ * for the last entries. The leader periodically proposes one of its digests as a log entry. A master with another value
+ * for the same index has another state, and must stop.
  *
  * Owner: the apply thread.
  *
@@ -15,7 +15,8 @@
 #include "base/text.h"
 
 #define MASTER_DIGEST_SIZE 24
-#define MASTER_DIGESTS     4096 /* entries between a digest and the one that carries it; more are never in flight */
+/* The most entries between a digest and the entry that carries it; more are never in flight. */
+#define MASTER_DIGESTS 4096
 
 struct master_digests {
     struct {
@@ -23,13 +24,13 @@ struct master_digests {
     } ring[MASTER_DIGESTS]; /* by index; 0: none */
 };
 
-/* The state at index has this digest. */
+/* Records the digest of the state at index. */
 void master_digests_note(struct master_digests *d, uint64_t index, uint64_t digest);
 
 void master_digest_encode(uint64_t index, uint64_t digest, uint8_t out[MASTER_DIGEST_SIZE]);
 
-/* Compare one that came with the log. Returns 0, also when we do not know ours at that index (we began later).
- * Errors: -CV_LOG_DIVERGED, with what was compared; -CV_BAD_FORMAT; -CV_FORMAT_TOO_NEW. */
+/* Compares a digest from the log with ours. Also returns 0 if ours is unknown because this master started later.
+ * Errors: -CV_LOG_DIVERGED, with both digests in ret; -CV_BAD_FORMAT; -CV_FORMAT_TOO_NEW. */
 struct master_digest_pair {
     uint64_t index, ours, theirs;
 };

@@ -24,7 +24,7 @@ struct master_health {
     struct thread thread;
 };
 
-/* One beat; a connection that does not take it at once is dropped: the next beat begins a new one. */
+/* Sends one heartbeat. A connection that would block is dropped, and the next heartbeat reconnects. */
 static void beat_once(struct master_health *h)
 {
     if (h->fd < 0 && net_socket(&h->address, &h->fd) < 0)
@@ -39,7 +39,7 @@ static void beat_once(struct master_health *h)
         .body_crc = crc32c(0, out + FRAME_HEADER_SIZE, n),
     };
     frame_encode(&head, out);
-    /* A unix socket connects at once or not at all; the second time it says EISCONN. */
+    /* A unix socket connects at once or not at all. A connected one returns EISCONN. */
     bool connected = connect(h->fd, &h->address.any, h->address.n) == 0 || errno == EISCONN;
     ssize_t sent = connected ? send(h->fd, out, FRAME_HEADER_SIZE + n, MSG_NOSIGNAL | MSG_DONTWAIT) : -1;
     if (sent != (ssize_t)(FRAME_HEADER_SIZE + n))

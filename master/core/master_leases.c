@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "master/core/master_leases.h"
 
-/* Lock held, as in the next three. */
+/* The caller holds the lock, as for the next three functions. */
 static void wake(struct lease_post *p)
 {
     if (!p->woken)
@@ -25,7 +25,7 @@ static void on_due(struct lease_holder *h, bool urgent)
         wake(line->post);
 }
 
-/* NULL: its session has ended, or has moved to another connection. */
+/* Returns NULL if the line's session has ended, or has moved to another connection. */
 static struct lease_holder *holder_of(const struct lease_line *line)
 {
     struct lease_holder *h = leases_holder(&line->post->leases->table, line->session);
@@ -87,7 +87,7 @@ void lease_post_init(struct lease_post *p, struct master_leases *l, struct loop 
     list_init(&p->of_waiting);
 }
 
-/* Take the queue of the next line that has one. */
+/* Takes the queued notices of the next line that has any. */
 static struct lease_line *take_due(struct lease_post *p, struct msg_notices *m, struct buf *queue)
 {
     struct lease_line *found = NULL;
@@ -114,7 +114,7 @@ void lease_post_send(struct lease_post *p)
     for (const struct lease_line *line; (line = take_due(p, &m, &queue));) {
         struct rpc_conn *conn = rpc_peer_conn(line->peer);
         int r = rpc_conn_send(conn, &header, msg_notices_desc(), &m);
-        if (r < 0) /* no later answer may reach a holder that has missed a notice */
+        if (r < 0) /* no later response may reach a holder that has missed a notice */
             rpc_conn_close(conn, r);
         buf_fini(&queue);
     }

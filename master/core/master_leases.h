@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of leases (meta/table/meta_leases.h) between the master's threads. The apply thread queues notices; the network loop with the holder's
- * connection sends them; an acknowledgement wakes the loops whose responses wait. One mutex guards it all. It is taken after the
- * namespace's lock, never before.
+ * Shares the table of leases (meta/table/meta_leases.h) between the master's threads. The applier queues notices, and
+ * the network loop with the holder's connection sends them. An acknowledgement wakes the loops whose responses wait.
+ * One mutex guards all of this. It is taken after the namespace's lock, never before.
  */
 #pragma once
 
@@ -17,17 +17,17 @@ struct master_leases {
     struct list waiting; /* struct lease_post whose responses wait for holders */
 };
 
-/* A network loop's part. */
+/* The lease state of one network loop. */
 struct lease_post {
     struct master_leases *leases;
     struct loop *loop;
-    struct loop_job wake; /* the owner's: calls lease_post_woken(), then looks at the responses that wait */
+    struct loop_job wake; /* the owner's job: it calls lease_post_woken(), then checks the waiting responses */
     struct list due;      /* struct lease_line with notices to send; under the lock, like the next two */
     struct list of_waiting;
     bool woken;
 };
 
-/* A connection's part. All zero until its session renews. */
+/* The lease state of one connection. It is all zero until its session renews. */
 struct lease_line {
     struct lease_post *post;
     struct rpc_peer *peer;
@@ -39,17 +39,18 @@ struct lease_line {
 int master_leases_init(struct master_leases *l, struct meta *m, uint32_t lease_ms);
 void master_leases_fini(struct master_leases *l);
 
-/* The apply thread: we begin to lead [W]; the end of a session is committed. */
+/* The applier calls these when it begins to lead [W], and when a session's end has committed. */
 void master_leases_lead(struct master_leases *l, const struct meta *m);
 void master_leases_end(struct master_leases *l, uint64_t session);
 
-/* All below: on the post's loop. */
+/* All functions below run on the post's loop. */
 void lease_post_init(struct lease_post *p, struct master_leases *l, struct loop *loop,
                      void (*wake)(struct loop_job *job));
 void lease_post_woken(struct lease_post *p);
-/* Send what is queued. Call it before the response to a change or a renewal: notices must not come after those. */
+/* Sends the queued notices. Call it before the response to a change or a renewal, which must not overtake them. */
 void lease_post_send(struct lease_post *p);
-/* May the response leave? If not, the next acknowledgement wakes the post, until lease_post_rest(). */
+/* Returns whether the response may leave. If not, the next acknowledgement wakes the post, unless lease_post_rest()
+ * comes first. */
 bool lease_post_settled(struct lease_post *p, struct lease_barrier *barrier, uint64_t now_ns);
 void lease_post_rest(struct lease_post *p);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A frame connection (rpc/rpc_conn.h) without requests: proposals are lent from where the core put their payloads,
- * entries are handled in the receive buffer. All errors end the connection, and all ends are the same: wait until it
- * is closed, tell the owner, try again later.
+ * The link is a connection of one-way frames (rpc/rpc_conn.h). Proposals are sent from the core's payloads without a
+ * copy, and entries are handled in the receive buffer. Every error ends the connection in the same way: wait until it
+ * is closed, notify the owner, and retry later.
  */
 #include "master/core/master_link.h"
 
@@ -19,9 +19,9 @@
 #include "master/core/master_health.h"
 #include "rpc/rpc_conn.h"
 
-#define RECONNECT_FIRST_MS 5u /* doubled up to the next: both ends are often started together */
+#define RECONNECT_FIRST_MS 5u /* doubles up to RECONNECT_MS, since both ends often start together */
 #define RECONNECT_MS       50u
-#define REFUSED_MS         1000u /* up to this while the journal answers, but one of the two will not continue */
+#define REFUSED_MS         1000u /* the longest wait if the journal responds, but either end refuses */
 
 enum link_state { LINK_DOWN, LINK_CONNECTING, LINK_ATTACHING, LINK_UP, LINK_CLOSING, LINK_STOPPED };
 
@@ -32,12 +32,12 @@ struct master_link {
     struct net_address address;
     struct master_health *health;
     enum link_state state;
-    int said;         /* why it is down, as it was logged last; 0: it is up, or was never tried */
-    uint32_t wait_ms; /* before the last attempt, about */
-    bool reached;     /* the journal answered the last attempt */
+    int said;         /* the last logged error; 0: the link is up, or was never tried */
+    uint32_t wait_ms; /* the approximate wait before the last attempt */
+    bool reached;     /* the last attempt connected */
     int error;        /* of the last attempt */
     uint64_t up_ns;   /* since when it is up */
-    uint32_t refused; /* why the journal would not have us when it was last asked; 0: it did */
+    uint32_t refused; /* the error of the journal's last welcome, or 0 */
     int fd;           /* while connecting; then the connection's */
     struct io_op connect_op;
     struct rpc_conn *conn;      /* ATTACHING, UP, CLOSING */
@@ -46,15 +46,15 @@ struct master_link {
     void *stopped_arg;
 };
 
-/* A payload on its way out. */
+/* A reference to a payload that is being sent. */
 struct lent_payload {
     struct rpc_release release;
     struct meta_payload *payload;
 };
 
-static void move(struct master_link *l, enum link_state to)
+static void set_state(struct master_link *l, enum link_state to)
 {
-    /* from -> to, one bit each */
+    /* The allowed transitions: one bit for each target state. */
     static const uint8_t may[] = {
         [LINK_DOWN] = 1 << LINK_CONNECTING | 1 << LINK_STOPPED,
         [LINK_CONNECTING] = 1 << LINK_ATTACHING | 1 << LINK_DOWN,
@@ -72,12 +72,12 @@ static bool is_open(const struct master_link *l)
     return l->state == LINK_ATTACHING || l->state == LINK_UP;
 }
 
-/* No further frame comes; what is queued goes out when the end is ours. */
+/* Stops handling frames. Queued frames are still sent if the owner is stopping the link. */
 static void link_close(struct master_link *l, int reason)
 {
     if (!is_open(l))
         return;
-    move(l, LINK_CLOSING);
+    set_state(l, LINK_CLOSING);
     if (l->stopped)
         rpc_conn_finish(l->conn, reason);
     else
@@ -86,7 +86,7 @@ static void link_close(struct master_link *l, int reason)
 
 /* ---- sending ---------------------------------------------------------------------------------------------------- */
 
-/* What cannot even be queued ends the connection: the journal waits for each of these. */
+/* A message that cannot be queued ends the connection, because the journal waits for each of these. */
 static void send_message(struct master_link *l, uint16_t type, const void *message)
 {
     struct frame_header h = {.type = type, .flags = FRAME_ONE_WAY};
@@ -214,7 +214,7 @@ static int handle_welcome(struct master_link *l, const uint8_t *body, size_t n)
         return -(int)(m.error & INT32_MAX);
     if (!uuid_equal(uuid_from_bytes(m.cluster), l->o.cluster))
         return -CV_WRONG_CLUSTER;
-    move(l, LINK_UP);
+    set_state(l, LINK_UP);
     l->up_ns = clock_ns();
     r = l->events->attached(l->events->arg, &m);
     if (r < 0)
@@ -225,7 +225,7 @@ static int handle_welcome(struct master_link *l, const uint8_t *body, size_t n)
     return 0;
 }
 
-/* Decode the body as message name and tell event with what follows. */
+/* Decodes the body as the message link_<name>, and runs the given statement. */
 #define DISPATCH(name, ...)                                                                                            \
     {                                                                                                                  \
         struct msg_link_##name m;                                                                                      \
@@ -257,7 +257,7 @@ static int handle_frame(struct master_link *l, const struct rpc_frame *f)
     case MSG_link_install: DISPATCH(install, e->install(e->arg, &m))
     case MSG_link_entries:
         return handle_entries(l, body, h->body_len, (struct text){(const char *)f->data, h->data_len});
-    default: return 0; /* of a newer journal: nothing we rely on */
+    default: return 0; /* an optional message of a newer journal */
     }
 }
 
@@ -271,26 +271,26 @@ static void conn_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user
 
 /* ---- connecting, ending ----------------------------------------------------------------------------------------- */
 
-/* How long to wait before the next attempt. A socket nobody listens on costs nothing to try; but when the journal answered
- * and it did not last, the next attempt ends the same way most likely, and costs both sides. */
+/* Returns the delay before the next attempt. Trying a socket without a listener is cheap. But after a connection that
+ * failed quickly, the next one will probably fail too, which costs both sides. */
 static uint64_t next_wait_ns(struct master_link *l)
 {
     if (l->up_ns && clock_ns() - l->up_ns > REFUSED_MS * NS_PER_MS)
-        l->wait_ms = 0; /* it did last */
+        l->wait_ms = 0; /* the last connection was stable */
     l->up_ns = 0;
     uint32_t most = l->reached ? REFUSED_MS : RECONNECT_MS;
     l->wait_ms = min(l->wait_ms ? l->wait_ms * 2 : RECONNECT_FIRST_MS, most);
     if (l->refused == CV_WRONG_CLUSTER || l->refused == CV_LOG_DAMAGED || l->refused == CV_WRONG_INCARNATION)
-        l->wait_ms = REFUSED_MS; /* it takes a person to change the response */
+        l->wait_ms = REFUSED_MS; /* only an administrator can mend these errors */
     return l->wait_ms * NS_PER_MS - random_u64() % (l->wait_ms * NS_PER_MS / 4);
 }
 
 static void went_down(struct master_link *l, int error)
 {
-    move(l, LINK_DOWN);
+    set_state(l, LINK_DOWN);
     if (l->stopped) {
         loop_timer_stop(l->loop, &l->timer);
-        move(l, LINK_STOPPED);
+        set_state(l, LINK_STOPPED);
         l->stopped(l->stopped_arg);
         return;
     }
@@ -308,7 +308,7 @@ static void conn_closed(struct rpc_conn *c, int reason, void *user)
     struct master_link *l = user;
     l->conn = NULL;
     if (l->state != LINK_CLOSING)
-        move(l, LINK_CLOSING);
+        set_state(l, LINK_CLOSING);
     went_down(l, reason);
 }
 
@@ -322,12 +322,12 @@ static void connect_done(struct io_op *op, int result)
         return went_down(l, result);
     }
     static const struct rpc_conn_ops ops = {.frame = conn_frame, .closed = conn_closed};
-    /* Credit bounds what is queued; a full queue must not keep us from reading what makes it shorter. */
+    /* The credit bounds the send queue. A full queue must not stop us from reading the messages that drain it. */
     static const struct rpc_conn_limits limits = {.send_high = 64u << 20, .send_max = 256u << 20};
     int r = rpc_conn_new(l->loop, take_fd(l->fd), &ops, l, &limits, &l->conn);
     if (r < 0)
         return went_down(l, r);
-    move(l, LINK_ATTACHING);
+    set_state(l, LINK_ATTACHING);
     l->reached = true;
     struct msg_link_attach m = {
         .master = l->o.master,
@@ -340,7 +340,7 @@ static void connect_done(struct io_op *op, int result)
 
 static void connect_now(struct master_link *l)
 {
-    move(l, LINK_CONNECTING);
+    set_state(l, LINK_CONNECTING);
     l->reached = false;
     int r = net_socket(&l->address, &l->fd);
     if (r < 0)
@@ -404,7 +404,7 @@ void master_link_stop(struct master_link *l, void (*stopped)(void *arg), void *a
     l->stopped_arg = arg;
     if (l->state == LINK_DOWN) {
         loop_timer_stop(l->loop, &l->timer);
-        move(l, LINK_STOPPED);
+        set_state(l, LINK_STOPPED);
         stopped(arg);
     } else if (l->state == LINK_CONNECTING) {
         io_cancel(&l->connect_op);

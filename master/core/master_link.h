@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The master's end of the link to its journal (wire/messages_link.def draws its course). It connects, attaches,
- * proposes batches, and tells the owner what the journal says, in the journal's order. It reconnects by itself, for
- * ever. It keeps no state of the namespace: when the connection breaks, the owner takes back what was in flight (lost).
+ * The master's end of the link to its journal (wire/messages_link.def shows the protocol). It connects, attaches,
+ * proposes batches, and passes the journal's messages to the owner in order. It reconnects forever. It keeps no state
+ * of the namespace: when the connection breaks, lost() lets the owner undo the batches in flight.
  *
  *      DOWN --connect--> CONNECTING --attach--> ATTACHING --welcome--> UP --> CLOSING
  *        ^                    |                     |                           |
  *        '---- after a while --+---------------------+--- any error: lost() -----'
  *
- * Owner: one loop (the apply thread's). Health has a thread and a connection of its own.
+ * Owner: the applier's loop. The heartbeat has a separate thread and connection.
  */
 #pragma once
 
@@ -25,61 +25,62 @@
 
 struct master_link; /* opaque */
 
-/* What happens; all on the loop. Texts borrow from the receive buffer: valid during the call. */
+/* The owner's callbacks, all on the loop. Strings point into the receive buffer, and are valid only during the call. */
 struct master_link_events {
     void *arg;
-    /* What the journal must know to attach us: fill in applied, flushed and can_lead. */
+    /* Fills in applied, flushed and can_lead, which the journal needs for the attach. */
     void (*attaching)(void *arg, struct msg_link_attach *attach);
-    /* Returns 0, or an error: this is not our journal, and the link goes down. */
+    /* Returns 0, or an error if this is the wrong journal. The link then goes down. */
     int (*attached)(void *arg, const struct msg_link_welcome *welcome);
     void (*role)(void *arg, const struct msg_link_role *role);
     void (*proposed)(void *arg, const struct msg_link_proposed *proposed);
     void (*rejected)(void *arg, const struct msg_link_rejected *rejected);
     void (*durable)(void *arg, uint64_t index, uint64_t term);
     void (*committed)(void *arg, uint64_t index, uint64_t term);
-    /* One committed entry that is not ours. more: others follow in this message. Returns 0, or an error: then the
-     * link goes down, as nothing further can be applied. */
+    /* Delivers a committed entry that this master did not propose. `more` means that others follow in this message. An
+     * error takes the link down, since no later entry can be applied. */
     int (*entry)(void *arg, const struct rec_link_entry *entry, struct text payload, bool more);
     void (*truncated)(void *arg, uint64_t from);
     void (*credit)(void *arg, const struct msg_link_credit *credit);
     void (*admin)(void *arg, const struct msg_link_admin_response *response);
     void (*read)(void *arg, const struct msg_link_read_index *response);
-    /* A checkpoint is wanted; another state is to be used from now on. */
+    /* The journal requests a checkpoint, or the switch to a snapshot. */
     void (*snapshot_request)(void *arg, const struct msg_link_snapshot_request *request);
     void (*install)(void *arg, const struct msg_link_install *install);
-    /* The connection is gone, if there was one: everything proposed and not committed has an unknown outcome. error:
-     * why; -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION and -CV_LOG_DAMAGED will not go away by themselves. */
+    /* The connection has failed or ended, so all uncommitted proposals have an unknown outcome. The errors
+     * -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION and -CV_LOG_DAMAGED are permanent. */
     void (*lost)(void *arg, int error);
 };
 
 struct master_link_options {
     const char *socket; /* path of the journal's unix socket */
     struct uuid cluster;
-    uint64_t master;                         /* random, of this process */
+    uint64_t master;                         /* a random id of this process */
     const struct master_link_events *events; /* borrowed */
 };
 
-/* Errors: -ENOMEM; -ENAMETOOLONG, -EINVAL the socket's path. */
+/* Errors: -ENOMEM; -ENAMETOOLONG or -EINVAL for the socket's path. */
 int master_link_new(struct loop *loop, const struct master_link_options *options, struct master_link **ret);
 
-/* Nothing may be in flight: after master_link_stop() said so, or before start. */
+/* Call before the start, or after the callback of master_link_stop(). */
 struct master_link *master_link_free(struct master_link *l);
 DEFINE_CLEANUP(struct master_link *, master_link_free)
 
-/* Begin to connect; health begins to beat. */
+/* Starts connecting, and starts the heartbeat. */
 int master_link_start(struct master_link *l);
 
-/* Send what is queued, disconnect, and tell when nothing is in flight any more. No event is told from here on. */
+/* Sends the queued messages, disconnects, and calls stopped() when no I/O is in flight. No more events are
+ * delivered. */
 void master_link_stop(struct master_link *l, void (*stopped)(void *arg), void *arg);
 
-/* The journal answers, and will not have this master. */
+/* Returns whether the journal responds but refuses this master. */
 bool master_link_is_refused(const struct master_link *l);
 
-/* Why it is not up, for people: "the journal at /run/curvine/journal.sock: Connection refused". */
+/* Appends why the link is down: "the journal at /run/curvine/journal.sock: Connection refused". */
 int master_link_why(const struct master_link *l, struct buf *out);
 
-/* Something for the log that was made under term. payload: lent (a reference is taken), or NULL: bytes are copied.
- * Sequences are given in order from 1 after each master_link_role_seen(). */
+/* A log entry that was made in `term`. The link takes a reference to payload, or copies the bytes if it is NULL.
+ * Sequence numbers restart at 1 after each master_link_role_seen(). */
 struct master_proposal {
     uint64_t term, sequence;
     uint8_t type; /* enum link_entry_type */
@@ -87,17 +88,17 @@ struct master_proposal {
     const void *bytes;
     struct meta_payload *payload;
 };
-/* Errors: -CV_CLOSED not up; -CV_BUSY the journal does not read; -ENOMEM. */
+/* Errors: -CV_CLOSED if the link is down; -CV_BUSY if the journal does not read; -ENOMEM. */
 int master_link_propose(struct master_link *l, const struct master_proposal *p);
 
-/* Tell the journal (when not up: nothing happens, attaching says it again). */
+/* These notify the journal. They do nothing while the link is down, because the next attach carries the state. */
 void master_link_role_seen(struct master_link *l, uint64_t term);
-/* unfit: why this master should not lead. With LINK_UNFIT_STOPS its lease is over before. */
+/* unfit is why this master should not lead. It must give up its lease before it reports LINK_UNFIT_STOPS. */
 void master_link_applied(struct master_link *l, uint64_t applied, uint64_t flushed, enum link_unfit unfit);
-/* Any other message of ours; nothing happens when not up. */
+/* Sends any other message. It does nothing while the link is down. */
 void master_link_send(struct master_link *l, uint16_t type, const void *message);
-/* Errors: -CV_CLOSED not up; -CV_BUSY too much is queued; -ENOMEM. */
+/* Errors: -CV_CLOSED if the link is down; -CV_BUSY if too much is queued; -ENOMEM. */
 int master_link_admin(struct master_link *l, const struct msg_link_admin *admin);
 
-/* Ask for the index a read must have applied. Errors: as above. */
+/* Requests Raft's read index. Errors: as above. */
 int master_link_read(struct master_link *l, uint64_t context);

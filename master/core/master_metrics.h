@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a master counts: rows in master/core/master_metrics.def, machinery in conf/metrics.h. */
+/* The master's metrics. master/core/master_metrics.def has the rows, and conf/metrics.h the mechanism. */
 #pragma once
 
 #include "conf/metrics.h"
 #include "meta/meta.h"
 
-/* OWN(name): requests the daemon answers itself. */
+/* LOCAL(name): a request that the daemon handles itself, outside the core. */
 // clang-format off
 #define MASTER_LOCAL_OPS_(LOCAL)                                                                                           \
     LOCAL(leader) LOCAL(session_renew) LOCAL(cluster_status) LOCAL(workers)                                                    \
@@ -15,7 +15,7 @@
     LOCAL(sessions_check) LOCAL(origin_changed) LOCAL(raft_admin)
 // clang-format on
 
-/* Requests served, for counting by operation: those of the core, then the daemon's own. */
+/* The operations that metrics count: the core's, then the daemon's. */
 enum master_op {
 #define OP(name, class, once) MASTER_OP_##name,
     META_OPS_(OP)
@@ -26,7 +26,7 @@ enum master_op {
             MASTER_OP_other,
     MASTER_OP_COUNT
 };
-/* The label of each: that of its message. Set before main(). */
+/* Each operation's label, which is its message's name. Set before main(). */
 extern const char *master_op_names[MASTER_OP_COUNT];
 
 /* The operation of a message type. */

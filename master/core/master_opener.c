@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 
-enum { DELAY_S = 1 }; /* the start has the disk and the cores first */
+enum { DELAY_S = 1 }; /* leaves the disk and the cores to the start */
 
 struct master_opener {
     struct master_core *core;
@@ -18,7 +18,7 @@ struct master_opener {
 };
 
 /* Only the first call waits. */
-static bool go_on(void *arg)
+static bool should_continue(void *arg)
 {
     struct master_opener *o = arg;
     return thread_sleep(&o->thread, o->begin_ns);
@@ -27,7 +27,7 @@ static bool go_on(void *arg)
 static void *opener_main(void *arg)
 {
     struct master_opener *o = arg;
-    int r = master_store_open_files(o->core->store, go_on, o);
+    int r = master_store_open_files(o->core->store, should_continue, o);
     if (r == -EIO || r == -CV_BAD_CHECKSUM)
         (void)master_core_damaged(o->core, r);
     return NULL;

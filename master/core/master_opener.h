@@ -11,5 +11,5 @@ struct master_opener; /* opaque */
 
 int master_opener_start(struct master_core *core, struct master_opener **ret);
 
-/* Waits for one file at most, and frees it. */
+/* Stops and frees the opener. It waits for at most one file. */
 struct master_opener *master_opener_stop(struct master_opener *o);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Section "master" of curvine.yaml: cv-master: the namespace. Rows: master/core/master_options.def. */
+/* The section "master" of curvine.yaml. Its rows are in master/core/master_options.def. */
 #pragma once
 
 #include "base/cleanup.h"
 #include "conf/options.h"
 
-/* When a mutation is answered (design: ack modes). */
+/* When a change is acknowledged. */
 enum ack_mode { ACK_QUORUM, ACK_LOCAL, ACK_APPLIED, ACK_MODES }; /* the strictest first */
 
 #define OPTIONS_DEF "master/core/master_options.def"
@@ -14,7 +14,8 @@ struct master_options {
 };
 extern const struct option_section master_section;
 
-/* own_dir_ms as it counts: a mount answers for a lease after its last word. */
+/* Returns the effective own_dir_ms. It is at least two leases, because a mount acts for one lease after its last
+ * message. */
 static inline uint64_t master_own_dir_ms(const struct master_options *o)
 {
     return max(min(o->own_dir_ms, o->session_timeout_ms), 2 * o->lease_ms);

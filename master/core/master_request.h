@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A request on its way through the master: made and answered by a network loop (its home), prepared there, executed by
- * the apply thread, given back in chains: one post carries all that goes to the same loop.
+ * A request inside the master. A network loop, its *home*, creates and prepares it, and sends its response. The applier
+ * executes it. Requests travel in chains, so that one post carries all those for the same loop.
  */
 #pragma once
 
@@ -15,15 +15,15 @@ struct master_applier;
 
 enum master_home_state { HOME_CONTENT, HOME_WAITS, HOME_WOKEN };
 
-/* Where requests come from and go back to. One per network loop. */
+/* The applier's handle on one network loop, to which it returns requests. */
 struct master_home {
     struct loop *loop;
-    /* On the loop: the first of a chain of requests that the apply thread is done with (container_of(job, ..., job)). */
+    /* Runs on the loop, with the job of the first request in a returned chain. */
     void (*take_back)(struct loop_job *job);
     uint32_t number; /* set by master_applier_add_home() */
 
-    /* Answers of reads wait at home until core.released (or core.view) moves. Then `wake` is posted, once: the loop sets
-     * CONTENT -> WAITS and looks at `released` again; the apply thread moves `released`, sets WAITS -> WOKEN and posts. */
+    /* Responses to reads wait on their loop until core.safe or core.view changes. The loop sets CONTENT -> WAITS and
+     * checks again. The applier makes the change, sets WAITS -> WOKEN, and posts `wake` once. */
     _Atomic int state; /* enum master_home_state */
     struct loop_job wake;
 };
@@ -35,12 +35,12 @@ struct master_request {
     struct master_home *home;
     struct master_applier *applier; /* set by master_applier_push() */
     uint64_t deadline_ns;           /* clock_ns(); UINT64_MAX: none */
-    const _Atomic bool *cancelled;  /* nobody waits any more; NULL: not asked */
-    bool install;                   /* a read that was answered: only put the rows it fetched into the tree */
-    uint64_t term, executed_ns;     /* not certain: the response rests on our memory in this term, at this time */
+    const _Atomic bool *cancelled;  /* set when the client no longer waits; may be NULL */
+    bool install;                   /* a finished read: only install its fetched rows in the tree */
+    uint64_t term, executed_ns;     /* unless `certain`: the term and time at which memory was read */
     uint64_t taken_ns;              /* when the apply thread took it from its queue */
-    bool certain;                   /* master_core_certain() has said so, or nothing is told of our memory */
-    bool again;                     /* given back not executed: rows it needs left memory. Prepare it again */
+    bool certain;                   /* master_core_certain() has passed, or the response reveals no state */
+    bool again;                     /* returned unexecuted because its rows were evicted: prepare it again */
 };
 
 /* A chain of requests. All zero is an empty chain. */
@@ -82,7 +82,7 @@ static inline struct master_request *master_chain_take(struct master_chain *c)
     return q;
 }
 
-/* Append all of src to dst. */
+/* Moves all of src to the end of dst. */
 static inline void master_chain_append(struct master_chain *dst, struct master_chain *src)
 {
     if (!src->first)

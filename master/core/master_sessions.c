@@ -53,7 +53,7 @@ struct master_sessions *master_sessions_free(struct master_sessions *s)
     return NULL;
 }
 
-/* Its slot, or the empty one where it belongs. */
+/* Returns the session's slot, or the empty slot where it belongs. */
 static struct slot *find(const struct master_sessions *s, uint64_t session)
 {
     uint32_t i = (uint32_t)hash_u64(session) & (s->size - 1);
@@ -127,7 +127,7 @@ static void forget(struct master_sessions *s, struct slot *at)
     uint32_t hole = (uint32_t)(at - s->slots), mask = s->size - 1;
     for (uint32_t i = (hole + 1) & mask; s->slots[i].session; i = (i + 1) & mask) {
         uint32_t wants = (uint32_t)hash_u64(s->slots[i].session) & mask;
-        if (((i - wants) & mask) >= ((i - hole) & mask)) { /* the hole lies on its way */
+        if (((i - wants) & mask) >= ((i - hole) & mask)) { /* the hole is on this entry's probe path */
             s->slots[hole] = s->slots[i];
             hole = i;
         }

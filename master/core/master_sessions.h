@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * When each session was last heard of. The sessions themselves are replicated (the core's); these times are in the
- * leader's memory only. A session that is not in the table counts as heard of when this master began to lead. A leader
- * ends sessions only after it has led for longer than the session timeout.
+ * The time of each session's last contact. The core replicates the sessions, but these times exist only in the leader's
+ * memory. A session that is not in the table counts as seen when this master began to lead. A leader ends sessions only
+ * after it has led for longer than the session timeout.
  *
- * Any thread; one lock (clients renew every few seconds, not with every request).
+ * Any thread. One lock suffices, because clients renew every few seconds, not with every request.
  */
 #pragma once
 
@@ -19,16 +19,17 @@ int master_sessions_new(uint32_t sessions_max, struct master_sessions **ret);
 struct master_sessions *master_sessions_free(struct master_sessions *s);
 DEFINE_CLEANUP(struct master_sessions *, master_sessions_free)
 
-/* Forget all: we begin to lead. */
+/* Empties the table, when this master begins to lead. */
 void master_sessions_reset(struct master_sessions *s);
 
-/* It renewed. Errors: -CV_BUSY the table is full (then it counts as heard of when we began to lead). */
+/* Records a renewal. Errors: -CV_BUSY if the table is full. The session then counts as seen when this master began to
+ * lead. */
 int master_sessions_note_contact(struct master_sessions *s, uint64_t session, uint64_t now_ns);
 
-/* When it was last heard of; 0: not since the reset. */
+/* Returns the time of the session's last contact, or 0 if there was none since the reset. */
 uint64_t master_sessions_last(struct master_sessions *s, uint64_t session);
 
-/* It ended. */
+/* Removes a session that has ended. */
 void master_sessions_forget(struct master_sessions *s, uint64_t session);
 
 uint32_t master_sessions_count(struct master_sessions *s);
