@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "wire/link.h"
 
-#define NEW "new." /* in front of the name of what is being made */
+#define NEW "new." /* the prefix of an unfinished checkpoint */
 
 char *master_checkpoint_path(const char *dir, const char *prefix, uint64_t id)
 {
@@ -21,8 +21,8 @@ char *master_checkpoint_path(const char *dir, const char *prefix, uint64_t id)
     return asprintf(&path, "%s/%s%016llx", dir, prefix, (unsigned long long)id) < 0 ? NULL : path;
 }
 
-/* Checksums, and to disk: RocksDB synced what it wrote, the directory entries are ours. */
-static int describe(const char *path, struct uuid cluster, struct manifest *m)
+/* Writes the manifest with the checksums, and syncs. RocksDB has synced its files, but not the directory entries. */
+static int write_manifest(const char *path, struct uuid cluster, struct manifest *m)
 {
     struct meta_state state;
     int r = master_store_peek(path, cluster, &state);
@@ -44,12 +44,12 @@ static int make_in(const char *temporary, struct master_store *store, struct uui
 {
     int r = master_store_checkpoint(store, temporary);
     if (r == 0)
-        r = describe(temporary, cluster, m);
+        r = write_manifest(temporary, cluster, m);
     char *path cleanup(freep) = r == 0 ? master_checkpoint_path(dir, prefix, id ? id : m->index) : NULL;
     if (r == 0 && !path)
         r = -ENOMEM;
     if (r == 0)
-        r = manifest_remove_dir(path); /* one of the same index, of an earlier life */
+        r = manifest_remove_dir(path); /* an earlier run may have left one of the same index */
     if (r == 0 && rename(temporary, path) < 0)
         r = -errno;
     return r == 0 ? manifest_sync_dir(dir) : r;

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Checkpoints: the state of a master at one log index, as a directory beside the state in use, with MANIFEST.cv
- * (manifest/manifest.h). The files are hard links, so a checkpoint costs only what has changed since. They serve a peer
- * that is too far behind for the log, and backups.
+ * A checkpoint is a master's state at one log index. It is a directory beside the state in use, with MANIFEST.cv
+ * (manifest/manifest.h). The files are hard links, so a checkpoint costs only what has changed since. Checkpoints serve
+ * a peer that is too far behind for the log, and backups.
  *
  *      DIR/checkpoint-<index>   the journal's: shared by all receivers, removed by the journal
  *      DIR/backup-<id>          of one "cv backup", removed when it is over, or when the master starts
  *
- * Blocks (reads every file once for the checksums): file threads only.
+ * Making one reads every file for the checksums, so call it only on file threads.
  */
 #pragma once
 
@@ -18,13 +18,14 @@
 #define MASTER_CHECKPOINT_PREFIX "checkpoint-"
 #define MASTER_BACKUP_PREFIX     "backup-"
 
-/* Make one in directory dir (of the master), named prefix and 16 hexadecimal digits: id, or with id 0 the index. It is there
- * whole, synced, or not at all. wall_ns: its date. *ret: its manifest, to be freed. Errors: errno; those of the store. */
+/* Makes a checkpoint in the master's directory, atomically and durably. Its name is prefix and 16 hexadecimal digits:
+ * id, or the log index if id is 0. wall_ns is its date. The caller frees the manifest *ret. Errors: errno; those of the
+ * database. */
 int master_checkpoint_make(struct master_store *store, struct uuid cluster, const char *dir, const char *prefix,
                            uint64_t id, uint64_t wall_ns, struct manifest *ret);
 
-/* Path of a checkpoint, malloc'ed. NULL: no memory. */
+/* Returns a checkpoint's path, to be freed, or NULL without memory. */
 char *master_checkpoint_path(const char *dir, const char *prefix, uint64_t id);
 
-/* Remove every directory of dir whose name begins with prefix, and what an interrupted make left. */
+/* Removes the directories in dir whose names begin with prefix, and all unfinished checkpoints. */
 void master_checkpoint_remove_all(const char *dir, const char *prefix);

@@ -27,9 +27,9 @@
 #include "master/db/master_store.h"
 #include "wire/link.h"
 
-/* Ids are handed out from so far above those of a backup: nobody grants so many between it and its loss. */
+/* A restore skips this many ids. No cluster grants so many between a backup and its loss. */
 #define RESTORE_JUMP (1ull << 36)
-#define NEW          ".new" /* of what is being made: never live, free to be removed */
+#define NEW          ".new" /* the suffix of unfinished files, which are never in use and may be removed */
 
 static int lock_directory(const char *path, int *ret)
 {
@@ -70,7 +70,7 @@ static int ident_write(int dir_fd, struct uuid cluster)
     return file_replace(dir_fd, MASTER_FILE_IDENT, &(struct file_content){&id, sizeof(id), 0600});
 }
 
-/* Is there anything but what an interrupted format may leave behind? */
+/* Returns -ENOTEMPTY if the directory has more than the leftovers of an interrupted format. */
 static int check_empty(int dir_fd)
 {
     int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -89,7 +89,7 @@ static int check_empty(int dir_fd)
     return r;
 }
 
-/* Open a directory that is formatted, and read who it is. */
+/* Opens a formatted directory, and reads its identity. */
 static int open_formatted(const char *path, int *ret_fd, struct master_ident *ret)
 {
     int dir_fd cleanup(closep) = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -101,9 +101,9 @@ static int open_formatted(const char *path, int *ret_fd, struct master_ident *re
     return r;
 }
 
-/* ---- a new one ---- */
+/* ---- formatting ---- */
 
-/* A directory that is none yet, made if need be, locked and found empty. */
+/* An unformatted directory that is locked and was found empty. */
 struct fresh {
     int dir_fd, lock_fd;
     char *rows; /* where its database is made */
@@ -136,7 +136,8 @@ static int fresh_open(const char *path, struct fresh *f)
     return asprintf(&f->rows, "%s/%s", path, MASTER_FILE_ROWS NEW) < 0 ? -ENOMEM : 0;
 }
 
-/* The database is made: it gets its name. ident comes last: a crash before it leaves a directory that is not formatted. */
+/* Renames the finished database into place. ident is written last, so an earlier crash leaves the directory
+ * unformatted. */
 static int put_in_place(int dir_fd, struct uuid cluster)
 {
     if (renameat(dir_fd, MASTER_FILE_ROWS NEW, dir_fd, MASTER_FILE_ROWS) < 0 || fsync(dir_fd) < 0)
@@ -182,16 +183,16 @@ int master_dir_restore(const char *path, struct uuid cluster, const char *backup
     return r == 0 ? put_in_place(f.dir_fd, cluster) : r;
 }
 
-/* ---- which of its databases is used ---- */
+/* ---- selecting the database ---- */
 
-/* A name in the directory, nothing else. */
+/* Returns whether name is one visible path component. */
 static bool name_is_plain(const char *name)
 {
     size_t n = strlen(name);
     return n > 0 && n <= MASTER_STATE_MAX && name[0] != '.' && !strpbrk(name, "/\n");
 }
 
-/* Which database is used. */
+/* Reads the name of the current database. */
 static int state_read(int dir_fd, char out[MASTER_STATE_MAX + 1])
 {
     int fd cleanup(closep) = openat(dir_fd, MASTER_FILE_STATE, O_RDONLY | O_CLOEXEC);
@@ -214,7 +215,7 @@ static int state_read(int dir_fd, char out[MASTER_STATE_MAX + 1])
     return 0;
 }
 
-/* Replace a small file in one step. */
+/* Replaces a small file atomically. */
 static int file_write(int dir_fd, const char *name, const char *text, size_t n)
 {
     return file_replace(dir_fd, name, &(struct file_content){text, n, 0600});
@@ -246,7 +247,7 @@ int master_dir_open(const char *path, struct master_dir *ret)
 {
     struct master_ident id;
     int dir_fd cleanup(closep) = -1;
-    int r = open_formatted(path, &dir_fd, &id); /* before the lock file appears where nothing was formatted */
+    int r = open_formatted(path, &dir_fd, &id); /* first, so that an unformatted directory gets no lock file */
     if (r < 0)
         return r;
     int lock_fd cleanup(closep) = -1;
@@ -286,7 +287,7 @@ void master_dir_close(struct master_dir *d)
     *d = MASTER_DIR_NONE;
 }
 
-/* ---- the journal beside it -------------------------------------------------------------------------------------------- */
+/* ---- binding to the journal -------------------------------------------------------------------------------------- */
 
 static int journal_write(int dir_fd, uint64_t journal)
 {
@@ -314,14 +315,14 @@ int master_dir_bind(const char *path, uint64_t journal, uint64_t applied)
     return applied ? -CV_WRONG_INCARNATION : journal_write(dir_fd, journal);
 }
 
-/* ---- throwing it away --------------------------------------------------------------------------------------------------- */
+/* ---- rejoining --------------------------------------------------------------------------------------------------- */
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {
     return remove(path);
 }
 
-/* All but who we are: a rejoin that is cut short is begun again. */
+/* Removes the state but keeps the identity, so that an interrupted rejoin can be repeated. */
 static int remove_state(const char *path)
 {
     DIR *d = opendir(path);

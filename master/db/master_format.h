@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What lies on disk in a master's data directory beside the rows:
+ * The files in a master's data directory:
  *
- *      ident   whose directory this is (below); written once, by format
+ *      ident   the directory's identity (below); written once, by format
  *      lock    empty; flock()ed by the process that uses the directory
- *      rows/   the metadata RocksDB: families and keys are meta/meta.h's, but for the keys declared here
- *      journal the id of the journal this state was made beside, 16 hex digits with a final newline: written when the first
- *              journal attached this master. Another one may know another history
- *      current the name of the directory that is used instead of rows/, with a final newline: a state that was installed
- *              from another master, meta-<index>-<id>. Replaced in one step; not there: rows/
+ *      rows/   the metadata RocksDB: families and keys are meta/meta.h's, except for those declared here
+ *      journal the id of the journal that this state is bound to, 16 hex digits with a final newline: written when the
+ *      first
+ *              journal attached this master. Another journal may have another history
+ *      current the name of the directory that is used instead of rows/, with a final newline: a state that was
+ *      installed
+ *              from another master, meta-<index>-<id>. Replaced atomically. Without it, rows/ is used
  *      <state>.diverged   the state in that directory differs from the cluster's, and why: it is not used any more
  *
  * All integers little-endian.
@@ -37,15 +39,15 @@ struct master_ident {
     uint32_t version;
     uint32_t reserved; /* 0 */
     struct uuid cluster;
-    uint64_t master;     /* random: tells this directory from every other, also of the same cluster */
+    uint64_t master;     /* a random id that distinguishes this directory from all others */
     uint64_t created_ns; /* wall clock; for people */
     uint8_t unused[12];  /* 0 */
-    uint32_t crc;        /* CRC32C of what is before */
+    uint32_t crc;        /* CRC32C of the preceding bytes */
 } __attribute__((packed));
 static_assert(sizeof(struct master_ident) == 64, "on disk");
 
-/* Rows of ours, in the family "default" (which every RocksDB has). Their first byte is 0, which no row of the core's
- * begins with. The values: */
-#define MASTER_ROW_CLUSTER "\0cluster" /* the cluster's uuid, 16 bytes: rows travel between nodes without ident */
-#define MASTER_ROW_FORMAT  "\0format"  /* u32: of the rows as a whole */
+/* The master's rows in the family "default", which every RocksDB has. Their keys begin with a zero byte, unlike all
+ * keys of the core. The comments describe the values. */
+#define MASTER_ROW_CLUSTER "\0cluster" /* the cluster's uuid, 16 bytes, because snapshots travel without ident */
+#define MASTER_ROW_FORMAT  "\0format"  /* u32: the format of the database as a whole */
 #define MASTER_ROWS_FORMAT 1

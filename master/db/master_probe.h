@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Times the disk of the metadata database: a thread writes a page there each second. The database's own writes would not do. They are
- * rare, and a large one takes long on a sound disk.
+ * Measures the latency of the metadata database's disk: a thread writes a page there each second. The database's writes
+ * are no measure, because they are rare, and a large one takes long even on a healthy disk.
  */
 #pragma once
 
@@ -10,17 +10,17 @@
 #define MASTER_DISK_SLOW_MS 2000
 #define MASTER_DISK_HUNG_MS 6000
 
-/* All zero is one that has not started. */
+/* A zeroed struct is a probe that has not started. */
 struct master_probe {
     const char *dir;
     struct thread thread;
     _Atomic uint64_t began_ns;           /* of the write under way; 0: there is none */
-    _Atomic uint64_t worst_ns, ended_ns; /* how long about the slowest recent one took, and when it ended */
+    _Atomic uint64_t worst_ns, ended_ns; /* the approximate duration of the slowest recent write, and its end */
 };
 
 /* dir is borrowed. */
 int master_probe_start(struct master_probe *p, const char *dir);
 void master_probe_stop(struct master_probe *p);
 
-/* Any thread: about the longest wait of the last 15 s. */
+/* Any thread. Returns approximately the longest wait of the last 15 s. */
 uint64_t master_probe_wait_ms(const struct master_probe *p);

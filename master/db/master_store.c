@@ -3,8 +3,9 @@
  * RocksDB as the metadata database. Two rules make its state exact:
  *  - All families are flushed together: by atomic_flush when RocksDB itself begins a flush (or a Checkpoint), and by
  *    master_flush_all() when we do. No family is ever flushed alone.
- *  - "applied" is in a row (the core's state row) of the same write batch as the rows it speaks for, so both are on disk or neither.
- *    Read with the persisted tier (files only, no memtable), it says which state a crash can no longer take away.
+ *  - "applied" is in a row (the core's state row) of the same write batch as the rows that it covers, so both are on
+ *    disk or neither.
+ *    Read with the persisted tier (files only, no memtable), it gives the durable index.
  */
 #include "master/db/master_store.h"
 
@@ -24,7 +25,7 @@
 #include "rocks/rocks_table.h"
 #include "rocks/rocks_torn.h"
 
-/* RocksDB's own: families by our enum. The small rows live in the family that every database has. */
+/* RocksDB's names of our families. The small rows are in the default family, which every database has. */
 static const char *const family_names[META_FAMILY_COUNT] = {
     [META_FAMILY_inode] = "inode", [META_FAMILY_dentry] = "dentry", [META_FAMILY_extent] = "extent",
     [META_FAMILY_queue] = "queue", [META_FAMILY_small] = "default",
@@ -32,13 +33,14 @@ static const char *const family_names[META_FAMILY_COUNT] = {
 
 enum { INFO_LOG_WARN = 2 }; /* rocksdb::InfoLogLevel */
 
-#define MEMTABLE_BYTES    (1ull << 30)   /* never reached: a batch is far smaller and flushed at once */
-#define DENSE_REMOVALS    UINT64_C(8192) /* among twice as many rows in a row: their file is compacted */
-#define FIRST_LEVEL_BYTES (16u << 20)    /* about four flushes */
+#define MEMTABLE_BYTES (1ull << 30) /* never reached: a batch is far smaller and flushed at once */
+/* This many among twice as many consecutive rows trigger a compaction of their file. */
+#define DENSE_REMOVALS    UINT64_C(8192)
+#define FIRST_LEVEL_BYTES (16u << 20) /* about four flushes */
 #define MANIFEST_BYTES                                                                                                 \
     (32u << 20) /* a start reads it; it grows with each flush, and needs about 100 bytes for each file */
 #define OPEN_FILES_MAX  (1 << 20) /* with any limit but -1, a start opens only the first few files */
-#define OPENED_AT_START 16        /* so many: kInitialLoadLimit in RocksDB's version_builder.cc */
+#define OPENED_AT_START 16        /* kInitialLoadLimit in RocksDB's version_builder.cc */
 #define GRANT_KINDS     2         /* meta_format.h: of inodes and sessions, of attachments */
 
 struct master_store {
@@ -50,13 +52,13 @@ struct master_store {
     rocksdb_readoptions_t *read_cached, *read_blocking, *read_persisted;
     rocksdb_writeoptions_t *write_options;
     _Atomic uint64_t applied, flushed; /* any thread */
-    /* Writer's, read by any thread for metrics. */
+    /* The writer's counters. Any thread reads them for metrics. */
     _Atomic uint64_t writes, rows, flushes, write_ns, flush_ns;
 };
 
 /* ---- errors ----------------------------------------------------------------------------------------------------- */
 
-/* What the text of a RocksDB status means to us; frees it. 0 for NULL. */
+/* Converts a RocksDB status string to an error code, and frees it. Returns 0 for NULL. */
 static int take_error(char **error)
 {
     if (!*error)
@@ -104,7 +106,7 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     return o;
 }
 
-/* RocksDB writes the options in force beside its files: hold them against what the rules above need. */
+/* Checks the effective options, which RocksDB stores beside its files, against the two rules above. */
 static int check_options(const char *path)
 {
     rocksdb_env_t *env = rocksdb_create_default_env();
@@ -161,7 +163,8 @@ struct master_store *master_store_free(struct master_store *s)
     return NULL;
 }
 
-/* Only OPEN_SERVE leaves files for later. The others open all, and so refuse a database with one that cannot be opened. */
+/* Only OPEN_SERVE opens files lazily. The other modes open all files, and so refuse a database with an unreadable
+ * one. */
 enum open_mode { OPEN_SERVE, OPEN_WRITE, OPEN_CREATE, OPEN_READ };
 
 static int open_database(const char *path, uint64_t cache_bytes, enum open_mode mode, struct master_store **ret)
@@ -172,7 +175,8 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
     if (cache_bytes)
         s->cache = rocks_cache_new(cache_bytes);
     s->options = options_new(s->cache);
-    /* An inode that is asked for is nearly always there. So a filter for the last level, where most are, would only fill the cache. */
+    /* A requested inode nearly always exists. So a filter for the last level, where most inodes are, would only fill
+     * the cache. */
     s->inode_options = options_new(s->cache);
     rocksdb_options_set_optimize_filters_for_hits(s->inode_options, 1);
     rocksdb_options_set_max_open_files(s->options, mode == OPEN_SERVE ? OPEN_FILES_MAX : -1);
@@ -209,7 +213,7 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
     return 0;
 }
 
-/* Our own rows. The names hold a zero byte: sizeof, not strlen. */
+/* The key of a master's row. It contains a zero byte, so strlen would not do. */
 #define ROW(name) ((struct text){name, sizeof(name) - 1})
 
 static int get_row(struct master_store *s, rocksdb_readoptions_t *how, struct text key, void *out, size_t n)
@@ -228,7 +232,7 @@ static int get_row(struct master_store *s, rocksdb_readoptions_t *how, struct te
     return r;
 }
 
-/* The core's state row; all zero when there is none yet. */
+/* Reads the core's state row, or zeroes if there is none yet. */
 static int get_state(struct master_store *s, rocksdb_readoptions_t *how, struct meta_state *ret)
 {
     uint8_t key[META_KEY_MAX], value[META_STATE_SIZE];
@@ -238,7 +242,7 @@ static int get_state(struct master_store *s, rocksdb_readoptions_t *how, struct 
     return r == 0 ? meta_state_decode(v, ret) : r == -ENOENT ? 0 : r;
 }
 
-/* The log index it names. */
+/* Reads the applied index from the state row. */
 static int get_applied(struct master_store *s, rocksdb_readoptions_t *how, uint64_t *ret)
 {
     struct meta_state state;
@@ -334,13 +338,13 @@ int master_store_checkpoint(struct master_store *s, const char *path)
     char *error = NULL;
     rocksdb_checkpoint_t *c = rocksdb_checkpoint_object_create(s->db, &error);
     if (!error)
-        rocksdb_checkpoint_create(c, path, 0, &error); /* 0: what is in memtables is flushed first, atomically */
+        rocksdb_checkpoint_create(c, path, 0, &error); /* 0: flush the memtables first, atomically */
     if (c)
         rocksdb_checkpoint_object_destroy(c);
     return take_error(&error);
 }
 
-/* The stores are ahead of the backup. A tally of no incarnation makes write-back wait for cv sync resume. */
+/* The stores are ahead of the backup. Counters without an incarnation make write-back wait for cv sync resume. */
 static int hold_writeback(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
@@ -463,7 +467,8 @@ static rocksdb_iterator_t *inner(const struct master_iter *it)
     return it->rows;
 }
 
-/* Without an end, RocksDB would look for the next row through all deleted ones after the prefix: millions, where a tree was removed. */
+/* Without an upper bound, RocksDB would scan all deleted rows after the prefix. A removed tree leaves millions of
+ * them. */
 int master_iter_new(struct master_store *s, enum meta_family family, struct text prefix, bool memory,
                     struct master_iter **ret)
 {
@@ -623,7 +628,7 @@ int master_store_flush(struct master_store *s)
     int r = take_write_error(s, &error);
     if (r < 0)
         return r;
-    /* Believe the files, not the call. */
+    /* Verify the flush by reading the index back from the files. */
     r = get_applied(s, s->read_persisted, &flushed);
 #endif
     if (r < 0)

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metadata database: the rows of the namespace as of one committed log index, in a RocksDB of its own. Rows reach
- * it only after their batch is committed, many at a time, sorted, with the index ("applied") in the same atomic write (it is in the state row);
- * there is no write-ahead log, because the journal has everything that is not flushed.
+ * The metadata database: a RocksDB with the namespace's rows at one committed log index. Rows are written only after
+ * their batch has committed, in large sorted groups. The same atomic write stores the index ("applied") in the state
+ * row. There is no write-ahead log, because the journal has all unflushed changes.
  *
- *      read:   master_store_try (what is in memory, never blocks) | master_store_get (may read the disk) | iterators
+ *      read:   master_store_try (memory only, never blocks) | master_store_get (may read the disk) | iterators
  *      write:  master_store_write (one batch: rows and applied) -> master_store_flush (all families, synced)
  *
- * At every moment, and after a crash at any moment, the database holds exactly the state of some applied index: either
- * a whole batch is there or nothing of it. What RocksDB is told for that (WAL off, atomic flush) is checked at open.
- * After a write or flush that failed the database takes nothing any more: close it; the journal has the rest.
+ * The database always holds exactly the state of some applied index, even after a crash. The RocksDB options that
+ * ensure this (WAL off, atomic flush) are checked at open. After a failed write or flush, the database accepts no more
+ * writes and must be closed. The journal has the rest.
  *
  * Reads: any thread. Writes and flushes: one thread.
  */
@@ -31,69 +31,71 @@ struct master_store_options {
     uint64_t cache_bytes; /* block cache: data, index and filter blocks */
 };
 
-/* Make an empty database at path for a cluster, replacing what is there. */
+/* Creates an empty database for a cluster, replacing any at path. */
 int master_store_create(const char *path, struct uuid cluster);
 
-/* Open what master_store_create() made. Free with master_store_free(). It checks the size of each file, but opens only a few: reads
- * and master_store_open_files() open the others.
- * Errors: -CV_NOT_FORMATTED; -CV_WRONG_CLUSTER; -CV_FORMAT_TOO_NEW; -CV_BAD_FORMAT; -CV_LOCKED; -CV_BAD_CHECKSUM. */
+/* Opens an existing database. Free with master_store_free(). It checks the size of each file, but opens only a few:
+ * reads and master_store_open_files() open the others. Errors: -CV_NOT_FORMATTED; -CV_WRONG_CLUSTER;
+ * -CV_FORMAT_TOO_NEW; -CV_BAD_FORMAT; -CV_LOCKED; -CV_BAD_CHECKSUM. */
 int master_store_open(const struct master_store_options *options, struct uuid cluster, struct master_store **ret);
 struct master_store *master_store_free(struct master_store *s);
 DEFINE_CLEANUP(struct master_store *, master_store_free)
 
-/* Any thread; blocks. Open the files that are not open yet, while go_on() says so. Errors: -CV_BAD_CHECKSUM, -EIO; -EMFILE, -ENOMEM. */
+/* Opens the remaining files while go_on() returns true. Any thread; blocks. Errors: -CV_BAD_CHECKSUM, -EIO; -EMFILE,
+ * -ENOMEM. */
 int master_store_open_files(struct master_store *s, bool (*go_on)(void *arg), void *arg);
 
 /* --- snapshots: may block, any thread --- */
 
-/* Make path, which must not be there, a copy of the database at one applied index (not below master_store_flushed()):
- * hard links to its files where they are on one file system, so it costs little whatever the size. */
+/* Copies the database to the new directory path, at one applied index that is at least master_store_flushed(). Within
+ * one file system it uses hard links, so it is cheap at any size. */
 int master_store_checkpoint(struct master_store *s, const char *path);
 
-/* What a database nobody has open for writing says about itself. Errors: as master_store_open(). */
+/* Reads the state row of a database that is not open for writing. Errors: as master_store_open(). */
 int master_store_peek(const char *path, struct uuid cluster, struct meta_state *ret);
-/* The same, and it stays open for reading. Its directory is not changed. */
+/* Like master_store_peek(), but keeps the database open for reading. Its directory is not changed. */
 int master_store_open_to_read(const char *path, struct uuid cluster, struct master_store **ret,
                               struct meta_state *ret_state);
 
-/* Make the database of cluster `from` one of cluster `to`, which continues where the first was: the same names and files,
- * but inode and session ids are handed out from `jump` above every id granted so far, so that none is ever used twice
- * whatever the first cluster did since. Write-back is paused. *ret_applied: the log index after which its log must continue. */
+/* Converts the database of cluster `from` into one of cluster `to`, with the same names and files. New inode and
+ * session ids start `jump` above all granted ones, so that none is reused whatever the first cluster did since.
+ * Write-back is paused. The log must continue after *ret_applied. */
 int master_store_refound(const char *path, struct uuid from, struct uuid to, uint64_t jump, uint64_t *ret_applied);
 
-/* Any thread: the log index whose state is safely in files: after a crash the database opens at this or a later one. */
+/* Any thread. Returns the log index that is durable. After a crash, the database opens at this index or a later one. */
 uint64_t master_store_flushed(const struct master_store *s);
 
 /* ---- reading ---------------------------------------------------------------------------------------------------- */
 
-/* A value, held in place by RocksDB until released. All zero: none. */
+/* A value that RocksDB pins until it is released. A zeroed struct holds none. */
 struct master_value {
     struct text text;
     void *pin;
 };
 void master_value_release(struct master_value *v);
 
-/* The value of a key, if finding out needs no disk. Errors: -ENOENT there is none; -EAGAIN only the disk knows, or it is
- * empty; -CV_BAD_CHECKSUM. */
+/* Reads a key's value without disk I/O. Errors: -ENOENT; -EAGAIN if the read needs the disk, or the value is empty;
+ * -CV_BAD_CHECKSUM. */
 int master_store_try(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret);
 
-/* The value of a key; may block. Errors: -ENOENT; -CV_BAD_CHECKSUM, -EIO; -EMFILE. */
+/* Reads a key's value, and may block. Errors: -ENOENT; -CV_BAD_CHECKSUM, -EIO; -EMFILE. */
 int master_store_get(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret);
 
-/* Rows of a family in order of their keys, as of its making, up to the last whose key begins with prefix. memory: only what needs no
- * disk, then the end with master_iter_error() -EAGAIN; otherwise it may block. */
+/* Iterates over a snapshot of a family in key order, up to the last key that begins with prefix. It may block. With
+ * `memory`, it ends instead at the first row that needs the disk, and master_iter_error() returns -EAGAIN. */
 struct master_iter; /* opaque */
 int master_iter_new(struct master_store *s, enum meta_family family, struct text prefix, bool memory,
                     struct master_iter **ret);
 struct master_iter *master_iter_free(struct master_iter *it);
 DEFINE_CLEANUP(struct master_iter *, master_iter_free)
 
-/* Go to the first key >= the given one / the next one. Returns false at the end or on an error (master_iter_error). */
+/* These move to the first key >= key, or to the next key. They return false at the end or on an error
+ * (master_iter_error). */
 bool master_iter_seek(struct master_iter *it, struct text key);
 bool master_iter_next(struct master_iter *it);
 int master_iter_error(const struct master_iter *it);
 
-/* Where it stands; valid until it moves. */
+/* These return the current row, which is valid until the iterator moves. */
 struct text master_iter_key(const struct master_iter *it);
 struct text master_iter_value(const struct master_iter *it);
 
@@ -105,26 +107,27 @@ int master_batch_new(struct master_batch **ret);
 struct master_batch *master_batch_free(struct master_batch *b);
 DEFINE_CLEANUP(struct master_batch *, master_batch_free)
 
-/* Adding in order of family and key is what makes the write cheap (RocksDB's skip list then remembers its place). */
+/* Add rows in the order of family and key. That makes the write cheap, because RocksDB's skip list remembers its
+ * position. */
 void master_batch_put(struct master_store *s, struct master_batch *b, enum meta_family family, struct text key,
                       struct text value);
 void master_batch_remove(struct master_store *s, struct master_batch *b, enum meta_family family, struct text key);
 
-/* Write the rows of the batch, which bring the database to log index applied: its state row (META_TABLE_state) says so
- * too, which is checked when it is flushed. */
+/* Writes a batch that brings the database to the log index `applied`. The batch's state row (META_TABLE_state) must
+ * have the same index, which the flush checks. */
 int master_store_write(struct master_store *s, struct master_batch *b, uint64_t applied);
 
-/* Bring everything written to disk; master_store_flushed() moves to the last applied written. Blocks. */
+/* Makes all writes durable, and advances master_store_flushed(). Blocks. */
 int master_store_flush(struct master_store *s);
 
-/* Behind a flush, now and then: put small files together (master/db/master_tidy.h). Blocks, for as long as it takes to write 256
- * MiB at most. */
+/* Merges small files (master/db/master_tidy.h). Call it occasionally after a flush. It blocks while it rewrites at most
+ * 256 MiB. */
 void master_store_tidy(struct master_store *s);
 
 /* ---- for metrics ------------------------------------------------------------------------------------------------ */
 
 struct master_store_stats {
-    uint64_t applied, flushed;      /* written; safely in files */
+    uint64_t applied, flushed;      /* the indexes that are written, and durable */
     uint64_t writes, rows, flushes; /* since open */
     uint64_t write_ns, flush_ns;    /* spent in them */
     uint64_t cache_bytes, memtable_bytes, file_bytes, files;

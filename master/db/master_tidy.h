@@ -12,11 +12,10 @@
 
 enum {
     TIDY_SMALL_BYTES = 1 << 20, /* a file below this is small */
-    TIDY_RUN_MIN = 64,          /* so many small ones side by side are put together */
-    TIDY_RUN_MAX = 256,         /* at a time, which bounds what is rewritten: 256 MiB */
+    TIDY_RUN_MIN = 64,          /* this many adjacent small files are merged */
+    TIDY_RUN_MAX = 256,         /* the most files in one merge, which so rewrites at most 256 MiB */
 };
 
-/* Look for the longest run of small files side by side in the lowest level that family (called name) uses, and put it
- * together if it is long enough. Blocks; flushes what is in memory, of all families, so call it after a flush. Returns how many
- * files there were, 0: nothing to do. */
+/* Finds the longest run of adjacent small files in the family's lowest level, and merges it if it is long enough. It
+ * blocks and flushes all families, so call it after a flush. Returns the number of merged files. */
 unsigned master_tidy(rocksdb_t *db, rocksdb_column_family_handle_t *family, const char *name);
