@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Files first..last of the list. */
+/* A run of files, from index first to index last. */
 struct run {
     int first, last;
 };
@@ -16,7 +16,7 @@ static bool is_of(const rocksdb_livefiles_t *files, int i, const char *name, int
            strcmp(rocksdb_livefiles_column_family_name(files, i), name) == 0;
 }
 
-/* 0: all its files are still where flushes put them. */
+/* Returns the family's lowest level in use. 0 means that no file has been compacted yet. */
 static int lowest_level(const rocksdb_livefiles_t *files, int count, const char *name)
 {
     int lowest = 0;
@@ -27,7 +27,7 @@ static int lowest_level(const rocksdb_livefiles_t *files, int count, const char 
     return lowest;
 }
 
-/* Files come by level, and in a level below the first by key. */
+/* Relies on RocksDB's order of files: by level, and by key within each level below the first. */
 static unsigned longest_run(const rocksdb_livefiles_t *files, int count, const char *name, int level, struct run *ret)
 {
     unsigned longest = 0, n = 0;

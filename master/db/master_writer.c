@@ -27,7 +27,7 @@ struct master_writer {
     pthread_mutex_t lock; /* guards the following */
     pthread_cond_t changed;
     struct meta_delta *delta; /* given and not freed yet */
-    bool acknowledged;        /* written() ran: nobody but the writer knows the delta any more */
+    bool acknowledged;        /* written() has run, so only the writer still uses the delta */
     bool stop;
 };
 
@@ -75,7 +75,7 @@ static int write_delta(struct master_writer *w, struct meta_delta *d)
     return master_store_write(w->store, b, meta_delta_applied(d));
 }
 
-/* Readers find the rows in the database from now on; wait until they do. Frees the delta. */
+/* Waits until the applier has directed readers to the database, and then frees the delta. */
 static void acknowledge(struct master_writer *w, struct meta_delta *d)
 {
     pthread_mutex_lock(&w->lock);
@@ -85,7 +85,7 @@ static void acknowledge(struct master_writer *w, struct meta_delta *d)
     meta_delta_free(d);
 }
 
-/* Nothing that comes behind could be trusted, and RocksDB itself may end the process at any moment from here. */
+/* Exits after any error but ENOSPC. Later writes could not be trusted, and RocksDB itself may abort at any moment. */
 static int check_error(int r)
 {
     if (r < 0 && r != -ENOSPC)
@@ -101,7 +101,7 @@ static void write_and_flush(struct master_writer *w, struct meta_delta *d)
         loop_post(w->loop, &w->written_job);
         r = check_error(master_store_flush(w->store));
         acknowledge(w, d);
-    } /* else it is the core's, sealed: rows in it are read from there */
+    } /* otherwise the core keeps the frozen delta, and reads its rows there */
     pthread_mutex_lock(&w->lock);
     w->delta = NULL;
     pthread_mutex_unlock(&w->lock);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The writer: the thread that brings committed rows to the database. It gets one sealed delta at a time, sorts it,
+ * The writer is the thread that stores committed rows in the database. It takes one frozen delta at a time, sorts it,
  * writes it as one batch, and flushes:
  *
- *      apply thread: master_writer_give(delta) --> sort, write --> written() on the apply thread's loop: readers find the rows there
- *                                            flush       --> flushed() on the apply thread's loop: the log may forget them
+ *      master_writer_give(delta) --> sort, write --> written() on the applier: readers find the rows in the database
+ *                                    flush       --> flushed() on the applier: the journal may drop their entries
  *
- * An error of the database is logged and ends the process; the journal has everything that is not flushed. After a full
- * disk the writer only stops, and its owner opens the database again when there is room.
+ * A database error is logged and ends the process. The journal has all unflushed changes. On a full disk the writer
+ * only stops, and its owner reopens the database once there is free space.
  */
 #pragma once
 
@@ -22,24 +22,25 @@ struct master_writer; /* opaque */
 
 struct master_writer_events {
     void *arg;
-    /* On the loop. The delta stays valid during the call (meta_delta_written() wants it); the writer frees it. */
+    /* Runs on the loop. The delta is valid during the call, for meta_delta_written(). The writer then frees it. */
     void (*written)(void *arg, struct meta_delta *delta);
-    /* On the loop, after written(): the database is safe up to the log index master_store_flushed(). The writer is idle. */
+    /* Runs on the loop after written(). The database is durable up to master_store_flushed(), and the writer is
+     * idle. */
     void (*flushed)(void *arg);
-    /* On the loop, in place of flushed(), and of written() if that was not called: there is no room. The writer is idle, and may
-     * be given nothing any more. */
+    /* Runs on the loop instead of flushed() when the disk is full. written() may not have been called. The writer is
+     * idle, and accepts no more deltas. */
     void (*no_space)(void *arg, int error);
 };
 
-/* Start the thread. events is borrowed. Errors: -ENOMEM, -EAGAIN. */
+/* Starts the thread. events is borrowed. Errors: -ENOMEM, -EAGAIN. */
 int master_writer_new(struct loop *loop, struct master_store *store, const struct master_writer_events *events,
                       struct master_writer **ret);
 
-/* The loop: can it be given a delta? */
+/* On the loop. Returns whether the writer can take a delta. */
 bool master_writer_is_idle(const struct master_writer *w);
 
-/* The loop, when idle: write it. */
+/* On the loop. Passes a delta to the idle writer. */
 void master_writer_give(struct master_writer *w, struct meta_delta *delta);
 
-/* Ends the thread. It must be idle. NULL is fine. */
+/* Ends the thread, which must be idle. Accepts NULL. */
 struct master_writer *master_writer_free(struct master_writer *w);
