@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A source may add a burst of entries, and earns them back with time. Its further entries are merged into one, until it pauses or ten
- * seconds have passed. Merged removals keep their count, and the directory above all of them. So an rm -r of an hour takes about 1,700
- * entries, of the 20,000 that fit.
+ * Limits the rate of history entries from each source. A source may add a burst of entries, and its allowance refills
+ * over time. Further entries are merged into one, until the source pauses or ten seconds have passed. Merged removals
+ * keep their count and their common directory. So an rm -r of an hour takes about 1,700 of the 20,000 entries that fit.
  */
 #include "base/hash.h"
 #include "master/history/history_internal.h"
@@ -11,8 +11,8 @@
 #define MERGE_NS (10 * NS_PER_S)
 
 static const struct {
-    uint32_t burst_part; /* of bound(history_burst) */
-    uint64_t earn_ns;    /* for one entry */
+    uint32_t burst_part; /* the divisor of bound(history_burst) */
+    uint64_t earn_ns;    /* the time to regain one entry */
 } rules[HISTORY_STREAMS] = {
     [HISTORY_SLOW] = {1, NS_PER_S},
     [HISTORY_EVENTS] = {4, 10 * NS_PER_S},
@@ -29,7 +29,8 @@ static void end_merging(struct master_history *h, struct history_source *s)
     s->merged = (struct buf){0};
 }
 
-/* Renames are a source of their own, since programs save files that way. A new source takes the place of the most rested. */
+/* Finds or adds the entry's source. Renames count separately, since programs save files that way. A new source replaces
+ * the one whose allowance was full first. */
 static struct history_source *source_of(struct master_history *h, enum history_stream stream,
                                         const struct rec_history_entry *e)
 {
@@ -46,7 +47,7 @@ static struct history_source *source_of(struct master_history *h, enum history_s
     return rested;
 }
 
-/* The longest path that both are, or lie below. An empty b counts for nothing. */
+/* Returns the longest common ancestor of both paths, which may be one of them. An empty b is ignored. */
 static struct text path_above(struct text a, struct text b)
 {
     uint32_t common = 1;

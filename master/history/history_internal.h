@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Each file calls those below it:
+ * The internal state of the cluster's history. Each file calls those below it:
  *
  *      master_history.c   the thread, and the inbox
- *      history_notes.c    removals as the apply thread notes them; the paths of inodes
+ *      history_notes.c    the applier's notes of removals; the paths of inodes
  *      history_floods.c   keeps one source from pushing out the others
- *      history_pages.c    the records
+ *      history_pages.c    the stored pages
  *
- * Unless it says otherwise, a function needs master_history.lock, and not the namespace's.
+ * Unless noted otherwise, a function needs master_history.lock, and not the namespace's.
  */
 #pragma once
 
@@ -17,7 +17,7 @@
 #include "master/history/master_history.h"
 #include "master/records/master_records.h"
 
-#define HISTORY_PATH_SIZE 4096 /* of a longer path the end is kept */
+#define HISTORY_PATH_SIZE 4096 /* a longer path keeps its end */
 #define HISTORY_SOURCES   256
 #define NOTE_BUCKETS      4096
 
@@ -29,20 +29,21 @@ struct history_page {
     bool is_unsaved;
 };
 
-/* Whoever adds entries to a stream: a user with a key on a host, or a process that logs. */
+/* A source of a stream's entries: a user with a key on a host, or a process that logs. */
 struct history_source {
     uint64_t id;
     enum history_stream stream;
-    uint64_t rested_ns;           /* from then on it may add a whole burst again */
-    struct buf merged;            /* one encoded entry, for those beyond its burst; may be empty */
-    uint64_t began_ns, latest_ns; /* of that merging */
+    uint64_t rested_ns;           /* when its allowance is a whole burst again */
+    struct buf merged;            /* the encoded entry that merges those beyond the burst; may be empty */
+    uint64_t began_ns, latest_ns; /* the first and the last merged entry */
 };
 
-/* A ring. The apply thread adds under the namespace's write lock, and the holder of master_history.lock takes under its read lock. */
+/* A ring of removal notes. The applier adds under the namespace's write lock. The holder of master_history.lock takes
+ * under its read lock. */
 struct history_notes {
     struct removal_note *ring;
     uint64_t first, end, lost;
-    uint16_t children[NOTE_BUCKETS]; /* by hash: the notes that lie in a directory */
+    uint16_t children[NOTE_BUCKETS]; /* counts the notes in each directory, by its hash */
 };
 
 struct master_history {
@@ -51,7 +52,7 @@ struct master_history {
     struct master_records records;
     struct thread thread;
     struct history_notes notes;
-    _Atomic uint32_t changing; /* records that the apply thread has not answered for */
+    _Atomic uint32_t changing; /* changes of records that the applier has not finished */
 
     pthread_mutex_t inbox_lock; /* guards inbox; taken last */
     struct history_inbox {
@@ -65,7 +66,7 @@ struct master_history {
     uint64_t save_ns, trim_ns;
     struct history_page pages[HISTORY_STREAMS];
     struct history_source sources[HISTORY_SOURCES];
-    uint32_t names_budget;     /* for searches in memory, in this turn */
+    uint32_t names_budget;     /* names that searches in memory may still compare in this iteration */
     uint64_t search_rested_ns; /* as rested_ns, for searches on the disk */
     struct meta_request request;
 };
@@ -73,17 +74,17 @@ struct master_history {
 /* history_notes.c */
 int history_notes_init(struct master_history *h); /* Errors: -ENOMEM */
 void history_notes_take(struct master_history *h);
-/* Add a slow operation, with texts for its inode, worker and store. */
+/* Adds a slow operation, with its inode, worker and store resolved to strings. */
 void history_add_slow(struct master_history *h, struct rec_history_entry e);
 
 /* history_floods.c */
 void history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
-/* Add the merged entries that are due, or all. */
+/* Adds the merged entries that are due, or all of them. */
 void history_floods_end(struct master_history *h, bool all);
 
 /* history_pages.c */
 void history_pages_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
-/* Store the pages that have changed, and delete those that are too old or too many. */
+/* Stores the changed pages, and deletes those that are too old or too many. */
 void history_pages_save(struct master_history *h);
 /* Errors: -ENOMEM. */
 int history_pages_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The apply thread notes a removal in a ring, with the inode of its directory. The path is found later, off the apply thread. If that directory has
- * gone or moved meanwhile, a later note says where it was.
+ * Records removals and renames for the history, and finds their paths. The applier notes each removal in a ring, with
+ * the inode of its directory. The history's thread finds the path later. If that directory has been removed or moved
+ * meanwhile, a later note has its old place.
  *
- * A directory takes over the notes of the names that its remover has just removed in it, so an rm -r leaves few. When the ring is half
- * full, further names of one directory are only counted.
+ * A removed directory absorbs the notes of the names that the same caller has just removed in it, so an rm -r leaves
+ * few notes. When the ring is half full, further names of one directory are only counted.
  *
- * A page of the history follows its removals in the log, so it never tells of one that was undone.
+ * A page of the history follows its removals in the log, so it never reports one that was undone.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,9 +18,9 @@
 #include "master/history/history_internal.h"
 #include "meta/meta_path.h"
 
-#define NOTES_SEARCHED 8              /* for a note to count a name in: the removals of several clients alternate */
-#define SEARCH_REST    20             /* times as long as a search on the disk took */
-#define SEARCH_NS      (4 * NS_PER_S) /* of such rest may be owed */
+#define NOTES_SEARCHED 8  /* recent notes that may count a name, since the removals of several clients alternate */
+#define SEARCH_REST    20 /* a search on the disk is followed by a pause this many times as long */
+#define SEARCH_NS      (4 * NS_PER_S) /* the most pause that may be outstanding */
 
 struct note_text {
     uint8_t n;
@@ -33,7 +34,7 @@ struct removal_note {
     uint64_t parent, new_parent, directory;
     uint64_t count;
     char host[64], program[32];
-    struct note_text name, new_name; /* no name: several in that parent */
+    struct note_text name, new_name; /* an empty name stands for several in that parent */
 };
 
 static struct removal_note *note_at(const struct history_notes *n, uint64_t at)
@@ -53,14 +54,14 @@ static void count_child(struct history_notes *n, const struct removal_note *note
         *children_of(n, note->new_parent) += by;
 }
 
-/* ---- the apply thread ---- */
+/* ---- on the applier ---- */
 
 static bool is_needed(struct history_notes *n, uint64_t directory)
 {
     return directory && *children_of(n, directory);
 }
 
-/* May this note become a count, for a removal by this caller in this directory? */
+/* Returns whether this note may be merged with a removal by this caller in this directory. */
 static bool may_count(struct master_history *h, const struct removal_note *note, const struct meta_caller *caller,
                       uint64_t parent)
 {
@@ -163,11 +164,11 @@ int history_notes_init(struct master_history *h)
 
 /* ---- paths ---- */
 
-/* It is built from its end. */
+/* A path, which is built from its end. */
 struct path {
-    uint64_t inode;    /* that it is of; 0: none yet */
+    uint64_t inode;    /* whose path this is; 0: none yet */
     uint64_t unknown;  /* the lowest inode whose name was not found; 0: none */
-    uint32_t n, known; /* its bytes; those of them below that inode */
+    uint32_t n, known; /* the path's length; the length of its part below `unknown` */
     char bytes[HISTORY_PATH_SIZE];
 };
 
@@ -182,7 +183,7 @@ static bool prepend(struct path *p, struct text name)
     return true;
 }
 
-/* Where an inode was before the notes that wait. Returns its parent, or 0. [R] */
+/* Finds an inode's name as it was before the pending notes. Returns its parent, or 0. [R] */
 static uint64_t find_name(struct master_history *h, uint64_t inode, struct text *ret)
 {
     struct meta_inode i;
@@ -235,7 +236,7 @@ static void find_on_disk(struct master_history *h, struct path *p)
     h->search_rested_ns = max(h->search_rested_ns, began_ns) + SEARCH_REST * (clock_ns() - began_ns);
 }
 
-/* The path with a name below it, which may be empty. */
+/* Completes the path, and appends name unless that is empty. */
 static struct text finish_path(struct master_history *h, struct path *p, struct text name, struct buf *out)
 {
     find_on_disk(h, p);
@@ -256,7 +257,7 @@ static const char *op_of(const struct removal_note *note)
     return note->kind == META_RENAMED ? REMOVAL_RENAME : REMOVAL_REPLACE;
 }
 
-/* A key that was revoked at once has only its id. [R] */
+/* Finds the name of the holder's key. For a key that was revoked at once, only the id remains. [R] */
 static void find_key(const struct meta *m, uint64_t holder, char *out, size_t size)
 {
     struct rec_record record;
@@ -267,13 +268,13 @@ static void find_key(const struct meta *m, uint64_t holder, char *out, size_t si
         copy_text(out, size, key.name);
 }
 
-/* What a turn keeps from one note to the next. */
+/* The paths and buffers that one iteration reuses for all notes. */
 struct taking {
     struct path from, to;
     struct buf path, new_path;
 };
 
-/* Returns false when there is none. */
+/* Turns the oldest note into an entry. Returns false if there is no note. */
 static bool take_one(struct master_history *h, struct taking *t)
 {
     struct history_notes *n = &h->notes;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Each stream is a ring of pages with a share of the bytes, so no stream pushes out another. Only a reader looks into a stored page. */
+/* Stores the history in records. Each stream is a ring of pages with a fixed share of the bytes, so no stream pushes
+ * out another. Only readers decode a stored page. */
 #include "base/bytes.h"
 #include "master/history/history_internal.h"
 
 #define PAGE_BYTES     8192
-#define PAGE_CHARGE    1024 /* beside its entries, so that small pages cannot fill the table of records */
+#define PAGE_CHARGE    1024 /* added to a page's size, so that small pages cannot fill the table of records */
 #define PAGE_AGES      32   /* a page ends after this part of history_ms, since it expires as a whole */
 #define KEY_BYTES      (1 + sizeof(uint64_t))
 #define RESPONSE_BYTES (256u << 10)
@@ -13,7 +14,7 @@
 static const uint8_t eighths[HISTORY_STREAMS] = {
     [HISTORY_SLOW] = 2, [HISTORY_EVENTS] = 1, [HISTORY_LOG_LINES] = 1, [HISTORY_REMOVALS] = 4};
 
-/* HISTORY_STREAMS: the key is none of ours. */
+/* Returns HISTORY_STREAMS for an unknown key. */
 static enum history_stream stream_of(const struct rec_record *r)
 {
     return r->key.n == KEY_BYTES ? min((uint8_t)r->key.p[0], (uint8_t)HISTORY_STREAMS) : HISTORY_STREAMS;
@@ -66,7 +67,7 @@ void history_pages_add(struct master_history *h, enum history_stream stream, con
     p->is_unsaved = true;
 }
 
-/* Time that only one clock vouches for ages no page. */
+/* Deletes old and excess pages. A time jump that only one clock confirms does not age a page. */
 static void trim(struct master_history *h, uint64_t steady_ns)
 {
     const struct meta *m = h->core->meta;

@@ -4,11 +4,12 @@
 
 #include "master/history/history_internal.h"
 
-#define INTERVAL_NS  (250 * NS_PER_MS)
-#define SAVE_NS      NS_PER_S
-#define COMMIT_NS    NS_PER_S /* a reader or a stop waits so long for the pages that are being stored */
-#define ENTRY_BYTES  1536
-#define NAMES_BUDGET 32768 /* compared in one turn: the apply thread waits about a millisecond at most */
+#define INTERVAL_NS (250 * NS_PER_MS)
+#define SAVE_NS     NS_PER_S
+#define COMMIT_NS   NS_PER_S /* how long a read or a stop waits for pages that are being stored */
+#define ENTRY_BYTES 1536
+/* names compared in one iteration, which delays the applier by about a millisecond at most. */
+#define NAMES_BUDGET 32768
 
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e)
 {
@@ -61,7 +62,7 @@ static bool run_iteration(struct master_history *h, bool all)
         take_inbox(h, stream);
     history_notes_take(h);
     history_floods_end(h, all);
-    if (all || (clock_ns() >= h->save_ns && !h->changing)) { /* pages must not pile up before a journal that stalls */
+    if (all || (clock_ns() >= h->save_ns && !h->changing)) { /* pages must not pile up while the journal stalls */
         history_pages_save(h);
         h->save_ns = h->changing ? clock_ns() + SAVE_NS : 0;
     }
@@ -83,7 +84,7 @@ static void *run(void *arg)
         run_iteration(h, last);
         pthread_mutex_unlock(&h->lock);
     }
-    await_commits(h); /* an apply thread that stops refuses what it has not begun */
+    await_commits(h); /* a stopping applier refuses requests that it has not begun */
     return NULL;
 }
 

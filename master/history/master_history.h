@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The cluster's history, for cv log: slow operations, events, warnings in logs, and removals. The leader stores it as records
- * (wire/record.h), so it survives failovers and restarts. It only observes: no request waits for it, and what cannot be stored is
- * dropped. A leader that dies loses about its last second.
+ * The cluster's history, for cv log: slow operations, events, warnings in logs, and removals. The leader stores it as
+ * records (wire/record.h), so it survives failovers and restarts. It only observes: no request waits for it, and what
+ * cannot be stored is dropped. A leader that dies loses about its last second.
  *
  *      check-ins, cv top --> inbox --.
- *                                     thread "history": find paths --> merge floods --> pages --once a second--> records
- *      the apply thread ---------> notes --'
+ *                                     thread "history": find paths --> merge floods --> pages --once a second-->
+ *                                     records
+ *      the applier --------------> notes --'
  *
  * The functions are for any thread.
  */
@@ -17,16 +18,18 @@
 
 struct master_history; /* opaque: history_internal.h */
 
-/* Before the apply thread starts. options: history_ms; borrowed. loop: as for master_records_init(). Errors: -ENOMEM; of thread_start(). */
+/* Call before the applier starts. options is borrowed, for history_ms. loop is as for master_records_init(). Errors:
+ * -ENOMEM; those of thread_start(). */
 int master_history_start(struct master_core *core, const struct master_options *options, struct master_applier *applier,
                          struct loop *loop, struct master_history **ret);
-/* Saves once more. Call it before the apply thread stops. */
+/* Saves the pages once more. Call it before the applier stops. */
 void master_history_stop(struct master_history *h);
 struct master_history *master_history_free(struct master_history *h);
 
-/* The entry is copied. It takes no lock of the namespace. */
+/* Copies the entry into the inbox, without taking the namespace's lock. */
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
 
-/* The response has all that has happened so far, and points into texts. It may block. Errors: -EINVAL; -CV_NOT_LEADER; -ENOMEM. */
+/* The response includes all entries up to now, and points into texts. The call may block. Errors: -EINVAL;
+ * -CV_NOT_LEADER; -ENOMEM. */
 int master_history_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
                         struct msg_slow_log_response *ret);
