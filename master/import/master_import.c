@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where an import begins: finds or makes the directory that a request waits for, then looks for a single name or joins
- * a listing.
+ * The entry point of imports. It finds or creates the state of the directory that a request waits for, and then looks
+ * up one name or joins a listing.
  *
- * If the store is silent while a request waits, master_ufs.c probes it. A listing may first be silent for as long as its slowest page
- * took, up to 5 s.
+ * If the store is silent while a request waits, master_ufs.c probes it. A listing may first be silent for as long as
+ * its slowest page took, up to 5 s.
  *
- * Only the client's deadline limits a call. A look-up must end within it. A listing may take longer: the leader reports
- * progress with CV_STORE_WORKS, and the client asks again with a new deadline. Workers do the same for fetches. The
- * leader retries transient failures while anybody waits, but not a refusal such as 403.
+ * Only the client's deadline limits a call. A lookup must end within it. A listing may take longer: the leader reports
+ * progress with CV_STORE_WORKS, and the client retries with a new deadline. Workers do the same for fetches. The leader
+ * retries transient failures while a request waits, but not a refusal such as 403.
  */
 #include "base/bound.h"
 #include "master/import/master_import_internal.h"
@@ -26,10 +26,10 @@
 
 #define TICK_NS     (50 * NS_PER_MS)
 #define EXPIRY_NS   (10 * NS_PER_S)
-#define NAME_NS     NS_PER_S           /* one name waits so long for a listing */
-#define TREE_NS     (2500 * NS_PER_MS) /* and a listing for the renewal of its tree */
-#define PROGRESS_NS (5 * NS_PER_S)     /* a patient request hears so often that its listing advances */
-#define RETURN_NS   NS_PER_S           /* and comes back within this time */
+#define NAME_NS     NS_PER_S           /* how long a request for one name waits for a listing */
+#define TREE_NS     (2500 * NS_PER_MS) /* how long a listing waits for the renewal of its tree */
+#define PROGRESS_NS (5 * NS_PER_S)     /* the interval of progress reports to a patient request */
+#define RETURN_NS   NS_PER_S           /* the time within which that request is resent */
 #define LIST_NS     (15 * NS_PER_S)    /* master_import_list() keeps a failing listing alive for so long */
 
 static void tick_fired(struct loop_timer *timer);
@@ -92,7 +92,7 @@ void master_import_done(struct master_import_batch *b, int error)
     import_batch_free(b);
 }
 
-/* ---- who comes ---------------------------------------------------------------------------------------------------------------- */
+/* ---- admitting requests ------------------------------------------------------------------------------------------ */
 
 static bool is_over(const struct master_import_wait *w, uint64_t now, int *ret)
 {
@@ -113,12 +113,13 @@ static void end_as_down(struct master_import_wait *w)
     import_wait_end(w, -CV_UFS_FAILED);
 }
 
-/* Guesses leave a quarter of the listings to those who need one. Trees are dear to look at, so only who may use one does that. */
+/* Gathers the input of the plan. Guesses leave a quarter of the listing slots to requests that need them. Inspecting a
+ * tree is expensive, so that is done only where the plan could use it. */
 static struct import_facts facts_of(const struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
     struct master_import *m = d->import;
     const struct listing *l = d->listing;
-    const enum ufs_directory kind = import_kind_of(d); /* it opens the store */
+    const enum ufs_directory kind = import_kind_of(d); /* this opens the store */
     const enum master_ufs_guess guess = master_ufs_guess(m->ufs, d->attachment);
     const struct flat_page *p =
         w->name.n ? import_flat_preview(&m->flat, d->attachment, import_prefix_of(d), 0, now) : NULL;
@@ -149,7 +150,7 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
     };
 }
 
-/* Plans, and pays the charge. *ret_page: the flat page that a new listing has to ask for, or NULL. */
+/* Makes the plan, and charges its cost. *ret_page is the flat page that a new listing must request, or NULL. */
 static struct import_plan plan_for(struct import_directory *d, const struct master_import_wait *w, uint64_t now,
                                    struct flat_page **ret_page)
 {
@@ -162,7 +163,8 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
             f.walk =
                 import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
         } else if (p.action == PLAN_QUERY_FLAT) {
-            const bool by_date = !import_flat_page_of(d, w->oldest_ns) && f.has_page; /* that visit is counted */
+            /* that visit is already counted. */
+            const bool by_date = !import_flat_page_of(d, w->oldest_ns) && f.has_page;
             *ret_page = by_date ? NULL
                                 : import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d),
                                                     p.source == FROM_PAGE, now);
@@ -243,7 +245,7 @@ static void import_ahead(const struct import_directory *d, uint64_t oldest_ns)
     }
 }
 
-/* It takes the place of a listing, so that none can call the directory whole meanwhile. */
+/* Forgetting occupies the directory's listing slot, so that no listing can mark the directory complete meanwhile. */
 static void forget_files(struct import_directory *d, struct master_import_wait *w)
 {
     const int r = d->listing ? -CV_BUSY : import_listing_start(d);
@@ -256,7 +258,7 @@ static void forget_files(struct import_directory *d, struct master_import_wait *
     import_listing_next(d->import);
 }
 
-/* The directory's place is known: let w wait for what it wants. */
+/* Starts or joins the query that w needs. The directory's place must be known. */
 static void admit(struct import_directory *d, struct master_import_wait *w, uint64_t now)
 {
     w->began_ns = now;
@@ -266,7 +268,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         return;
     if (w->forgets)
         return forget_files(d, w);
-    const bool has_all = !w->name.n && import_kind_of(d) == UFS_UNLISTABLE; /* it shows the names that were looked up */
+    /* such a directory shows only the names that were looked up. */
+    const bool has_all = !w->name.n && import_kind_of(d) == UFS_UNLISTABLE;
     struct master_import *m = d->import;
     if (has_all || (w->known && master_ufs_is_down(m->ufs, d->attachment))) {
         has_all ? import_wait_end(w, 0) : end_as_down(w);
@@ -275,7 +278,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     if (w->undated.n)
         return import_date_request(d, w);
     struct listing *l = d->listing;
-    if (l && w->changes && l->owed.until_ns && l->owed.session == w->session) { /* delays have shifted its start */
+    /* delays have shifted the resent request's start. */
+    if (l && w->changes && l->owed.until_ns && l->owed.session == w->session) {
         w->oldest_ns = min(w->oldest_ns, l->owed.oldest_ns);
         l->owed.until_ns = 0;
     }
@@ -318,7 +322,8 @@ void master_import_placed(struct master_import_place *p, int error)
         error = import_set_prefix(d, p->prefix);
     d->attachment = p->attachment;
     d->placed = error == 0;
-    /* What is not below an attachment has no names elsewhere; what is gone the namespace tells by itself. */
+    /* A directory outside any attachment has no names in a store. If it was removed, the retried request finds that
+     * out. */
     if (error < 0)
         import_waits_end(&parked, error == -ENODATA ? -ENOENT : error == -ENOENT ? 0 : error);
     for (struct list *e; (e = list_pop_front(&parked));)
@@ -328,7 +333,7 @@ void master_import_placed(struct master_import_place *p, int error)
     atomic_fetch_sub(&m->active, 1);
 }
 
-/* Write-back moves directories. A renewal does not say where its directory is. */
+/* Write-back moves directories, and a renewal does not carry its directory's key. */
 static bool may_have_moved(const struct import_directory *d, const struct master_import_wait *w)
 {
     if (w->uses)
@@ -352,7 +357,7 @@ static void request_run(struct loop_job *job)
         loop_timer_start(m->loop, &m->expiry, now + EXPIRY_NS);
     if (atomic_load(&m->waiting) > bound(master_import_waiting))
         return import_wait_end(w, -CV_BUSY);
-    if (w->term > m->term) { /* another leader may have been told of changes */
+    if (w->term > m->term) { /* another leader may have learnt of changes */
         m->term = w->term;
         master_import_forget(m);
     }
@@ -400,7 +405,7 @@ void master_import_used(struct master_import *m, const struct meta_expiring *lis
 {
     const uint32_t uses = count_use(m, listing);
     if ((uses < IMPORT_RENEW_USES && !listing->in_tree) ||
-        uses & (uses - 1)) /* the thread ufs hears when the count has doubled */
+        uses & (uses - 1)) /* notify the thread ufs only when the count has doubled */
         return;
     suggest(m, listing, listing->listed_ns + listing->staleness_ns / 2, term, uses);
 }
@@ -433,21 +438,22 @@ void master_import_forget_writable(struct master_import *m)
     m->written_ns = clock_ns();
 }
 
-/* The deadline counts from the last progress, but only the client can move it. */
-static bool has_news(const struct master_import_wait *w, const struct listing *l, uint64_t now)
+/* Returns whether a progress report is due. The deadline counts from the last progress, but only the client can extend
+ * it. */
+static bool is_progress_report_due(const struct master_import_wait *w, const struct listing *l, uint64_t now)
 {
     const uint64_t progress_ns = l->begun || l->given ? (uint64_t)l->watch.progress_ns : w->import->progress_ns;
     return w->patient && progress_ns > w->began_ns &&
            now - w->began_ns >= min((w->deadline_ns - w->began_ns) / 2, PROGRESS_NS);
 }
 
-/* An error that comes just before the deadline tells more than a timeout. */
+/* An error just before the deadline is more informative than a timeout. */
 static bool is_nearly_over(const struct master_import_wait *w, uint64_t now)
 {
     return w->deadline_ns - now <= min((w->deadline_ns - w->began_ns) / 8, 3 * NS_PER_S);
 }
 
-/* Pages that always take long must not cost a probe each. */
+/* Tracks the listing's slowest page, so that pages which are always slow do not cost a probe each. */
 static void watch_pace(struct listing *l, bool is_down)
 {
     const uint64_t progress_ns = l->watch.progress_ns, before_ns = max(l->moved_ns, l->page_ns);
@@ -476,7 +482,7 @@ static void supervise_wait(struct master_import_wait *w, uint64_t now)
     } else if (l && l->awaits_tree) {
         if (now - w->began_ns > TREE_NS)
             import_tree_leave(l);
-    } else if (l && has_news(w, l, now)) {
+    } else if (l && is_progress_report_due(w, l, now)) {
         if (w->changes) {
             l->reports_changes |= !l->begun;
             l->owed = (typeof(l->owed)){w->session, w->oldest_ns, now + RETURN_NS};

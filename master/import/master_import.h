@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Brings names of under file systems into the namespace. A request that meets a directory with unknown names waits
- * here. The under file system is asked, its response becomes ordinary batches, and the request is tried again.
+ * Imports the names of stores into the namespace. A request that needs unknown names of a directory waits here. The
+ * import queries the store, turns its response into ordinary batches, and the request is then retried.
  *
- *      one name    asked for by itself (ufs_stat), until a listing is cheaper (master_import_plan.c)
- *      directory   listed page by page; names go in batches of at most IMPORT_NAMES to the sink, one listing batch at a
- *                  time and with a pause as long as it took: half of the apply thread's time is left to others. A page is read
- *                  while the one before it is imported, and not before: memory is two pages a listing
+ *      one name    is looked up alone (ufs_stat), until a listing is cheaper (master_import_plan.c)
+ *      directory   is listed page by page. Names go to the sink in batches of at most IMPORT_NAMES, one at a time.
+ *                  A pause as long as the batch took leaves half of the applier's time to others. A page is read
+ *                  only while the previous one is imported, so a listing holds two pages in memory
  *
- * Requests for the same names share one answer, if it was asked for late enough (oldest_ns). A listing that fails half
- * way keeps what it brought; the directory stays partial, and the waiting requests get its error. After a whole
- * listing, names that it did not have are removed.
+ * Requests for the same names share one query, if it began late enough (oldest_ns). A listing that fails halfway keeps
+ * its imported names. The directory then stays partial, and the waiting requests get the error. A complete listing
+ * removes the names that it did not contain.
  *
- * A request waits while the store is slow, and transient failures are retried. Only if the store is down does a request take the
- * old answer that it has (known). master_import_plan.c has the rules.
+ * A request waits while the store is slow, and transient failures are retried. A request uses an expired result
+ * (`known`) only if the store is down. master_import_plan.c has the rules.
  *
- * Owner: the loop of master_ufs.h, but for what is marked.
+ * Owner: the loop of master_ufs.h, unless marked otherwise.
  */
 #pragma once
 
@@ -32,7 +32,7 @@
 
 struct master_import; /* opaque */
 
-/* --- what is brought --- */
+/* --- batches of names --- */
 struct master_import_name {
     struct text name;   /* in the namespace: escaped */
     struct text key;    /* within the directory's key; empty: as the name; "/": it is the empty one */
@@ -45,7 +45,7 @@ struct master_import_name {
     struct ufs_identity identity;
     uint32_t mode, uid, gid; /* mode 0: the store has none */
     bool unchecked;          /* as in struct meta_import_name */
-    bool gone;               /* there is no such name (any more); nothing else is set */
+    bool gone;               /* the name does not exist in the store; no other field is set */
 };
 
 struct import_directory;
@@ -53,17 +53,17 @@ struct import_lookup;
 
 struct master_import_batch {
     uint64_t directory;
-    uint64_t requested_ns; /* when the store was asked for them; with complete: when the listing began */
-    bool complete;         /* after these the directory has no other names: it has `total` */
-    bool guess;            /* nobody has asked for its listing */
+    uint64_t requested_ns; /* when the store was queried; with complete: when the listing began */
+    bool complete;         /* the listing's last batch: the directory has `total` names */
+    bool guess;            /* the listing is speculative */
     uint64_t total;
     uint64_t took_ns;             /* with complete: how long the listing took; 0: not known */
     struct directory_date date;   /* with complete */
     struct text dated;            /* as in struct meta_import */
-    bool more_here;               /* result, with complete: there are others here, to be swept */
-    struct meta_changes *changes; /* what they change is noted there; NULL: nobody wants to know */
-    bool compare_only;            /* and nothing is changed */
-    struct loop_job job;          /* the sink's, as the next */
+    bool more_here;               /* result, with complete: the namespace has further names, which need a sweep */
+    struct meta_changes *changes; /* collects the resulting changes; may be NULL */
+    bool compare_only;            /* only report the changes */
+    struct loop_job job;          /* this and the next field belong to the sink */
     void *sink;
     uint32_t count;
 
@@ -71,14 +71,14 @@ struct master_import_batch {
     uint32_t capacity;
     struct list link;
     struct import_directory *of;
-    struct import_lookup *lookup; /* a batch of this look; NULL: of a listing */
+    struct import_lookup *lookup; /* the lookup that made the batch; NULL: a listing did */
     struct buf texts;
     uint64_t began_ns;
 
     struct master_import_name names[];
 };
 
-/* Take away names that a listing did not have. */
+/* A sweep removes the names that a listing did not contain. */
 struct master_import_sweep {
     uint64_t directory;
     uint64_t requested_ns;                       /* when the listing began */
@@ -87,46 +87,49 @@ struct master_import_sweep {
     struct meta_changes *changes; /* as in a batch */
     bool compare_only;
     struct directory_date date;
-    bool forgets;        /* as in a wait */
-    struct loop_job job; /* the sink's, as the next */
+    bool forgets;        /* as in struct master_import_wait */
+    struct loop_job job; /* this and the next field belong to the sink */
     void *sink;
 
     /* Private. */
     struct import_directory *of;
 };
 
-/* Where a directory lies. */
+/* A query for a directory's place: its attachment and its key there. */
 struct master_import_place {
     uint64_t directory;
     /* Results. */
     uint32_t attachment;
     struct text prefix;  /* key below the attachment's URI: "" or with a final '/'; copied by master_import_placed() */
-    struct loop_job job; /* the sink's, as the next */
+    struct loop_job job; /* this and the next field belong to the sink */
     void *sink;
 
     /* Private. */
     struct import_directory *of;
 };
 
-/* The namespace, as far as importing sees it. All run on the loop and are answered there, once, not within the call. */
+/* The import's interface to the namespace. All calls run on the loop. An asynchronous one completes there exactly once,
+ * and never within the call. */
 struct master_import_sink {
     void *arg;
-    /* Take names in: by master_import_done() with 0 when they can be seen (committed), or an error. */
+    /* Imports names. Completes with master_import_done(), once they are committed or have failed. */
     void (*import)(void *arg, struct master_import_batch *b);
-    /* Say where a directory lies: by master_import_placed(). */
+    /* Finds a directory's place. Completes with master_import_placed(). */
     void (*place)(void *arg, struct master_import_place *p);
-    /* By master_import_swept(). */
+    /* Removes unlisted names. Completes with master_import_swept(). */
     void (*sweep)(void *arg, struct master_import_sweep *s);
-    /* Keep a listing's bookmark (names 0: forget it), and find it again; its key goes into `key`. Nobody answers these. May be NULL. */
+    /* mark() stores a listing's bookmark, or deletes it if `names` is 0, and reports no result. recall() finds it at
+     * once, and puts its key into `key`. Both may be NULL. */
     void (*mark)(void *arg, const struct rec_bookmark *b);
     bool (*recall)(void *arg, uint64_t directory, struct rec_bookmark *ret, struct buf *key);
-    /* The inode of a subdirectory that has no names yet, or 0. It answers at once. May be NULL. */
+    /* Returns the inode of a subdirectory that has no names yet, or 0. May be NULL. */
     uint64_t (*unlisted)(void *arg, uint64_t parent, struct text name);
-    /* The directory at this path, if it has names, or 0; and whether it has all. It answers at once. May be NULL. */
+    /* Returns the directory at this path if it has names, or 0. *ret_listed says whether it has all of them. May be
+     * NULL. */
     uint64_t (*visited)(void *arg, uint32_t attachment, struct text path, bool *ret_listed);
-    /* As meta_path_is_small_tree(). It answers at once. May be NULL. */
+    /* Like meta_path_is_small_tree(). May be NULL. */
     bool (*is_small_tree)(void *arg, uint64_t directory, uint32_t names);
-    /* The freeze of an attachment, without its digest. It answers at once. May be NULL. */
+    /* Returns an attachment's freeze, without its digest. May be NULL. */
     struct rec_freeze (*freeze)(void *arg, uint32_t attachment);
 };
 void master_import_done(struct master_import_batch *b, int error);
@@ -135,33 +138,34 @@ void master_import_placed(struct master_import_place *p, int error);
 
 /* --- waiting requests --- */
 struct master_import_wait {
-    struct text prefix; /* the directory's key as the asker knows it; empty: not said */
+    struct text prefix; /* the directory's key according to the caller; empty: not given */
     uint64_t directory;
-    struct text name;            /* of one name; empty: all of them. Stays in place until done */
-    struct text undated;         /* as in struct meta_unlisted. Stays in place until done */
-    uint64_t oldest_ns;          /* a response will do that was asked for at this time, or later */
-    uint64_t staleness_ns;       /* how long a response serves later requests, too */
-    uint64_t term;               /* of our leadership; 0: not said */
-    bool known;                  /* there is an old answer */
+    struct text name;            /* the wanted name, or empty for all; valid until the wait ends */
+    struct text undated;         /* as in struct meta_unlisted; valid until the wait ends */
+    uint64_t oldest_ns;          /* a query that began at this time or later is fresh enough */
+    uint64_t staleness_ns;       /* how long the result also serves later requests */
+    uint64_t term;               /* of our leadership; 0: not given */
+    bool known;                  /* the namespace has an expired result */
     bool guess_lacks_name;       /* as in struct meta_unlisted */
     bool in_tree, wants_listing; /* as in struct meta_unlisted */
-    bool patient;                /* after -CV_STORE_WORKS it comes again, with the same oldest_ns and a new deadline */
-    bool for_time;               /* all names are wanted only for the directory's time, as on the way to a file */
-    bool wants_early_page;   /* it ends with -EINPROGRESS when the first names are imported: see wire/early_page.h */
-    bool for_job;            /* a job lists it, perhaps together with the directories before it */
-    enum meta_sought sought; /* of one name */
-    uint32_t job_names;      /* a job will look up so many names here, with this one; 0: not said */
-    struct meta_changes *changes; /* of a directory: what is otherwise there is added; NULL: nobody wants to know */
-    uint64_t session;             /* with changes: who asks */
-    bool compare_only;            /* with changes: leave what is here as it is */
-    bool forgets; /* with changes: ask nobody, and forget the directory's files. -CV_BUSY while it is being listed */
+    bool patient;  /* after -CV_STORE_WORKS the client retries, with the same oldest_ns and a new deadline */
+    bool for_time; /* all names are wanted only for the directory's time, as on the way to a file */
+    /* The wait ends with -EINPROGRESS once the first names are imported: see wire/early_page.h. */
+    bool wants_early_page;
+    bool for_job;                 /* a job lists it, perhaps together with the directories before it */
+    enum meta_sought sought;      /* of one name */
+    uint32_t job_names;           /* how many names a job will look up here, including this one; 0: not given */
+    struct meta_changes *changes; /* collects the directory's differences from the store; may be NULL */
+    uint64_t session;             /* with changes: the caller's session */
+    bool compare_only;            /* with changes: leave the namespace unchanged */
+    bool forgets; /* with changes: forget the directory's files, without a query; -CV_BUSY during a listing */
     uint64_t deadline_ns;
     const _Atomic bool *cancelled; /* may be NULL */
-    struct loop *loop;             /* job is posted there when it is over */
-    struct loop_job job;           /* run is the caller's */
-    /* 0: look again. -ENOENT: there is no such name (or directory) in the under file system. -CV_DEADLINE, -CV_CANCELLED,
-     * -CV_STOPPING, -CV_BUSY too many wait; -EACCES (known), -CV_UFS_FAILED and others: of the under file system, logged, see
-     * master_ufs_failing(). */
+    struct loop *loop;             /* the loop that gets `job` when the wait ends */
+    struct loop_job job;           /* the caller sets job.run */
+    /* 0: retry the request. -ENOENT: the store has no such name or directory. -CV_DEADLINE, -CV_CANCELLED,
+     * -CV_STOPPING. -CV_BUSY: too many requests wait. -EACCES (only with `known`), -CV_UFS_FAILED and others are the
+     * store's errors, which are logged: see master_ufs_failing(). */
     int result;
     bool store_is_down; /* with -CV_UFS_FAILED */
 
@@ -171,47 +175,48 @@ struct master_import_wait {
     struct loop_job request_job;
     uint32_t attachment;
     uint64_t began_ns;  /* when its place was known; 0: not yet */
-    uint64_t failed_ns; /* when its request failed: it waits to hear whether the store is down. Or 0 */
+    uint64_t failed_ns; /* when its query failed, or 0; it then waits to learn whether the store is down */
     bool of_listing;
-    uint32_t uses;               /* not 0: nobody waits. So many requests have used a listing that expires soon */
+    uint32_t uses;               /* not 0: no request waits, and this many have used a listing that expires soon */
     uint64_t listed_ns, entries; /* of that listing */
 };
 
 int master_import_new(struct master_ufs *ufs, const struct master_import_sink *sink, struct master_import **ret);
-struct master_import *master_import_free(struct master_import *m); /* after the loop has ended. NULL is fine */
+struct master_import *master_import_free(struct master_import *m); /* after the loop has ended; accepts NULL */
 DEFINE_CLEANUP(struct master_import *, master_import_free)
 
-/* Any thread: what a request waits for after -CV_NOT_LISTED. The caller adds the term, the deadline, and the way back. */
+/* Any thread. Builds the wait for a request that got -CV_NOT_LISTED. The caller adds the term, the deadline, the loop
+ * and the job. */
 struct meta_request;
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns);
-/* Any thread: give it away until its job runs. */
+/* Any thread. The import owns the wait until its job runs. */
 void master_import_want(struct master_import *m, struct master_import_wait *w);
-/* Then, on any thread. 0: run the request again. Otherwise the error is its response. */
+/* Any thread. Evaluates a finished wait. Returns 0 to run the request again, or the error for its response. */
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q);
 
-/* Any thread: a request has used a listing that expires soon. Enough of them renew it, so that no request has to wait. */
+/* Any thread. Counts a use of a listing that expires soon. Enough uses renew it, so that no request has to wait. */
 struct meta_expiring;
 void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term);
 
-/* Any thread: list a directory, although no request waits for that. */
+/* Any thread. Lists a directory in the background. */
 void master_import_list(struct master_import *m, uint64_t directory, uint64_t term);
-/* Any thread: which of those listings still run, as in struct meta_request. */
+/* Any thread. Returns the bits of the background listings that still run, as in struct meta_request. */
 uint64_t master_import_being_listed(const struct master_import *m);
 
-/* Any thread: the counts of all listings that run, as in struct meta_request. */
+/* Any thread. Returns the counts of all running listings, as in struct meta_request. */
 const _Atomic uint16_t *master_import_listings(const struct master_import *m);
 
-/* Any thread: a store may have changed. Use no keys that were fetched ahead until now. */
+/* Any thread. Invalidates all prefetched keys, because a store may have changed. */
 void master_import_forget(struct master_import *m);
-/* The same for writable attachments only, before the namespace records a step of write-back. */
+/* Invalidates those of writable attachments only. Call it before the namespace records a step of write-back. */
 void master_import_forget_writable(struct master_import *m);
 
-/* Not on the loop: all waiting requests are answered, nothing new begins. What is with the sink must come back. */
+/* Ends all waits, and refuses new ones. The sink must still complete its calls. Do not call it on the loop. */
 void master_import_stop(struct master_import *m);
-/* Then: wait until it has. Before master_ufs_stop(). */
+/* Waits for those completions. Call it before master_ufs_stop(). */
 void master_import_end(struct master_import *m);
 
-/* Any thread, since start. */
+/* Counters since the start. Any thread may read them. */
 struct master_import_stats {
     uint64_t lookups, listings, listings_failed, names, names_skipped;
     uint64_t waiting; /* requests, now */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A long listing leaves bookmarks, so that it goes on after a restart, a failover or an outage of the store. It keeps the time
- * of its first page: it is as old as its oldest names.
- * An interrupted listing resumes from its last saved position, if it began less than max_staleness ago.
+ * Bookmarks let a long listing resume after a restart, a failover or an outage of the store. A listing keeps the time
+ * of its first page, because it is as old as its oldest names. It resumes from its last saved position only if it began
+ * less than max_staleness ago.
  */
 #include "base/bound.h"
 #include "base/clock.h"

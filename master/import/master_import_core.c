@@ -12,7 +12,7 @@
 #include "meta/meta_path.h"
 
 #define RETRY_NS  (10 * NS_PER_MS)
-#define RETRY_MAX 1000 /* of an apply thread with a full queue */
+#define RETRY_MAX 1000 /* retries while the applier's queue is full */
 
 struct master_import_core {
     struct master_core *core;
@@ -31,8 +31,8 @@ static bool leads(const struct master_import_core *c)
 
 /* ---- batches ------------------------------------------------------------------------------------------------------------ */
 
-/* One batch, or one sweep, on its way: prepare --> (rows from disk) --> apply thread --> done; back to prepare when rows left
- * memory. A sweep goes that way for each page of names. */
+/* One batch or sweep in progress: prepare --> (rows from disk) --> applier --> done. It is prepared again if its rows
+ * were evicted. A sweep repeats these steps for each page of names. */
 struct importing {
     struct master_request base; /* first: chains point here */
     struct master_import_core *c;
@@ -62,7 +62,7 @@ static bool has_no_name(void *arg, struct text name)
     return false;
 }
 
-/* The store has lost a vacant directory with all that was below it. */
+/* Sweeps all names of a vacant directory, because the store has lost its whole tree. */
 static void sweep_vacated(struct importing *x)
 {
     x->what = (struct meta_import){.requested_ns = x->what.requested_ns, .listed = has_no_name, .vacated = &x->vacated};
@@ -134,7 +134,8 @@ static void push_prepared(struct loop_job *job)
     }
 }
 
-/* A flat page may have a thousand directories. Those of one turn wake the apply thread once. */
+/* Collects the batches of one iteration, so that they wake the applier once. A flat page may have a thousand
+ * directories. */
 static void import_push(struct importing *x)
 {
     if (!x->c->prepared.n)
@@ -303,7 +304,7 @@ static bool core_recall(void *arg, uint64_t directory, struct rec_bookmark *ret,
 
 /* ---- places --------------------------------------------------------------------------------------------------------------- */
 
-/* As a worker asks for the origin of a file. */
+/* A query for a directory's place. It uses MSG origin, as a worker does for a file. */
 struct placing {
     struct master_import_core *c;
     struct master_import_place *place;
@@ -426,7 +427,7 @@ static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
     return f;
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
 
 int master_import_core_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                            struct master_import_core **ret)

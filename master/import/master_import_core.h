@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The connection between imports and the namespace: takes batches of names to the apply thread like any other request, and
- * asks where a directory lies in its under file system. Runs on the loop of master_ufs.h, to which the apply thread returns
- * these requests.
+ * The import's sink in the real namespace. It passes batches of names to the applier like any other request, and finds
+ * a directory's place in its store. It runs on the loop of master_ufs.h, to which the applier returns these requests.
  */
 #pragma once
 
@@ -12,10 +11,11 @@
 
 struct master_import_core; /* opaque */
 
-/* Before the apply thread runs. Errors: -ENOMEM; -ENOSPC too many homes. */
+/* Call before the applier starts. Errors: -ENOMEM; -ENOSPC if it has too many home loops. */
 int master_import_core_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                            struct master_import_core **ret);
-struct master_import_core *master_import_core_free(struct master_import_core *c); /* nothing is with it. NULL is fine */
+/* No call may be pending; accepts NULL. */
+struct master_import_core *master_import_core_free(struct master_import_core *c);
 DEFINE_CLEANUP(struct master_import_core *, master_import_core_free)
 
 struct master_import_sink master_import_core_sink(struct master_import_core *c);

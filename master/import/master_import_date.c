@@ -1,26 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the dates of directories (attachment/directory_date.h) that a request is about to show. A date needs the directory's first page
- * of names. That is its preview, so a path through the directory would have paid for it anyway.
+ * Finds the dates of directories (attachment/directory_date.h) that a request is about to show. A date needs the
+ * directory's first page of names. That is its preview, so a path through the directory would have paid for it anyway.
  *
  * - For several siblings, one flat page of their parent comes first. It may have them all.
- * - A directory without objects borrows the time of its last subdirectory, unless it is crowded or the top of the attachment.
+ * - A directory without objects borrows the time of its last subdirectory, unless it is crowded or the top of the
+ *   attachment.
  * - An empty directory has the time of its marker, and a large one that of the newest object in its first page.
  *
- * A walk lists a directory just after it has seen its time. So in a plain attachment, the page also answers for that listing.
+ * A walk lists a directory just after it has seen its time. So in a plain attachment, the page also serves that
+ * listing.
  */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "master/import/master_import_internal.h"
 
-#define FLAT_SIBLINGS 4u             /* from so many on, a flat page is worth a try */
-#define FLAT_NS       (2 * NS_PER_S) /* for that page; then each directory is asked for alone */
-#define LISTS_NS      (5 * NS_PER_S) /* a page answers so long for a listing */
+#define FLAT_SIBLINGS 4u             /* a flat page is worth trying for at least this many */
+#define FLAT_NS       (2 * NS_PER_S) /* the timeout of that page; each directory is then queried alone */
+#define LISTS_NS      (5 * NS_PER_S) /* how long a page may serve a listing */
 
 struct dating;
 
-/* One directory, or the flat page. */
+/* The search for one directory's date, or the request of the flat page. */
 struct search {
     struct dating *of;
     struct ufs_op op;
@@ -33,7 +35,7 @@ struct search {
 struct dating {
     struct list link;
     struct import_lookup
-        *lookup; /* has the waits. Its name is their list of directories, and its `extra` has the results */
+        *lookup; /* holds the waits; its name is their list of directories, and its `extra` has the results */
     uint64_t oldest_ns;
     uint32_t count, running;
     int error;
@@ -45,7 +47,7 @@ static struct master_import *import_of(const struct dating *g)
     return g->lookup->of->import;
 }
 
-/* A policy may allow only listings further down. Such a directory keeps the time that it has. */
+/* A policy may allow listings only deeper in the tree. A refused directory keeps its current time. */
 static void dating_end(struct dating *g)
 {
     struct import_lookup *k = g->lookup;
@@ -100,7 +102,7 @@ static int open_store(const struct dating *g, struct ufs **ret)
     return import_of(g)->stopping ? -ECANCELED : master_ufs_of(import_of(g)->ufs, g->lookup->of->attachment, ret);
 }
 
-/* NULL: no memory. */
+/* Returns NULL without memory. */
 static struct flat_page *page_new(const struct dating *g, struct text prefix)
 {
     struct flat_page *p = flat_page_of_tree(g->lookup->of->attachment, prefix);
@@ -213,7 +215,7 @@ static void on_flat_page(struct ufs_op *op)
     search_all(s->of);
 }
 
-/* A program that comes to many directories by their paths buys flat pages, as it would with its look-ups in them. */
+/* A program that visits many directories by path buys flat pages, as its lookups in them would. */
 static struct flat_page *buy_page(const struct dating *g)
 {
     const struct import_directory *d = g->lookup->of;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Directories that requests wait for, those requests, and batches of names on their way to the sink. */
+/* The import's basic objects: the state of each directory, the waiting requests, and the batches of names for the
+ * sink. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -12,7 +13,7 @@
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_write.h"
 
-/* ---- those who wait ------------------------------------------------------------------------------------------- */
+/* ---- waiting requests -------------------------------------------------------------------------------------------- */
 
 void import_wait_end(struct master_import_wait *w, int result)
 {
@@ -130,7 +131,7 @@ struct text import_prefix_of(const struct import_directory *d)
     return (struct text){(const char *)d->prefix.p, (uint32_t)d->prefix.n};
 }
 
-/* A buffer would begin with 256 bytes, and we keep many idle directories. */
+/* Allocates the exact size, because a buffer would start at 256 bytes and many idle directories are kept. */
 int import_set_prefix(struct import_directory *d, struct text prefix)
 {
     uint8_t *p = realloc(d->prefix.p, prefix.n + 1);
@@ -184,8 +185,8 @@ uint64_t import_outdated_ns(struct master_import *m, uint32_t attachment)
     return max((uint64_t)m->forgotten_ns, master_ufs_is_writable(m->ufs, attachment) ? (uint64_t)m->written_ns : 0);
 }
 
-/* In mode fs a directory is listed only once, so what its page lacks stays hidden.
- * That is why a writable attachment uses a page for 10 s at most. */
+/* In mode fs a directory is listed only once, so a name that its page lacks stays hidden. So a writable attachment uses
+ * a page for 10 s at most. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment)
 {
     const uint64_t now = clock_ns(), recent_ns = now - min(now, 10 * NS_PER_S);
@@ -294,7 +295,7 @@ int import_batch_add_gone(struct master_import_batch *b, struct text name)
     return r;
 }
 
-/* Nothing is added any more: names find their texts. */
+/* Points the names into the batch's buffer, which no longer moves. */
 void import_batch_close(struct master_import_batch *b)
 {
     const char *p = (const char *)b->texts.p;

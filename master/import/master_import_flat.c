@@ -9,8 +9,8 @@
 #include "base/clock.h"
 #include "attachment/object_record.h"
 
-#define KEEP_NS      (60 * NS_PER_S) /* pages and credit */
-#define TOP_NS       NS_PER_S        /* other pages wait so long for one from the top of a tree */
+#define KEEP_NS      (60 * NS_PER_S) /* the lifetime of pages and credit */
+#define TOP_NS       NS_PER_S        /* how long other pages wait for one from the top of a tree */
 #define PAGE_PRICE   8u
 #define FOUND_CREDIT 4u
 #define CREDIT_MAX   (4 * PAGE_PRICE)
@@ -164,7 +164,7 @@ bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry
     return true;
 }
 
-/* first: the first object below the directory. If that is its marker, it has the attributes. */
+/* `first` is the first object below the directory. If that is the directory's marker, it has the attributes. */
 static struct ufs_entry directory_of(const struct flat_page *p, struct ufs_entry first, uint32_t key_n)
 {
     if (!p->restores || first.key.n != key_n)

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pages of flat listings. A bucket lists 1,000 keys of many directories for the price of one directory. So when programs visit many
- * directories, a listing asks for a flat page that begins at its directory. The page stays here for a minute, and answers for every
- * directory whose keys it has completely. Names enter the namespace only when somebody wants their directory, or is about to.
+ * A cache of pages of flat (recursive) listings. A bucket lists 1,000 keys of many directories for the price of one
+ * directory. So when programs visit many directories, a listing requests a flat page that begins at its directory. The
+ * page stays here for a minute, and serves every directory whose keys it has completely. Names enter the namespace only
+ * when a request needs their directory, or is about to.
  *
- * If the visits are shuffled, one page begins at the top of their tree instead: that may be all of it.
+ * If the visits are shuffled, one page begins at the top of their tree instead: it may cover the whole tree.
  *
- * An attachment pays for pages with credit: eight visited directories buy one, and so do two that a page has answered for.
+ * An attachment pays for pages with credit: eight visited directories buy one, and so do two that a page has served.
  *
  * The LIST that proves a directory costs as much as one that brings its entries. Those stay here too, as its *preview*.
  * A preview has all entries of one directory, or none if they need a second page.
@@ -28,24 +29,24 @@ static inline bool import_is_below(struct text key, struct text prefix)
     return key.n >= prefix.n && (!prefix.n || memcmp(key.p, prefix.p, prefix.n) == 0);
 }
 
-/* The length of the nearest directory above prefix that holds other, too. */
+/* Returns the length of the nearest directory above prefix that also contains other. */
 uint32_t import_common_tree(struct text prefix, struct text other);
-/* Appends a key after which come the directory's first key, or very few others. Errors: -ENOMEM. */
+/* Appends a key that sorts just before the directory's first key, with very few others between. Errors: -ENOMEM. */
 int import_key_before(struct text prefix, struct buf *key);
 
 struct flat_page {
     struct list link;
     uint32_t attachment;
     uint64_t requested_ns;
-    struct buf after;        /* it has the keys after this one */
-    uint32_t tree_n;         /* that share so many bytes with it */
+    struct buf after;        /* the page has the keys after this one */
+    uint32_t tree_n;         /* its keys share this many bytes with `after` */
     bool from_top;           /* `after` is that tree, and the page begins with the tree's first key */
-    bool last;               /* all of them; otherwise up to its last key */
+    bool last;               /* the page has all such keys; otherwise it ends at its last one */
     bool described;          /* it has only the entries of its first directory, with their metadata */
-    bool preview;            /* of the directory `after` */
+    bool preview;            /* it is the preview of the directory `after` */
     bool restores;           /* it was listed with attributes */
     bool for_date;           /* it was requested for the date of a directory */
-    uint64_t lists_until_ns; /* with for_date: until then it may answer for a listing */
+    uint64_t lists_until_ns; /* with for_date: it may serve a listing until then */
     uint64_t newest_ns;      /* of a preview: the newest object in the first page, which may be the marker */
     struct buf objects, keys;
 };
@@ -54,30 +55,31 @@ struct flat_account {
     uint32_t attachment, credit;
     uint64_t visited_ns;
     struct buf previous; /* the last directory that no page had */
-    uint32_t steps_back; /* visits that came before the previous one, since the last page */
-    uint64_t top_ns;     /* when a page from the beginning of a tree was asked for */
+    uint32_t steps_back; /* visits since the last page that sort before their predecessor */
+    uint64_t top_ns;     /* when a page from the top of a tree was requested */
     bool awaits_top;
 };
 
 struct import_flat {
     struct list pages;   /* the newest first */
-    uint32_t page_count; /* a long one counts for each 1,000 keys */
+    uint32_t page_count; /* a long page counts once for each 1,000 keys */
     struct flat_account accounts[16];
 };
 
 void import_flat_init(struct import_flat *f);
 void import_flat_fini(struct import_flat *f);
 
-/* A page that has all keys of the directory, and was asked for at oldest_ns or later; or NULL. */
+/* Returns a page that has all keys of the directory and was requested at oldest_ns or later, or NULL. */
 const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                          uint64_t oldest_ns, uint64_t now);
-/* The same for its preview. */
+/* Returns the directory's preview under the same condition. */
 const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                             uint64_t oldest_ns, uint64_t now);
-/* Any page or preview of the directory, also one that may not answer for a listing. */
+/* Returns any page or preview of the directory, even one that may not serve a listing. */
 const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                         uint64_t oldest_ns, uint64_t now);
-/* A program has come to this directory; found: a page has it. Returns an empty page to be asked for, or NULL. */
+/* Counts a program's visit to this directory. `found` means that a page has it. Returns an empty page for the caller to
+ * request, or NULL. */
 struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
                                     uint64_t now);
 /* Takes over a filled page. */
@@ -85,18 +87,18 @@ void import_flat_keep(struct import_flat *f, struct flat_page *p);
 /* Frees the pages that are too old for any use. */
 void import_flat_expire(struct import_flat *f, uint64_t now);
 
-/* An empty page that begins at this directory. NULL: no memory. */
+/* Creates an empty page that begins at this directory. Returns NULL without memory. */
 struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_t tree_n);
-/* One for this directory and all below it. */
+/* Creates an empty page for this directory's whole tree. */
 struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
 size_t flat_page_count(const struct flat_page *p);
-/* A program uses this preview for one name. If it lists the directory later, it gets a new listing. */
+/* Records that a lookup has used this preview. A later listing of the directory then queries the store again. */
 void flat_page_note_lookup(const struct flat_page *p);
-/* Has it this key? *ret borrows from the page. */
+/* Finds a key in the page. *ret borrows from the page. */
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret);
 bool flat_page_has_below(const struct flat_page *p, struct text prefix);
-/* Gives what ufs_list() would give for the directory. Errors: those of each. */
+/* Calls each() with the entries that ufs_list() would return for the directory. Errors: those of each(). */
 int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op *op,
                    int (*each)(struct ufs_op *, const struct ufs_entry *));

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether a directory changes, and can be listed. Only for the import. */
+/* Finds out whether a store's directory can change, and can be listed. Internal to the import. */
 #pragma once
 
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_directory.h"
 
-/* Its place is known. */
+/* The directory's place must be known. */
 static inline enum ufs_directory import_kind_of(const struct import_directory *d)
 {
     struct ufs *u;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Listings: a directory's names, page by page.
+ * Lists a store's directory page by page, and imports its names.
  *
- *      page asked for --entries--> batch being filled --full--> ready --one at a time--> sink --done--> next
+ *      page requested --entries--> batch being filled --full--> ready --one at a time--> sink --done--> next
  *            ^                                                    |                                      |
- *            '--------- few are ready, and there is more ---------'     the last: names here it did not have are swept
+ *            '--------- few are ready, and there is more ---------'     after the last: unlisted names are swept
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -17,11 +17,11 @@
 #include "ufs/ufs_escape.h"
 #include "wire/early_page.h"
 
-#define PAGE_KEYS    20000u          /* asked for at a time */
-#define READY_LOW    (PAGE_KEYS / 2) /* names not imported yet, below which the next page is asked for */
+#define PAGE_KEYS    20000u          /* requested at a time */
+#define READY_LOW    (PAGE_KEYS / 2) /* the next page is requested when fewer names await their import */
 #define PAUSE_MAX_NS (50 * NS_PER_MS)
-#define LIST_NS      (15 * NS_PER_S) /* for retries, once nobody waits any more */
-#define FLAT_NS      (2 * NS_PER_S)  /* for a flat page; then the directory is listed alone */
+#define LIST_NS      (15 * NS_PER_S) /* the time for retries, once no request waits */
+#define FLAT_NS      (2 * NS_PER_S)  /* the timeout of a flat page; the directory is then listed alone */
 
 static void listing_pump(struct listing *l);
 static void listing_sweep(struct listing *l);
@@ -63,7 +63,8 @@ void import_listing_next(struct master_import *m)
     }
 }
 
-/* Those it was for are answered. Some may want a later one, or to know what it changed after it had begun. */
+/* Ends the waits that this listing satisfies. A wait stays if it needs a later listing, or wants changes that this one
+ * did not collect. */
 static void respond_to_waiters(const struct listing *l, int error)
 {
     list_for_each_safe (e, &l->of->waits) {
@@ -82,13 +83,13 @@ static void respond_to_waiters(const struct listing *l, int error)
     }
 }
 
-/* 0: it says nothing of the next one. */
+/* Returns 0 if the duration does not predict the next listing's. */
 static uint64_t duration_of(const struct listing *l)
 {
     return l->begun && !l->was_down && !l->names_before && !l->forgets ? clock_ns() - l->begun_ns : 0;
 }
 
-/* `cv mount` and `cv load` shall tell what cannot be shown, and `cv health` what takes too long. */
+/* Records the left-out names for `cv mount` and `cv load`, and the duration for `cv health`. */
 static void note_listed(struct listing *l)
 {
     const struct import_directory *d = l->of;
@@ -107,7 +108,7 @@ static void note_listed(struct listing *l)
                              l->left_out.counts[STORE_LEFT_OUT], name);
 }
 
-/* A guess answers only when it is whole, and only for names that it has. */
+/* A guess serves a wait only when it is complete and has the name. Other waits fall back to a lookup. */
 static void release_waits(struct listing *l, bool whole, bool ends)
 {
     assert(l->guess);
@@ -136,7 +137,7 @@ static void end_purchase(const struct listing *l)
     import_listing_resume(m);
 }
 
-/* It is over, with the first error it met. */
+/* Ends the listing, with its first error. */
 static void listing_end(struct listing *l)
 {
     struct import_directory *d = l->of;
@@ -194,7 +195,8 @@ static void listing_close_batch(struct listing *l)
     l->filling = NULL;
 }
 
-/* Batches usually wait until their request has brought PAGE_KEYS. An early page cannot. */
+/* Batches usually wait until their request has delivered PAGE_KEYS. A request for an early page cannot wait that
+ * long. */
 static void import_early(struct listing *l)
 {
     if (!l->requesting || l->importing || loop_timer_running(&l->pause))
@@ -257,13 +259,13 @@ static int listing_each(struct ufs_op *op, const struct ufs_entry *e)
     directory_date_add(&l->date, (struct text){e->key.p + prefix, e->key.n - prefix}, e->identity.etag,
                        e->identity.mtime_ns);
     int r = import_names_add(&l->names, (struct text){e->key.p + prefix, e->key.n - prefix}, e, &out);
-    if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count) /* an object is no name yet */
+    if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count) /* an object's name is still held back */
         import_bookmark_offer(l, l->seen.count - (e->type == UFS_DIRECTORY));
     l->after.n = 0;
     return r < 0 ? r : buf_append(&l->after, e->key.p, e->key.n);
 }
 
-/* The last batch, empty or not, says that there are no more names. */
+/* Closes the last batch, which may be empty, and marks it as complete. */
 static int listing_last(struct listing *l)
 {
     const struct import_names_out out = {l, listing_name, listing_skipped};
@@ -282,7 +284,7 @@ static int listing_last(struct listing *l)
     return 0;
 }
 
-/* The names that it has imported stay. */
+/* Restarts the listing. The imported names stay. */
 static void listing_start_over(struct listing *l)
 {
     l->restarts = l->importing;
@@ -339,7 +341,7 @@ static int flat_each(struct ufs_op *op, const struct ufs_entry *e)
     return flat_page_add(container_of(op, struct listing, op)->flat, e);
 }
 
-/* A failure says nothing of the directory: a policy may forbid listings of the tree above it. */
+/* A failure is not the directory's, because a policy may forbid listings of the tree above it. */
 static void flat_done(struct ufs_op *op)
 {
     struct listing *l = container_of(op, struct listing, op);
@@ -379,7 +381,7 @@ static int flat_take(struct listing *l, const struct flat_page *p)
     return r < 0 ? r : listing_last(l);
 }
 
-/* One whose store is down must not keep the listings of other stores from their turn. */
+/* A listing whose store is down must not keep the listings of other stores in the queue. */
 static bool is_awaited(struct ufs_watch *watch)
 {
     struct listing *l = container_of(watch, struct listing, watch);
@@ -427,7 +429,7 @@ static const struct flat_page *page_of(const struct listing *l)
                              : import_dating_preview_of(l->of, l->oldest_ns);
 }
 
-/* Whatever may begin now. */
+/* Starts the listing's next request and its next import, as far as they are due. */
 static void listing_pump(struct listing *l)
 {
     struct list *e;

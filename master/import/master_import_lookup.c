@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Look-ups of single names, as long as so few are wanted that listing the directory would be more work. */
+/* Looks up single names in a store. The import does this while so few are wanted that a listing would cost more. */
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 #include "ufs/ufs_write.h"
 
 #define SEARCH_NS NS_PER_S        /* between two missing names of one search */
-#define LOOKUP_NS (10 * NS_PER_S) /* for retries, once nobody waits any more */
+#define LOOKUP_NS (10 * NS_PER_S) /* the time for retries, once no request waits */
 
 static struct text name_of(const struct import_lookup *k)
 {
@@ -77,7 +77,7 @@ static int lookup_add(struct master_import_batch *b, struct text component, bool
     return r == -ENOTSUP ? -ENOENT : r;
 }
 
-/* What was found becomes one name, or two when object and directory share one. */
+/* Imports the found entry as one name, or as two if an object and a directory share it. */
 static int lookup_import(struct import_lookup *k)
 {
     static const struct ufs_entry directory = {.type = UFS_DIRECTORY};
@@ -106,7 +106,7 @@ static int lookup_import(struct import_lookup *k)
     return 0;
 }
 
-/* The name is here, and is not there any more. */
+/* Removes a name from the namespace that the store no longer has. */
 static int lookup_remove(struct import_lookup *k)
 {
     struct master_import_batch *b = import_batch_new(k->of, 1, k->requested_ns);
@@ -117,7 +117,7 @@ static int lookup_remove(struct import_lookup *k)
         import_batch_free(b);
         return r;
     }
-    b->names[0].unchecked = !k->known; /* then it may not have asked for a directory, so that one stays */
+    b->names[0].unchecked = !k->known; /* the lookup may not have checked for a directory, so a directory stays */
     b->lookup = k;
     k->other = true;
     k->of->removed_ns = clock_ns();
@@ -154,7 +154,7 @@ static void lookup_listed(struct ufs_op *op)
     lookup_continue(k, r);
 }
 
-/* The empty name in the root: are there keys that begin with a slash? */
+/* Looks up the empty name in the root, which exists if any key begins with a slash. */
 static int lookup_directory(struct import_lookup *k)
 {
     struct ufs *u;
@@ -169,14 +169,14 @@ static int lookup_directory(struct import_lookup *k)
     return 0;
 }
 
-/* ---- what the metadata of an object or of a directory's marker records ---- */
+/* ---- attributes from the metadata of an object or a directory's marker ---- */
 
 static int lookup_take_target(struct ufs_op *op, const void *p, size_t n)
 {
     return buf_append(&container_of(op, struct import_lookup, op)->extra, p, n);
 }
 
-/* As in a listing: what may not be read shows without its attributes. */
+/* As in a listing, an unreadable object is shown without its attributes. */
 static int lookup_forgive(int r)
 {
     return r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY ? 0 : import_said(r);
@@ -219,7 +219,8 @@ static void lookup_described(struct ufs_op *op)
     lookup_continue(k, r);
 }
 
-/* The HEAD that has found an object has told all but its xattrs, and a target. An empty object may have one. */
+/* The HEAD that found an object has returned all attributes except xattrs and a symlink's target. An empty object may
+ * have a target. */
 static int lookup_describe(struct import_lookup *k)
 {
     struct ufs *u;
@@ -291,7 +292,7 @@ static void on_preview_response(struct ufs_op *op)
 {
     struct import_lookup *k = container_of(op, struct import_lookup, below);
     struct import_directory *d = k->of;
-    /* A policy may allow only listings further down. */
+    /* A policy may allow listings only deeper in the tree. */
     const bool goes_on = op->result == 0 || op->result == -ENOENT || op->result == -EACCES;
     preview_keep(k);
     d->previewing = NULL;
@@ -319,7 +320,7 @@ void import_lookup_preview(struct import_directory *d)
 
 /* ---- one name ---- */
 
-/* In a bucket, the questions for an object and for a directory travel at the same time. Returns what they say together. */
+/* In a bucket, the requests for an object and for a directory run concurrently. Returns their combined result. */
 static int lookup_join(struct import_lookup *k)
 {
     const int object = import_said(k->op.result), directory = import_said(k->below.result);
@@ -338,7 +339,7 @@ static void lookup_marker_statted(struct ufs_op *op)
     lookup_continue(k, op->result == 0 && op->entry.identity.size ? -ENOENT : import_said(op->result));
 }
 
-/* Before a directory is removed here: it may be an empty one that Hadoop has marked. */
+/* Checks for Hadoop's marker of an empty directory, before the directory is removed from the namespace. */
 static int lookup_marker(struct import_lookup *k)
 {
     struct buf key cleanup(buf_fini) = {0};
@@ -399,7 +400,7 @@ static void lookup_by_list(struct import_lookup *k)
     ufs_list(u, &k->op, import_text(&k->key), TEXT(""), 1, true, take_object, object_listed);
 }
 
-/* After a HEAD alone. */
+/* Returns whether the result of a lone HEAD also needs a LIST. */
 static bool needs_list(const struct import_lookup *k)
 {
     if (import_name_is_beside(name_of(k)))
@@ -455,7 +456,7 @@ static void lookup_below_statted(struct ufs_op *op)
     lookup_on_response(container_of(op, struct import_lookup, below));
 }
 
-/* The key a name stands for, after the prefix. Errors: -ENOENT: there can be none. */
+/* Builds the key for the lookup's name. Errors: -ENOENT if no key can have that name. */
 static int lookup_key(struct import_lookup *k)
 {
     const struct text name = {(const char *)k->name.p, (uint32_t)k->name.n};
@@ -478,7 +479,8 @@ static bool page_denies_directory(const struct import_lookup *k, const struct ma
     const uint64_t oldest_ns = max(w->oldest_ns, import_flat_oldest_ns(d->import, d->attachment));
     const struct flat_page *p =
         import_flat_any(&d->import->flat, d->attachment, import_prefix_of(d), oldest_ns, k->requested_ns);
-    return p && flat_page_count(p) && !flat_page_has_below(p, import_text(&k->key)); /* nor a marker, nor the object */
+    /* The page has no directory, marker or object of that name. */
+    return p && flat_page_count(p) && !flat_page_has_below(p, import_text(&k->key));
 }
 
 static int lookup_send(struct import_lookup *k, const struct master_import_wait *w, bool by_preview)
@@ -488,7 +490,7 @@ static int lookup_send(struct import_lookup *k, const struct master_import_wait 
     struct ufs *u = NULL;
     int r = lookup_key(k);
     if (r == 0 && k->key.n == 0)
-        return lookup_directory(k); /* nothing has no name at all, but "/x" may be there */
+        return lookup_directory(k); /* no object has an empty key, but "/x" may exist */
     if (r == 0)
         r = master_ufs_of(d->import->ufs, d->attachment, &u);
     if (r < 0)
@@ -518,7 +520,7 @@ static int lookup_send(struct import_lookup *k, const struct master_import_wait 
     return 0;
 }
 
-/* One that has stopped retrying, since nobody waited, is of no use. */
+/* Finds a running lookup to share. One that has stopped retrying, because no request waited, is skipped. */
 static struct import_lookup *lookup_find(const struct import_directory *d, struct text name, uint64_t oldest_ns)
 {
     list_for_each (e, &d->lookups) {

@@ -36,7 +36,7 @@ int import_name_of(struct text component, bool beside, struct buf *name)
     return r;
 }
 
-static int give(struct text component, bool beside, const struct ufs_entry *e, const struct import_names_out *out)
+static int emit_name(struct text component, bool beside, const struct ufs_entry *e, const struct import_names_out *out)
 {
     struct buf name = {0};
     int r = (e->type == UFS_SYMLINK && !e->target.n) || e->type == UFS_OTHER ? -ENOTSUP
@@ -50,8 +50,8 @@ static int give(struct text component, bool beside, const struct ufs_entry *e, c
     return 0;
 }
 
-/* Give those whose directory would have come before this key, or is it. */
-static int let_go(struct import_names *n, const struct text *key, const struct import_names_out *out)
+/* Passes on the held objects whose directory's key would sort before this key, or equals it. */
+static int release_held(struct import_names *n, const struct text *key, const struct import_names_out *out)
 {
     int r = 0;
     list_for_each_safe (e, &n->held) {
@@ -60,7 +60,7 @@ static int let_go(struct import_names *n, const struct text *key, const struct i
         if (order < 0 || r < 0)
             continue;
         list_remove(&h->link);
-        r = give((struct text){h->key, h->n}, order == 0, &h->entry, out);
+        r = emit_name((struct text){h->key, h->n}, order == 0, &h->entry, out);
         free(h);
     }
     return r;
@@ -87,20 +87,20 @@ static int hold(struct import_names *n, struct text component, const struct ufs_
 int import_names_add(struct import_names *n, struct text component, const struct ufs_entry *e,
                      const struct import_names_out *out)
 {
-    int r = let_go(n, &component, out);
+    int r = release_held(n, &component, out);
     if (r < 0)
         return r;
     if (e->type == UFS_DIRECTORY) {
         if (component.n && component.p[component.n - 1] == '/')
             component.n--;
-        return give(component, false, e, out);
+        return emit_name(component, false, e, out);
     }
     return hold(n, component, e);
 }
 
 int import_names_end(struct import_names *n, const struct import_names_out *out)
 {
-    return let_go(n, NULL, out);
+    return release_held(n, NULL, out);
 }
 
 bool import_names_holds_earlier(const struct import_names *n, const struct ufs_entry *last)

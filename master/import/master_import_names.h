@@ -4,15 +4,15 @@
  * "a" beside a directory "a/" gets another name (ufs_escape.h), but "a-b" may come between the two. So objects are held
  * back until no directory of their name can follow. Those held back are prefixes of one another, so there are few.
  *
- * Left out, and counted by the caller: pipes, sockets, devices, symlinks (we are not told where they point), and keys whose
- * escape is not a single name (longer than 255 bytes, with a zero byte).
+ * Left out, and counted by the caller: pipes, sockets, devices, symlinks whose target the store does not report, and
+ * keys whose escape is not a single name (longer than 255 bytes, with a zero byte).
  */
 #pragma once
 
 #include "base/list.h"
 #include "ufs/ufs.h"
 
-/* One name to import; borrowed. -ENOTSUP from import_name_of(): it is left out. */
+/* Callbacks for each name to import, and for each key that is left out. The arguments are borrowed. */
 struct import_names_out {
     void *arg;
     int (*name)(void *arg, struct text name, struct text component, const struct ufs_entry *e);
@@ -26,20 +26,20 @@ struct import_names {
 void import_names_init(struct import_names *n);
 void import_names_fini(struct import_names *n);
 
-/* The next entry of the directory: component: its key without the prefix, a directory's with the final '/'. Errors: -ENOMEM;
- * those of out->name. */
+/* Adds the directory's next entry. component is its key without the prefix, with a final '/' for a directory. Errors:
+ * -ENOMEM; those of out->name. */
 int import_names_add(struct import_names *n, struct text component, const struct ufs_entry *e,
                      const struct import_names_out *out);
-/* Are objects held back besides the last one added? */
+/* Returns whether other objects than the last added one are held back. */
 bool import_names_holds_earlier(const struct import_names *n, const struct ufs_entry *last);
-/* There are no more. */
+/* Passes on all held objects, at the listing's end. */
 int import_names_end(struct import_names *n, const struct import_names_out *out);
 
-/* Is it the name of an object beside a directory? */
+/* Returns whether name is the escaped name of an object beside a directory. */
 static inline bool import_name_is_beside(struct text name)
 {
     return name.n > 3 && memcmp(name.p, "%~=", 3) == 0;
 }
 
-/* The name of a component (without '/'). Errors: -ENOTSUP it has none; -ENOMEM. */
+/* Converts a component (without '/') to a name. Errors: -ENOTSUP if it has none; -ENOMEM. */
 int import_name_of(struct text component, bool beside, struct buf *name);

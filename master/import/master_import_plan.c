@@ -2,37 +2,40 @@
 /*
  * Chooses between a look-up, a directory's listing and a flat listing, by what has been spent so far.
  *
- * Each look-up in a bucket gives its directory credit, counted in HEADs. When the credit covers the pages that the directory is
- * expected to have, a *guess* lists it. A guess ends when the credit is used up, and the next one waits for twice as much. So guesses
- * cost at most twice what the look-ups did (the ski rental rule: Karlin et al., "Competitive snoopy caching", 1988). A request for one
- * name waits for one page at most.
+ * Each look-up in a bucket gives its directory credit, counted in HEADs. When the credit covers the pages that the
+ * directory is expected to have, a *guess* lists it. A guess ends when the credit is used up, and the next one waits
+ * for twice as much. So guesses cost at most twice what the look-ups did (the ski rental rule: Karlin et al.,
+ * "Competitive snoopy caching", 1988). A request for one name waits for one page at most.
  *
- * A page costs 13 HEADs, and credit lasts for max_staleness. A look-up earns 26 if it takes a LIST or uses a preview. If it takes only a
- * HEAD, it earns 2, or 1 if the file is known or the directory is large. For a directory that was never listed, a guess needs twice the
- * price of its known pages, and at least 78. A guess lists from the first name, and the names that it has brought are fresh.
+ * A page costs 13 HEADs, and credit lasts for max_staleness. A look-up earns 26 if it takes a LIST or uses a preview.
+ * If it takes only a HEAD, it earns 2, or 1 if the file is known or the directory is large. For a directory that was
+ * never listed, a guess needs twice the price of its known pages, and at least 78. A guess lists from the first name,
+ * and the names that it has brought are fresh.
  *
- * A job that wants 13 or more names of a directory gets their number as the credit for one guess, unless the directory is known to need
- * more.
+ * A job that wants 13 or more names of a directory gets their number as the credit for one guess, unless the directory
+ * is known to need more.
  *
- * Uses of a listing that is about to expire (meta_fresh.c) pay for its renewal. The fourth use earns 104, which buys eight pages, and
- * each further use earns 26.
+ * Uses of a listing that is about to expire (meta_fresh.c) pay for its renewal. The fourth use earns 104, which buys
+ * eight pages, and each further use earns 26.
  *
- * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up asks
- * for it with its first name. The preview then answers look-ups and the guess, so such a directory costs one LIST. If the directory
- * turns out to be large, that page is paid from its credit.
+ * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up
+ * requests it with its first name. The preview then serves look-ups and the guess, so such a directory costs one LIST.
+ * If the directory turns out to be large, that page is paid from its credit.
  *
  * Where objects have metadata, or with prefetch=no, the preview only spares each file its LIST.
  *
- * Where we do not guess, only a burst of look-ups begins a listing: more than 8 a second. In a bucket, their credit must cover it too,
- * which means that they have cost half as much as the listing.
+ * Where we do not guess, only a burst of look-ups begins a listing: more than 8 a second. In a bucket, their credit
+ * must cover it too, which means that they have cost half as much as the listing.
  *
- * A directory that never changes is listed at once: then it answers for missing names, too, also while its store is down.
+ * A directory that never changes is listed at once: the listing then also proves that a name is missing, even while its
+ * store is down.
  *
  * A program resolves its path from the top, one name after the other. So `stat d/f` first needs the name d, and then
  * the name f. `ls d` needs the name d, and then all names of d.
  *
  * The attachment's top directory needs one LIST, for its time. In a read-only bucket, other calls send these:
- * - All names of a directory: a LIST for each 1,000 names, one after the other. No guess is used instead, and no preview but
+ * - All names of a directory: a LIST for each 1,000 names, one after the other. No guess is used instead, and no
+ *   preview but
  *   one that has just been requested for the directory's time.
  * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
  *   same time.
@@ -73,8 +76,9 @@
 #include "base/hash.h"
 #include "master/import/master_import_names.h"
 
-#define BURST_LOOKUPS    8u                      /* within a second; one more for each page of the directory */
-#define PREVIEW_PAUSE_NS (10 * NS_PER_S)         /* between two of one directory: write-back may outdate each at once */
+#define BURST_LOOKUPS 8u /* within a second; one more for each page of the directory */
+/* between two previews of a directory, since write-back may outdate each at once. */
+#define PREVIEW_PAUSE_NS (10 * NS_PER_S)
 #define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* for a HEAD and a LIST */
 #define FIRST_PAGES      6u                      /* three such look-ups */
 
@@ -117,7 +121,7 @@ static uint64_t pages_of(const struct import_account *a)
     return (a->names - (a->listed && a->names)) / IMPORT_PAGE_KEYS + 1;
 }
 
-/* Where a preview answers for names, importing all of them is not worth it for the first two. */
+/* Where a preview serves lookups, importing all names is not worth it for the first two. */
 static bool has_earned_listing(const struct import_facts *f)
 {
     const uint64_t pages = pages_of(&f->account);
@@ -125,8 +129,8 @@ static bool has_earned_listing(const struct import_facts *f)
     return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
 }
 
-/* Without us a new file costs a HEAD and a GET, and it may cost twice that. So a look-up by a HEAD leaves two for the listing.
- * It earns one if the file is known, or if the listing may never end. */
+/* Without the cache, a new file costs a HEAD and a GET, and we allow twice that. So a lookup by a HEAD leaves two for
+ * the listing. It earns one if the file is known, or if the listing may never end. */
 static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
 {
     const bool previewed = f->previewing || f->has_preview;
@@ -155,7 +159,8 @@ static bool add_credit(struct import_facts *f, const struct master_import_wait *
     return is_new;
 }
 
-/* Uses are reported when their count has doubled. They are worth no more than the directory's own pages. */
+/* Converts reported uses to credit. Uses are reported when their count has doubled, and are worth at most the
+ * directory's pages. */
 static uint32_t worth_in_heads(const struct master_import_wait *w)
 {
     if (w->uses == IMPORT_RENEW_USES)
@@ -170,7 +175,8 @@ static bool may_use_preview(const struct import_facts *f, const struct master_im
     return w->name.n && w->sought != SOUGHT_KNOWN_FILE && !import_name_is_beside(w->name) && !(w->known && f->is_plain);
 }
 
-/* It takes the place of the name's own LIST. The root waits for its second file: most paths only pass through it. */
+/* Returns whether to request the preview, which replaces the name's LIST. The root waits for its second file, because
+ * most paths only pass through it. */
 static bool lacks_preview(const struct import_facts *f, const struct master_import_wait *w)
 {
     const struct import_account *a = &f->account;
@@ -185,7 +191,7 @@ static bool lacks_preview(const struct import_facts *f, const struct master_impo
 
 /* ---- actions ---- */
 
-/* One name in a bucket where we do not guess. */
+/* Plans the lookup of one name in a bucket where we do not guess. */
 static enum import_action without_guesses(struct import_facts *f, const struct master_import_wait *w, bool burst)
 {
     add_credit(f, w, burst);
@@ -202,8 +208,8 @@ static enum import_action without_guesses(struct import_facts *f, const struct m
     return previews ? PLAN_PREVIEW : PLAN_LOOKUP;
 }
 
-/* A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and asks for the rest one by one. So it
- * pays at most twice as much as the cheaper way. */
+/* A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and looks up the rest one
+ * by one. So it pays at most twice as much as the cheaper way. */
 static enum import_action for_job(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
 {
     struct import_account *a = &f->account;
@@ -224,9 +230,9 @@ static bool is_on_path(const struct import_facts *f, const struct master_import_
     return !w->name.n && w->for_time && w->known && (w->in_tree || f->tree_is_small);
 }
 
-/* Nothing runs for the directory. arrives: the program has just come to it. */
-static enum import_action begin(struct import_facts *f, const struct master_import_wait *w, bool arrives,
-                                struct import_plan *p)
+/* Plans for a directory without a running listing. `arrives` means that the program has just come to it. */
+static enum import_action plan_without_listing(struct import_facts *f, const struct master_import_wait *w, bool arrives,
+                                               struct import_plan *p)
 {
     const bool needs_all = !w->name.n && !w->uses, is_small = f->account.names < IMPORT_PAGE_KEYS;
     const bool was_file = w->sought == SOUGHT_KNOWN_FILE;
@@ -290,7 +296,7 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         return PLAN_LIST;
     if (f->lists)
         return is_small && (a->listed || f->guesses) && f->listing_ns >= w->oldest_ns ? PLAN_JOIN : PLAN_LOOKUP;
-    return needs_all || (f->has_capacity && !f->previewing) ? begin(f, w, arrives, p) : PLAN_LOOKUP;
+    return needs_all || (f->has_capacity && !f->previewing) ? plan_without_listing(f, w, arrives, p) : PLAN_LOOKUP;
 }
 
 struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w)

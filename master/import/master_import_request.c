@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From a request that lacks names to its wait, and back. It runs on the request's own thread. */
+/* Converts a request that lacks names into a wait, and evaluates the finished wait. It runs on the request's thread. */
 #include <errno.h>
 
 #include "base/error.h"

@@ -20,7 +20,7 @@ static uint64_t hash_of(struct text name)
     return h ? h : 1;
 }
 
-/* The slot that has the hash, or the free one where it belongs. */
+/* Returns the slot that has the hash, or the free one where it belongs. */
 static uint64_t *slot_of(uint64_t *slots, uint64_t capacity, uint64_t hash)
 {
     uint64_t at = hash_u64(hash) & (capacity - 1);
