@@ -3,25 +3,27 @@
  * Renews the directories of a tree by one flat listing, which costs the same for a tree of any shape.
  *
  * Uses of directories that expire pay for its pages, with what they would have cost alone. The tree is the smallest one
- * around the first few of them. A renewal waits when its credit is spent, so readers of a few directories do not list
- * a large tree. If it takes longer than max_staleness, the next one begins behind it.
+ * around the first few of them. A renewal waits when its credit is spent, so readers of a few directories do not list a
+ * large tree. If it takes longer than max_staleness, the next one begins behind it.
  *
  * A reader that needs the listing of an expired directory spends its LIST on the renewal. It waits for the next page
  * before its directory. If that falls short, a *branch* of the renewal begins at the directory. So many readers list a
  * tree side by side, and only the last page of each branch repeats keys.
  *
- * Look-ups of single names do not wait. But if their credit piles up, a branch takes it over, since each delay costs more HEADs.
+ * Look-ups of single names do not wait. But if their credit piles up, a branch takes it over, since each delay costs
+ * more HEADs.
  *
  * Keys arrive in order, so the directories around the current key form a stack. Each collects its own entries, and is
- * imported when a key outside it arrives. A directory that nobody has visited is skipped. Any disorder ends it.
+ * imported when a key outside it arrives. A directory that nobody has visited is skipped. A key out of order ends the
+ * renewal.
  *
  * HEADs for the metadata of new objects take credit too. A directory is left out if the credit did not cover its
- * objects, or if write-back has changed a store since its page was asked for.
+ * objects, or if write-back has changed a store since its page was requested.
  *
- * A renewal begins when programs use four or more directories that expire. A page costs about 13 uses. It needs a
- * store that lists in order. It has up to 128 branches. One reader causes at most two pages, and waits up to 2.5 s for
- * them. A tree of fewer than 900 names that was listed wholly is renewed with one flat listing when a program lists
- * its directory again.
+ * A renewal begins when programs use four or more directories that expire. A page costs about 13 uses. It needs a store
+ * that lists in order. It has up to 128 branches. One reader causes at most two pages, and waits up to 2.5 s for them.
+ * A tree of fewer than 900 names that was listed wholly is renewed with one flat listing when a program lists its
+ * directory again.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -33,12 +35,12 @@
 #define RENEWALS_MAX      32u
 #define BRANCHES_MAX      128u /* a tree that needs more is too large to wait for */
 #define WAITED_PAGES_MAX  3u
-#define BEHIND_PAGES      3u      /* of unspent credit begin a branch */
+#define BEHIND_PAGES      3u      /* this many pages of unspent credit begin a branch */
 #define FIRST_DIRECTORIES 4u      /* fewer are renewed alone */
-#define ENTRIES_MAX       100000u /* so is a directory with more */
-#define IMPORTS_MAX       32u     /* with the sink at a time */
+#define ENTRIES_MAX       100000u /* a directory with more entries is renewed alone too */
+#define IMPORTS_MAX       32u     /* directories that the sink imports at a time */
 #define PAGE_NS           (10 * NS_PER_S)
-#define BRANCH_NS         (60 * NS_PER_S) /* an idle branch stays so long at most */
+#define BRANCH_NS         (60 * NS_PER_S) /* the longest lifetime of an idle branch */
 #define LAST_CHARACTER    "\xf4\x8f\xbf\xbd"
 
 struct level {
@@ -57,8 +59,8 @@ struct renewal {
     struct buf tree;
     struct buf from; /* a branch has only the keys after this one; otherwise empty */
     bool too_large;
-    bool plain, restores; /* as the attachment was at its beginning */
-    struct list waiting;  /* listings, for the next page */
+    bool plain, restores; /* the attachment's settings when the renewal began */
+    struct list waiting;  /* listings that wait for the next page */
     uint64_t staleness_ns, began_ns, page_ns;
     uint64_t gap_ns; /* since when we may have missed new keys between the last one and the next */
     uint64_t directories[FIRST_DIRECTORIES];
@@ -113,8 +115,8 @@ static void level_close(struct renewal *t)
     t->closed_count++;
 }
 
-/* Without its mode, a private file or subdirectory would be open to everybody. Where modes take a HEAD, no listing
- * shows that a directory's has changed. */
+/* Without its mode, a private file or subdirectory would be open to everybody. Where modes cost a HEAD, no listing
+ * shows that a directory's mode has changed. */
 static bool lacks_metadata(const struct renewal *t, const struct level *v, const struct ufs_entry *e, bool is_deeper)
 {
     if (is_deeper)
@@ -175,7 +177,7 @@ static void wake_waiting(struct renewal *t)
         loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
 }
 
-static void fail(struct renewal *t)
+static void renewal_fail(struct renewal *t)
 {
     wake_waiting(t);
     list_append_all(&t->closed, &t->open);
@@ -185,8 +187,9 @@ static void fail(struct renewal *t)
     t->state = FAILED;
 }
 
-/* A key of that directory that comes nevertheless is out of order. Its marker does not show that the listing is inside:
- * "a/" may stand for Azure's folder "a", and then "a.txt" is still to come. */
+/* Moves the cursor past a directory that nobody has visited. A later key of that directory is out of order. Its marker
+ * does not prove that the listing is inside: "a/" may stand for Azure's folder "a", and then "a.txt" is still to
+ * come. */
 static int skip_unvisited(struct renewal *t)
 {
     const struct level *v = deepest(t);
@@ -198,7 +201,7 @@ static int skip_unvisited(struct renewal *t)
     return buf_append(&t->cursor.last, LAST_CHARACTER, strlen(LAST_CHARACTER));
 }
 
-/* It has come to keys that a branch has listed. That one goes on in its place. */
+/* Passes the credit to a branch that has already listed the keys which this renewal has reached. */
 static void pass_credit_on(struct renewal *t)
 {
     const struct text last = import_text(&t->cursor.last);
@@ -219,7 +222,7 @@ static void page_done(struct ufs_op *op)
     t->requesting = false;
     t->heads -= min(t->heads, (uint64_t)op->heads);
     if (op->result < 0 || op->unordered || skip_unvisited(t) < 0) {
-        fail(t);
+        renewal_fail(t);
     } else if (!op->more) {
         t->state = WHOLE;
         while (deepest(t))
@@ -238,7 +241,7 @@ static void request_page(struct renewal *t)
     struct master_import *m = t->import;
     struct ufs *u;
     if (master_ufs_of(m->ufs, t->attachment, &u) < 0 || master_ufs_guess(m->ufs, t->attachment) == GUESS_NOTHING)
-        return fail(t);
+        return renewal_fail(t);
     t->heads -= IMPORT_PAGE_HEADS;
     t->requesting = true;
     t->page_ns = clock_ns();
@@ -261,7 +264,7 @@ static bool may_request(const struct renewal *t)
 static void renewal_free(struct renewal *t)
 {
     assert(!t->requesting);
-    fail(t);
+    renewal_fail(t);
     list_remove(&t->link);
     ufs_cursor_fini(&t->cursor);
     buf_fini(&t->tree);
@@ -269,7 +272,8 @@ static void renewal_free(struct renewal *t)
     free(t);
 }
 
-/* One that has ended stays a while, so that the next one has its tree and does not begin too soon. */
+/* Frees idle renewals, and returns how many trees remain. A finished renewal stays a while, so that the next one
+ * inherits its tree and does not begin too soon. */
 static uint32_t drop_old(struct master_import *m, uint64_t now)
 {
     uint32_t left = 0;
@@ -297,7 +301,7 @@ static struct renewal *renewal_new(struct import_directory *d, struct text tree,
     list_init(&t->open);
     list_init(&t->closed);
     list_push_back(&d->import->renewals, &t->link);
-    (void)buf_append(&t->tree, tree.p, tree.n); /* or the tree is the whole attachment */
+    (void)buf_append(&t->tree, tree.p, tree.n); /* after a failure, the tree is the whole attachment */
     return t;
 }
 
@@ -322,19 +326,19 @@ static bool will_reach(const struct renewal *t, struct text prefix)
            (import_is_below(last, prefix) || text_compare(prefix, last) > 0);
 }
 
-static bool holds(const struct renewal *t, const struct import_directory *d)
+static bool covers_directory(const struct renewal *t, const struct import_directory *d)
 {
     return t->attachment == d->attachment && t->state != GATHERING &&
            import_is_below(import_prefix_of(d), import_text(&t->tree));
 }
 
-/* The renewal that needs the fewest pages to reach the directory, or NULL. */
+/* Returns the renewal that needs the fewest pages to reach the directory, or NULL. */
 static struct renewal *nearest_to(const struct import_directory *d)
 {
     struct renewal *nearest = NULL;
     list_for_each (e, &d->import->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
-        if (holds(t, d) && will_reach(t, import_prefix_of(d)) &&
+        if (covers_directory(t, d) && will_reach(t, import_prefix_of(d)) &&
             (!nearest || text_compare(import_text(&t->cursor.last), import_text(&nearest->cursor.last)) > 0))
             nearest = t;
     }
@@ -359,7 +363,7 @@ static bool may_branch(const struct import_directory *d)
     const uint32_t branches = count_branches(d->import);
     list_for_each (e, &d->import->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
-        t->too_large |= branches >= BRANCHES_MAX && holds(t, d);
+        t->too_large |= branches >= BRANCHES_MAX && covers_directory(t, d);
     }
     return branches < BRANCHES_MAX;
 }
@@ -376,7 +380,8 @@ static struct renewal *branch_new(const struct renewal *t, struct import_directo
     return NULL;
 }
 
-/* Look-ups pay faster than one page can follow the other. Returns the renewal that has the credit now. */
+/* Begins a branch if lookups pay faster than the pages can follow each other. Returns the renewal that now has the
+ * credit. */
 static struct renewal *branch_if_behind(struct renewal *t, struct import_directory *d, uint64_t now)
 {
     const bool is_behind = t->requesting && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);
@@ -399,7 +404,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
         struct renewal *t = list_entry(e, struct renewal, link);
         if (t->attachment == d->attachment && t->state == GATHERING)
             gathering = t;
-        else if (holds(t, d) && !t->from.n)
+        else if (covers_directory(t, d) && !t->from.n)
             latest = t;
     }
     struct renewal *paid = nearest_to(d);
@@ -433,10 +438,10 @@ bool import_tree_is_small(const struct import_directory *d)
 
 static bool has_passed(const struct renewal *t, const struct import_directory *d)
 {
-    return holds(t, d) && begins_before(t, import_prefix_of(d)) && !will_reach(t, import_prefix_of(d));
+    return covers_directory(t, d) && begins_before(t, import_prefix_of(d)) && !will_reach(t, import_prefix_of(d));
 }
 
-/* The directory's keys, if they have arrived and wait for their import; or NULL. */
+/* Returns the directory's keys if they have arrived and wait for their import, or NULL. */
 static struct level *closed_level_of(const struct import_directory *d, struct renewal **ret)
 {
     list_for_each (e, &d->import->renewals) {
@@ -461,7 +466,7 @@ bool import_tree_brings(const struct import_directory *d, uint64_t now)
     drop_old(d->import, now);
     list_for_each (e, &d->import->renewals) {
         t = list_entry(e, struct renewal, link);
-        if (holds(t, d) && (t->state == FAILED || t->too_large))
+        if (covers_directory(t, d) && (t->state == FAILED || t->too_large))
             return false;
         left_out |= has_passed(t, d) && now - t->began_ns < t->staleness_ns;
     }
@@ -488,7 +493,7 @@ void import_tree_leave(struct listing *l)
     loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
 }
 
-/* The renewal whose next page the listing waits for, or NULL. It pays for two pages at most. */
+/* Returns the renewal whose next page the listing waits for, or NULL. A listing pays for two pages at most. */
 static struct renewal *choose_page(struct listing *l, uint64_t now)
 {
     struct import_directory *d = l->of;
@@ -501,7 +506,7 @@ static struct renewal *choose_page(struct listing *l, uint64_t now)
     return has_arrived(t, d) ? t : branch_new(t, d, now);
 }
 
-static void decide(struct listing *l, uint64_t now)
+static void route_listing(struct listing *l, uint64_t now)
 {
     struct renewal *t;
     struct level *v = closed_level_of(l->of, &t);
@@ -515,13 +520,13 @@ static void decide(struct listing *l, uint64_t now)
     list_push_back(&t->waiting, &l->link);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
-static void go_on(struct loop_timer *timer)
+static void continue_renewals(struct loop_timer *timer)
 {
     struct master_import *m = container_of(timer, struct master_import, renewals_timer);
     while (!list_empty(&m->undecided))
-        decide(list_entry(m->undecided.next, struct listing, link), clock_ns());
+        route_listing(list_entry(m->undecided.next, struct listing, link), clock_ns());
     import_listing_next(m);
     list_for_each (e, &m->renewals) {
         struct renewal *t = list_entry(e, struct renewal, link);
@@ -536,7 +541,7 @@ void import_tree_init(struct master_import *m)
 {
     list_init(&m->renewals);
     list_init(&m->undecided);
-    loop_timer_init(&m->renewals_timer, go_on);
+    loop_timer_init(&m->renewals_timer, continue_renewals);
 }
 
 void import_tree_stop(struct master_import *m)

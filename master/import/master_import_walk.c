@@ -24,13 +24,13 @@
 #define CHILDREN_MIN       16u
 #define CHILDREN_BYTES_MAX (1u << 20)
 #define FIRST_STEPS        3u
-#define NEAR_CHILDREN      4u /* a walker may skip fewer */
+#define NEAR_CHILDREN      4u /* a walk may skip fewer children than this */
 #define SPANS_MAX          12u
 #define SPAN_KEYS          (IMPORT_PAGE_KEYS * 9 / 10)
-#define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a walk of its own */
-#define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger one fill the line alone */
+#define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a separate walk */
+#define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger directory saturate the connection anyway */
 #define AHEAD_MIN          8u                     /* directories that are imported together */
-#define SPAN_NS            (3 * NS_PER_S)         /* then its directories are listed alone */
+#define SPAN_NS            (3 * NS_PER_S)         /* a span's timeout; its directories are then listed alone */
 
 struct span {
     struct list link;
@@ -38,7 +38,7 @@ struct span {
     struct ufs_op op;
     struct ufs_cursor cursor;
     struct flat_page *page;
-    struct buf last, key; /* its last directory; the last key that has come */
+    struct buf last, key; /* its last directory; the last received key */
     uint32_t pages_left, keys, children;
 };
 
@@ -48,7 +48,7 @@ static struct text parent_of(struct text prefix)
     return (struct text){prefix.p, slash ? (uint32_t)(slash + 1 - prefix.p) : 0};
 }
 
-/* Empty after the last one. */
+/* Returns the child's key, or an empty one after the last child. */
 static struct text child_at(const struct import_walk *w, size_t offset)
 {
     return text_of(offset < w->children.n ? (const char *)w->children.p + offset : "");
@@ -117,7 +117,8 @@ static void on_span_response(struct ufs_op *op)
 {
     struct span *s = container_of(op, struct span, op);
     struct master_import *m = s->import;
-    const bool good = op->result == 0 && !op->unordered && clock_ns() < op->deadline_ns; /* or times may be missing */
+    /* A late page may lack times. */
+    const bool good = op->result == 0 && !op->unordered && clock_ns() < op->deadline_ns;
     if (good && op->more && s->key.n && !is_past(s, import_text(&s->key)) && s->pages_left && span_request_page(s) == 0)
         return;
     struct import_walk *w = walk_of(m, s->page->attachment, parent_of(import_text(&s->last)));
@@ -263,7 +264,7 @@ void import_walk_listed(struct listing *l)
     const struct import_directory *d = l->of;
     struct master_import *m = d->import;
     struct import_walk *w = d->prefix.n ? walk_of(m, d->attachment, parent_of(import_prefix_of(d))) : NULL;
-    if (w && w->steps < FIRST_STEPS && w->ahead.number <= w->at.number) { /* a span knows better */
+    if (w && w->steps < FIRST_STEPS && w->ahead.number <= w->at.number) { /* later, spans give a better estimate */
         w->keys_each = (uint32_t)min(d->account.names, (uint64_t)UINT32_MAX);
         w->has_small_leaf = !l->child_count && w->keys_each <= SPAN_KEYS / 2;
     }
