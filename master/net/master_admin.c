@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Administration requests on the network loop: checks who may ask, and sends the response. */
+/* The network loop's part of cv raft: it authorizes administrative requests, and sends their responses. */
 #include "master/core/master_admin.h"
 
 #include <errno.h>
@@ -28,7 +28,7 @@ static void back_run(struct loop_job *job)
     free(a);
 }
 
-/* Everybody may look; changing is for administrators. */
+/* Anybody may query the status. All other commands are for administrators. */
 static int authorize(const struct rpc_request *rpc, const struct msg_raft_admin *m)
 {
     struct meta_caller caller = {

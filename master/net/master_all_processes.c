@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Programs of earlier releases do not check in. The leader knows of them from the table of workers and from sessions. */
+/* Lists all processes of the cluster. Programs of earlier releases do not check in, so the leader adds them from the
+ * table of workers and from the sessions. */
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/hash.h"

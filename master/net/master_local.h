@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that the daemon answers itself, at once and on the network loop they came in on: workers (register,
- * heartbeat, questions), the map of workers, the state of the cluster. None of them reads a row of the namespace from
- * disk.
+ * Requests that the daemon serves itself, at once and on their network loop: the workers' registrations, heartbeats and
+ * queries, the map of workers, and the cluster's state. None of them reads a row of the namespace from disk.
  */
 #pragma once
 
@@ -14,5 +13,6 @@ struct rpc_request;
 
 bool master_local_serves(uint16_t type);
 
-/* Answer it. Errors in the response: -CV_NOT_LEADER; -EPERM only a worker may ask that; -CV_BAD_MESSAGE. */
+/* Responds to the request. Errors in the response: -CV_NOT_LEADER; -EPERM if only a worker may send it;
+ * -CV_BAD_MESSAGE. */
 void master_local_request(struct master_net *n, struct rpc_request *rpc);

@@ -7,11 +7,11 @@
 #include "base/clock.h"
 #include "master/net/master_net.h"
 
-#define PARKED_MS 500 /* a master that stops waits for this */
+#define PARKED_MS 500 /* a stopping master waits this long for a parked poll */
 
 struct question {
     struct link link; /* key: session */
-    bool parked;      /* guarded by the lock. Whoever clears it has the question answered */
+    bool parked;      /* guarded by the lock; the thread that clears it must arrange the response */
     struct master_net *net;
     struct rpc_request *rpc;
     struct msg_locks_wait message;
@@ -28,7 +28,7 @@ static bool unpark(struct master_lock_waits *w, struct question *q)
     return true;
 }
 
-/* [R], so the apply thread wakes nothing between our look and this. */
+/* The caller holds [R], so the applier cannot wake a request between the check and the parking. */
 static void park(struct question *q)
 {
     struct master_lock_waits *w = q->net->o->lock_waits;
@@ -76,7 +76,7 @@ static void on_timer(struct loop_timer *timer)
         check_woken(q, false);
 }
 
-/* On the apply thread. */
+/* Runs on the applier. */
 static void wake(void *arg, uint64_t session, uint64_t waiter_id)
 {
     struct master_lock_waits *w = arg;

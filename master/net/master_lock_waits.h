@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG locks_wait: a session whose requests wait for file locks keeps one such question with the leader. The question stays on
- * its network loop until the apply thread wakes one of these requests, or for a moment. The response is a hint and needs no proof that
- * we lead: the client asks for the lock again. A mount that holds locks waits here too,
- * to hear when it is to confirm them.
+ * Serves MSG locks_wait, the long poll that a session keeps at the leader while its requests wait for file locks. The
+ * poll stays on its network loop until the applier wakes one of these requests, or for a short time. The response is
+ * only a hint to request the lock again, so it needs no proof of leadership. A mount that holds locks also polls, to
+ * learn when it must confirm them.
  */
 #pragma once
 
@@ -15,15 +15,15 @@ struct master_net;
 struct meta;
 struct rpc_request;
 
-/* One for all network loops. */
+/* The parked polls of all network loops. */
 struct master_lock_waits {
     pthread_mutex_t lock;     /* guards parked; taken after the core's lock */
     struct link_table parked; /* by session */
 };
 
-/* Before the apply thread starts; after it has stopped. Errors: -ENOMEM. */
+/* Initialize before the applier starts, and finalize after it has stopped. Errors: -ENOMEM. */
 int master_lock_waits_init(struct master_lock_waits *w, struct meta *m);
 void master_lock_waits_fini(struct master_lock_waits *w);
 
-/* On the loop. Answers now or later. */
+/* Runs on the network loop, and responds now or later. */
 void master_lock_waits_request(struct master_net *n, struct rpc_request *rpc);

@@ -18,7 +18,7 @@
 #include "wire/membership.h"
 
 #define CLIENTS_BYTES (128u << 10)
-#define SEARCH_MS     1500u /* within its interval and this, a process has found a new leader */
+#define SEARCH_MS     1500u /* a process finds a new leader within its check-in interval plus this */
 
 static int respond(struct master_net *n, struct rpc_request *rpc, const struct wire_desc *desc, const void *record)
 {
@@ -26,7 +26,7 @@ static int respond(struct master_net *n, struct rpc_request *rpc, const struct w
     return 0;
 }
 
-/* The committed settings; without their value if the asker has this revision. */
+/* Copies the committed settings. The value is omitted if the caller already has this revision. */
 static int copy_settings(struct master_core *core, uint64_t known, struct buf *copy, uint64_t *ret_revision,
                          struct text *ret)
 {
@@ -45,7 +45,7 @@ static int check_administrator(const struct rpc_request *rpc, uint32_t uid)
     return master_peer_may_administer(rpc_peer_user(rpc->peer), &(struct meta_caller){.uid = uid}) ? 0 : -EPERM;
 }
 
-/* Anybody may check in, so only what a process can know of itself is taken. */
+/* Anybody may check in, so the fields that a process cannot know itself are cleared. */
 static void add_slow(struct master_net *n, struct rec_history_entry op, uint8_t role)
 {
     op.role = role;

@@ -1,30 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A master's part in live settings and in the slow and audit logs. On a network loop. Each file calls those below it:
+ * Serves check-ins, dynamic settings, and the slow and audit logs, on a network loop. Each file calls those below it:
  *
- *      master_membership.c         serves wire/messages_membership.def
- *      master_all_processes.c       the process list, and the workers and mounts that are missing from it
- *      master_trail.c        what a request leaves in the audit log and the slow log
- *      master_process_list.c       who checks in                master_audit.c   the files of the audit log
+ *      master_membership.c      serves wire/messages_membership.def
+ *      master_all_processes.c   the process list, and the workers and mounts that are missing from it
+ *      master_trail.c           describes requests for the audit log and the slow log
+ *      master_process_list.c    the processes that check in       master_audit.c   the files of the audit log
  */
 #pragma once
 
 #include "master/net/master_net.h"
 
-/* --- master_membership.c: answers the request if it is one of its own. */
+/* --- master_membership.c: serves the request and returns true if it is one of this module's. */
 bool master_membership_request(struct master_net *n, struct rpc_request *rpc);
-/* Take the slow operations of a client's report into the history. */
+/* Adds the slow operations of a client's report to the history. */
 void master_membership_receive_report(struct master_net *n, struct text report);
 
 /* --- master_all_processes.c: fills in processes and more. They borrow from *texts. Errors: -ENOMEM. */
 int master_list_all_processes(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret);
 
 /* --- master_trail.c */
-/* Remember what is gone when the response leaves: the path of the attachment that the request names, or how it changes a job. */
+/* Saves the facts that will be gone when the response leaves: the path of the request's attachment, or its effect on a
+ * job. */
 void master_trail_note(struct net_request *q);
-/* rpc_server_options.answering */
+/* The callback of the RPC server for each response. */
 void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *response,
                         void *net);
 void master_trail_slow(const struct net_request *q, int error);
-/* What a daemon has refused goes into the audit log of the leader. */
+/* Adds the refusals that a daemon reports to the leader's audit log. */
 void master_trail_refusals(struct master_net *n, const struct msg_check_in *m);

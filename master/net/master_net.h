@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of the server: one network loop. Each line calls those below it:
+ * The internal state of one network loop. Each file calls those below it:
  *
- *      master_net.c         requests as they come, and where each goes next
- *      master_local.c         requests that the daemon answers itself   master_admin.c  questions for the journal
- *      master_lock_waits.c  sessions that wait for file locks
- *      master_net_response.c  what answers say, and when they may leave
- *      master_keys.c        keys, capabilities, sealed secrets
- *      master_peer.c        who may ask for what
+ *      master_net.c           receives and routes requests
+ *      master_local.c         requests that the daemon serves itself   master_admin.c  requests for the journal
+ *      master_lock_waits.c    sessions that wait for file locks
+ *      master_net_response.c  completes responses, and decides when they may leave
+ *      master_keys.c          keys, capabilities, encrypted secrets
+ *      master_peer.c          a connection's identity and rights
  *
- * Everything on the loop.
+ * All of it belongs to the loop.
  */
 #pragma once
 
@@ -24,7 +24,7 @@
 #include "meta/attachment/meta_changes.h"
 #include "rpc/rpc_server.h"
 
-/* Responses that say "nothing yet" (hold_ms). They leave early when a counter of the core changes. */
+/* Empty responses to long polls (hold_ms). They leave early when a counter of the core changes. */
 struct held_responses {
     struct list requests;
     uint64_t news; /* that counter when they were last released */
@@ -41,21 +41,21 @@ struct master_net {
     struct master_metrics *metrics;
     struct rpc_metrics *rpc_metrics;
     struct loop_hook iteration_hook;
-    struct list arrived;            /* to be looked at at the end of the turn */
-    struct list waiting[ACK_MODES]; /* reads that are done but rest on a batch that is not safe; ascending by it */
-    struct list leader_waiters;     /* struct master_leader_waiter: who leads? oldest first */
-    struct loop_timer leader_waiters_timer;              /* of the oldest */
-    struct list uncertain;                               /* done, but do we lead? in order of executed_ns */
-    struct held_responses idle;                          /* until core.writeback_news changes */
+    struct list arrived;            /* handled at the end of the iteration */
+    struct list waiting[ACK_MODES]; /* finished reads that depend on an unsafe batch, in the order of the batches */
+    struct list leader_waiters;     /* struct master_leader_waiter: held queries for the leader, oldest first */
+    struct loop_timer leader_waiters_timer; /* of the oldest */
+    struct list uncertain;                  /* responses that need a confirmation of the leadership, by executed_ns */
+    struct held_responses idle;             /* until core.writeback_news changes */
     struct held_responses idle_polls[MASTER_NEWS_SLOTS]; /* with awaits_counters: until core.slot_news changes */
     uint64_t counter_news;                               /* core.counter_news when idle_polls were last checked */
     uint32_t held_count;                                 /* in all of these */
     struct lease_post post;
     struct list calling;           /* changes whose responses wait for the holders of leases */
-    struct loop_timer calls_timer; /* they look whether those leases have run out */
+    struct loop_timer calls_timer; /* checks whether those leases have expired */
     struct list spare;             /* requests for reuse */
     uint32_t spare_count;
-    struct buf out; /* answers are encoded here */
+    struct buf out; /* responses are encoded here */
     bool listens, stopped;
     char name[16];
 };
@@ -72,20 +72,20 @@ struct net_request {
     struct hops hops;
     uint8_t op;           /* enum master_op */
     uint8_t rounds;       /* how often its rows came from the database's memory */
-    bool called;          /* it has waited for an own directory */
-    bool fetched;         /* some rows did not come from the tree: worth installing */
+    bool called;          /* it has waited for a delegated directory */
+    bool fetched;         /* some rows were not in the tree, and are worth installing */
     struct loop_job back; /* from the thread ufs */
     struct master_ufs_check *check;
     struct master_describe *describe;
     struct buf encrypted; /* the parameters of an attachment */
-    struct buf id_map;    /* of the key that a worker asks about */
+    struct buf id_map;    /* of the key that a worker queries */
     struct loop_timer idle_timer;
     uint64_t news, slot_news; /* of the core, when the request came */
     struct master_import_wait wait;
     struct meta_changes changes; /* of MSG compare */
-    uint32_t requested;          /* how often names were asked for */
-    struct buf name;             /* of an object that is another one by now */
-    int outcome;                 /* of this round of looking at it */
+    uint32_t requested;          /* how often it has waited for an import */
+    struct buf name;             /* of an object that has been replaced */
+    int outcome;                 /* of the current attempt */
 };
 
 #define COUNT(n, name, by)                                                                                             \
@@ -95,21 +95,21 @@ struct net_request {
     } while (0)
 
 /* --- master_net_response.c */
-/* A request, from those kept for reuse; net_respond() drops it. NULL: no memory. */
+/* Allocates a request, from the pool if possible. net_respond() drops it. Returns NULL without memory. */
 struct net_request *net_request_new(struct master_net *n);
 void net_request_drop(struct net_request *q);
-/* At the end of this turn. */
+/* Queues the request for the end of this iteration. */
 void net_schedule(struct net_request *q);
 
-/* Answer now; error 0: with what the core has found. */
+/* Sends the response now. With error 0, that is the core's result. */
 void net_respond(struct net_request *q, int error, uint64_t now);
-/* The same for what is not the core's, by q->outcome: a renewal, or a request that does not get so far. */
+/* Sends q->outcome for a request that the core has not run: a renewal, or one that failed earlier. */
 void net_respond_locally(struct net_request *q, uint64_t now);
-/* The response is found: it leaves when it may. */
+/* Sends a computed response as soon as it may leave. */
 void net_settle(struct net_request *q, uint64_t now);
 void net_count_response(struct net_request *q, int error, uint64_t now);
 
-/* Let answers go that may by now, and ask to be woken for those that may not. */
+/* Sends the responses that may leave now, and arranges a wake-up for the others. */
 void net_release_waiting(struct master_net *n, uint64_t now);
 bool net_anybody_waits(const struct master_net *n);
 void net_leader_waiters_fired(struct loop_timer *timer);
@@ -117,78 +117,81 @@ void net_calls_run(struct loop_job *job);
 void net_calls_fired(struct loop_timer *timer);
 void net_wake_run(struct loop_job *job);
 
-/* Who leads: told when we do, or after a moment. */
+/* A held query for the leader. It gets its response when this master leads, or after a short time. */
 struct master_leader_waiter {
     struct list link;
     struct rpc_request *rpc;
     uint64_t received_ns;
 };
 
-/* The response to MSG leader, as master_core_leader(). */
+/* Fills in the response to MSG leader, as master_core_leader() does. */
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
                             struct msg_leader_response *ret);
 
-/* Keep the question. -ENOMEM; -CV_STOPPING: answer at once. */
+/* Holds the query. After -ENOMEM or -CV_STOPPING, the caller must respond at once. */
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc);
-void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns); /* those that came before */
+/* those received before before_ns. */
+void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns);
 
 int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_applier *applier,
                     const struct master_server_options *options);
 void master_net_fini(struct master_net *n);
 
-/* Count a response. */
+/* Counts a response in the metrics. */
 void master_net_count(struct master_net *n, enum master_op op, uint64_t received_ns, int error, uint64_t now_ns);
 
 /* --- master_peer.c: the state of a connection --- */
 struct master_peer;
 
-/* What the connections of all loops share. Any thread. */
+/* The state that the connections of all loops share. Any thread. */
 struct master_peers {
     pthread_mutex_t lock;
     struct list strangers;                        /* connections that a closed cluster would refuse */
     _Atomic uint64_t reached[META_REACHED_SLOTS]; /* see struct meta_rights */
 };
 
-void master_peers_init(struct master_peers *all); /* of zeros */
+void master_peers_init(struct master_peers *all); /* *all must be zeroed */
 void master_peers_fini(struct master_peers *all);
 struct meta_rights master_peers_rights(struct master_peers *all, const struct auth_principal *who);
-/* Append them as REC stranger. Returns how many; *ret_more were left out. */
+/* Appends those connections as REC stranger, and returns their number. *ret_more counts the ones left out. */
 uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint32_t *ret_more);
 
-/* Called when a peer said HELLO. It takes *id_map, that of its key. Errors: -ENOMEM. */
+/* Creates the state after a peer's HELLO. It takes over *id_map, which is that of the peer's key. Errors: -ENOMEM. */
 int master_peer_new(struct master_peers *all, struct rpc_peer *p, const struct msg_hello *hello, struct buf *id_map,
                     struct master_peer **ret);
 void master_peer_free(struct master_peer *p);
 struct lease_line *master_peer_line(struct master_peer *p);
 const struct meta_rights *master_peer_rights(const struct master_peer *p);
 
-/* For logs: the host name and program that it gave, and where it connected from. */
+/* For logs: the host and program that the peer has reported, and its address. */
 const char *master_peer_host(const struct master_peer *p);
 const char *master_peer_program(const struct master_peer *p);
 const char *master_peer_address(const struct master_peer *p);
-/* We refuse it, since it belongs to another cluster. It keeps asking, so only the first call logs. */
+/* Logs that the peer is refused because it belongs to another cluster. The peer keeps retrying, so only the first call
+ * logs. */
 void master_peer_log_foreign(struct master_peer *p);
-/* The user that it names, if it may speak for others; else its own. */
+/* Returns the named user if the peer may act for others, or else the peer's user. */
 uint32_t master_peer_uid(const struct master_peer *p, uint32_t named);
-/* Its place on the process list. */
+/* Returns the peer's entry in the process list. */
 struct process_list_entry **master_peer_entry(struct master_peer *p);
 
-/* We have told the peer that we serve, in the leadership that began at led_since_ns. */
+/* Records that the peer has learnt that we serve, in the leadership that began at led_since_ns. */
 void master_peer_note_leadership(struct master_peer *p, uint64_t led_since_ns);
-/* Has the leadership left and come back since then? We have forgotten the peer's handles, and it does not know that. */
+/* Returns whether the leadership has left and come back since then. The peer does not know that we have lost its
+ * handles. */
 bool master_peer_missed_failover(const struct master_peer *p, uint64_t led_since_ns);
 
-/* May this peer speak for this caller? Errors: -EPERM. */
+/* Checks that the peer may act for this caller. Errors: -EPERM. */
 int master_peer_check(const struct master_peer *p, const struct meta_caller *caller);
 
-/* The same of a request. Anybody may open a session, and close the one that the connection has opened. Sets rights, one_user
- * and opened_session, and calls meta_request_squash(). */
+/* Checks the caller of a request. Anybody may open a session, and close the one that this connection has opened. Sets
+ * rights, one_user and opened_session, and calls meta_request_squash(). */
 int master_peer_check_request(const struct master_peer *p, struct meta_request *q);
 void master_peer_opened(struct master_peer *p, uint64_t session);
 void master_peer_resumed(struct master_peer *p, const struct msg_session_resume *m);
 
-/* May it administer the whole cluster: by the role of its key, or as root or the user that this daemon runs as? */
+/* Returns whether the peer may administer the whole cluster: by its key's role, or as root or this daemon's user. */
 bool master_peer_may_administer(const struct master_peer *p, const struct meta_caller *caller);
 
-/* Did it say that it is a worker, and may it? */
+/* Returns whether the peer claims to be a worker, and has a daemon's rights. */
 bool master_peer_is_worker(const struct rpc_peer *p);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Answers of a network loop: what they say, and when they may leave. A response from our memory waits until it is
- * certain that we still led when it was found, and until what it rests on is as safe as its ack mode asks. A question
- * for the leader waits a moment, in case this master is elected.
+ * Completes the responses of a network loop, and decides when they may leave. A response from memory waits until it is
+ * certain that this master still led when it was computed. It also waits until its batches are as safe as its ack mode
+ * requires. A query for the leader waits briefly, in case this master is elected.
  */
 #include <assert.h>
 #include <errno.h>
@@ -24,8 +24,8 @@
 #include "master/writeback/master_writeback.h"
 #include "wire/catalog.h"
 
-#define LEADER_WAIT_MS 100 /* who asks for a leader waits for us to be it */
-#define CALLS_MS       10  /* between looks at answers that wait for holders */
+#define LEADER_WAIT_MS 100 /* how long a query for the leader is held */
+#define CALLS_MS       10  /* between checks of the responses that wait for lease holders */
 #define SPARE_BYTES    (128u << 10)
 
 /* ---- requests ------------------------------------------------------------------------------------------------- */
@@ -49,7 +49,7 @@ struct net_request *net_request_new(struct master_net *n)
     return q;
 }
 
-/* Those that have grown (by long listings) are not kept. */
+/* Requests that long listings have enlarged are not kept for reuse. */
 void net_request_drop(struct net_request *q)
 {
     struct master_net *n = q->net;
@@ -76,7 +76,7 @@ void net_schedule(struct net_request *q)
     loop_at_iteration_end(q->net->loop, &q->net->iteration_hook);
 }
 
-/* ---- answering ------------------------------------------------------------------------------------------------ */
+/* ---- responding -------------------------------------------------------------------------------------------------- */
 
 void master_net_count(struct master_net *n, enum master_op op, uint64_t received_ns, int error, uint64_t now)
 {
@@ -112,7 +112,7 @@ static int mask_attachments(const struct net_request *q, struct msg_attachment_l
     return r;
 }
 
-/* What the core leaves to the daemon. Texts go into texts. */
+/* Fills in the fields that the core leaves to the daemon. Strings are stored in texts. */
 static int complete_response(struct net_request *q, struct buf *texts)
 {
     union meta_response *a = &q->base.meta.response;
@@ -138,7 +138,7 @@ static int complete_response(struct net_request *q, struct buf *texts)
         a->sync.early = q->net->core->acks_early;
         return 0;
     case MASTER_OP_statfs:
-        if (a->statfs.total_bytes) /* of a quota or a store */
+        if (a->statfs.total_bytes) /* set from a quota or a store */
             return 0;
         master_workers_get_stats(o->workers, clock_ns(), &w);
         a->statfs.total_bytes = w.free_space + w.awaited_bytes + w.dirty;
@@ -171,16 +171,17 @@ static int complete_response(struct net_request *q, struct buf *texts)
     }
 }
 
-/* The core knows only that nobody takes data. An awaited worker may have room. */
+/* Refines the error of a grant. The core knows only that no worker accepts data, but an awaited worker may have
+ * space. */
 static int grant_error(const struct net_request *q)
 {
     struct master_workers_stats w;
     master_workers_get_stats(q->net->o->workers, clock_ns(), &w);
-    /* Who had room a moment later was away when the core asked. */
+    /* If there is free space now, its worker was away when the core placed the block. */
     return w.capacity && !w.awaited_bytes && w.dirty >= w.capacity - w.capacity / 16 ? -CV_NO_SPACE : -CV_NO_WORKER;
 }
 
-/* The apply thread puts the rows that a read has fetched into the tree, for later requests. */
+/* The applier installs a read's fetched rows in the tree, for later requests. */
 static bool install(struct net_request *q)
 {
     struct master_chain one = {0};
@@ -190,7 +191,7 @@ static bool install(struct net_request *q)
     return master_applier_push(q->net->applier, &one) == 0;
 }
 
-/* With the lease, if everything that it shows has one, and with what it says of provisional changes. */
+/* Sends the response with its lease mark, if all its content is leased, and with the state of provisional changes. */
 static void send_response(struct net_request *q, int error, uint64_t index)
 {
     const struct lease_barrier *barrier = &q->base.meta.barrier;
@@ -203,13 +204,13 @@ static void send_response(struct net_request *q, int error, uint64_t index)
     if (!provides)
         return rpc_respond_body_data(q->rpc, error, index, out->p, body_n, mark, leased ? sizeof(mark) : 0);
     if (buf_append(out, mark, sizeof(mark)) < 0 || wire_encode(rec_provision_desc(), provision, out) < 0)
-        return master_core_refuse(q->net->core, q->rpc, -CV_UNKNOWN_OUTCOME); /* its repetition waits for the commit */
+        return master_core_refuse(q->net->core, q->rpc, -CV_UNKNOWN_OUTCOME); /* the retry will wait for the commit */
     rpc_respond_body_data(q->rpc, 0, index, out->p, body_n, out->p + body_n, (uint32_t)out->n - body_n);
 }
 
 static bool reimport_origin(struct net_request *q);
 
-/* Did write-back replace the object that a worker misses? */
+/* Returns whether write-back has replaced the object that a worker cannot find. */
 static bool is_moved_by_us(const struct net_request *q)
 {
     const struct msg_origin_response *a = &q->base.meta.response.origin;
@@ -226,11 +227,12 @@ static void idle_ended(struct loop_timer *timer)
     list_remove(&q->link);
     q->net->held_count--;
     q->base.meta.hold_ms = 0;
-    q->received_ns = clock_ns(); /* the wait was wanted: it is no latency */
+    q->received_ns = clock_ns(); /* a deliberate wait does not count as latency */
     net_respond(q, 0, q->received_ns);
 }
 
-/* The sender asks again at once, so its response waits here. Returns false if there has been news since the request came. */
+/* Holds an empty response, because its sender would poll again at once. Returns false if there have been events since
+ * the request arrived. */
 static bool hold_response(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
@@ -262,7 +264,7 @@ static void release_idle(struct master_net *n)
     n->counter_news = counter_news;
 }
 
-/* A client must have the notices of a listing before it hears that the directory is fresh. */
+/* A client must get the notices of a listing before it learns that the directory is fresh. */
 static bool follows_notices(const struct net_request *q)
 {
     return q->base.meta.changed || q->op == MASTER_OP_catalog_page || q->op == MASTER_OP_catalog_renew ||
@@ -340,8 +342,8 @@ static void on_origin_reimported(struct loop_job *job)
     net_respond(q, q->wait.result == -ENOENT ? 0 : q->wait.result, clock_ns());
 }
 
-/* A worker met another object than the one we named: import what is there now under that name, once. Returns whether it is
- * on its way. */
+/* A worker has found another object than the one we named, so this imports that name again, once. Returns whether the
+ * import has started. */
 static bool reimport_origin(struct net_request *q)
 {
     const struct msg_origin_response *a = &q->base.meta.response.origin;
@@ -359,7 +361,7 @@ static bool reimport_origin(struct net_request *q)
         .prefix = {a->key.p, before},
         .name = {(const char *)q->name.p, (uint32_t)q->name.n},
         .oldest_ns = q->received_ns,
-        .known = true, /* if it is gone there, it goes here */
+        .known = true, /* a name that the store has lost is removed */
         .deadline_ns = q->rpc->deadline_ns,
         .cancelled = &q->rpc->cancelled,
         .loop = q->net->loop,
@@ -369,7 +371,7 @@ static bool reimport_origin(struct net_request *q)
     return true;
 }
 
-/* ---- answers that wait for the holders of leases ------------------------------------------------------------------ */
+/* ---- responses that wait for the holders of leases --------------------------------------------------------------- */
 
 static void respond_after_holders(struct net_request *q, uint64_t now)
 {
@@ -384,7 +386,7 @@ static void respond_after_holders(struct net_request *q, uint64_t now)
         loop_timer_start(n->loop, &n->calls_timer, now + CALLS_MS * NS_PER_MS);
 }
 
-/* A master that stops does not wait: the client asks the next leader, which does. */
+/* A stopping master does not wait. The client retries at the next leader, which does. */
 static void respond_to_settled(struct master_net *n)
 {
     uint64_t now = clock_ns();
@@ -416,7 +418,7 @@ void net_calls_fired(struct loop_timer *timer)
     respond_to_settled(container_of(timer, struct master_net, calls_timer));
 }
 
-/* ---- answers that wait: do we lead, and does what they rest on stay? ------------------------------------------ */
+/* ---- responses that wait for a confirmed leadership or a safe batch ---------------------------------------------- */
 
 static bool is_read(const struct net_request *q)
 {
@@ -427,13 +429,14 @@ static void wait_in(struct list *waiting, struct net_request *q)
 {
     COUNT(q->net, waits, 1);
     master_applier_hurry(q->net->applier, q->base.meta.depends);
-    struct list *before = waiting->prev; /* mostly the highest */
+    struct list *before = waiting->prev; /* the new batch is usually the highest */
     while (before != waiting && list_entry(before, struct net_request, link)->base.meta.depends > q->base.meta.depends)
         before = before->prev;
     list_insert_after(before, &q->link);
 }
 
-/* We led when it was found. Mutations have waited for their batch with the apply thread. */
+/* Continues with a response that is known to be the leader's. A change has already waited for its batch on the
+ * applier. */
 static void settle_certain(struct net_request *q, uint64_t now)
 {
     const struct master_core *c = q->net->core;
@@ -448,10 +451,10 @@ static void settle_certain(struct net_request *q, uint64_t now)
     if (m->depends > atomic_load(&c->safe[ACK_QUORUM]) && m->depends > atomic_load(&c->safe[mode]))
         wait_in(&q->net->waiting[mode], q);
     else
-        respond_after_holders(q, now); /* of the reads, only a refresh has any */
+        respond_after_holders(q, now); /* among reads, only a refresh has holders to wait for */
 }
 
-/* The response is found. Returns false when it has to wait for a majority to confirm that we lead. */
+/* Returns false if the response has to wait for a majority to confirm the leadership. */
 static bool settle_now(struct net_request *q, uint64_t now)
 {
     struct master_request *b = &q->base;
@@ -488,13 +491,13 @@ static void confirm_some(struct master_net *n, uint64_t now)
         if (!settle_now(q, now))
             list_push_back(&n->uncertain, &q->link);
     }
-    /* A question that was asked after the last of them was found is enough for all. */
+    /* One confirmation suffices for all responses, if it was requested after the last one was computed. */
     if (!list_empty(&n->uncertain) &&
         list_entry(n->uncertain.prev, struct net_request, link)->base.executed_ns > n->core->requested_ns)
         master_applier_confirm(n->applier);
 }
 
-/* Answer what may leave; look again at what rests on batches that were taken back. */
+/* Sends the responses that are safe, and reruns the reads whose batches were undone. */
 static void release_some(const struct list *waiting, uint64_t released, uint64_t view, uint64_t now)
 {
     list_for_each_safe (e, waiting) {
@@ -511,7 +514,7 @@ static void release_some(const struct list *waiting, uint64_t released, uint64_t
     }
 }
 
-/* All that answers wait for. */
+/* All the values that a waiting response can depend on. */
 struct standing {
     uint64_t leading, lease_until_ns, confirmed_ns, safe[ACK_MODES], view, news;
 };
@@ -536,12 +539,12 @@ bool net_anybody_waits(const struct master_net *n)
     return !list_empty(&n->uncertain) || !list_empty(&n->leader_waiters) || n->held_count;
 }
 
-/* ---- who leads? ----------------------------------------------------------------------------------------------- */
+/* ---- queries for the leader -------------------------------------------------------------------------------------- */
 
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
                             struct msg_leader_response *ret)
 {
-    uint64_t led_since_ns = n->core->led_since_ns; /* first: one that is too old only costs another question */
+    uint64_t led_since_ns = n->core->led_since_ns; /* read first: a stale value only costs another query */
     master_core_leader(n->core, address, ret);
     if (!ret->serving)
         return;
@@ -585,7 +588,7 @@ int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc)
     list_push_back(&n->leader_waiters, &a->link);
     if (!loop_timer_running(&n->leader_waiters_timer))
         loop_timer_start(n->loop, &n->leader_waiters_timer, a->received_ns + LEADER_WAIT_MS * NS_PER_MS);
-    net_release_waiting(n, a->received_ns); /* it may serve by now; and wants to be woken */
+    net_release_waiting(n, a->received_ns); /* we may serve by now; otherwise this arranges the wake-up */
     return 0;
 }
 
@@ -602,7 +605,7 @@ void net_release_waiting(struct master_net *n, uint64_t now)
             release_some(&n->waiting[mode], before.safe[mode], before.view, now);
         if (!net_anybody_waits(n))
             return;
-        /* Ask to be woken, then look once more: see struct master_home. */
+        /* Request a wake-up, then check once more: see struct master_home. */
         int content = HOME_CONTENT;
         atomic_compare_exchange_strong(&n->home.state, &content, HOME_WAITS);
         is = standing_of(n->core);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who may speak for whom. A key may name any user, unless it squashes or maps them, and so may anybody on TCP in an open cluster. On the unix socket
- * without a key, only root and the daemon's own user may; all others speak for themselves (master_net.h).
+ * A connection's identity, and the users that it may act for. A key may name any user, unless it squashes or maps
+ * users. So may anybody on TCP in an open cluster. On the unix socket without a key, only root and the daemon's user
+ * may. All others act only for themselves (master_net.h).
  */
 #include <errno.h>
 #include <limits.h>
@@ -15,11 +16,11 @@
 #include "master/net/master_net.h"
 
 #define GROUPS_MAX    1024
-#define STRANGERS_MAX 500 /* in one answer */
+#define STRANGERS_MAX 500 /* in one response */
 
 struct master_peer {
     struct lease_line line;
-    bool trusted; /* may speak for anybody */
+    bool trusted; /* may act for any user */
     bool foreign; /* master_peer_log_foreign() */
     struct auth_principal who;
     struct meta_rights rights;
@@ -29,7 +30,7 @@ struct master_peer {
     char host[HOST_NAME_MAX + 1], address[NET_TEXT_MAX], program[64];
     uint32_t pid;
     struct process_list_entry *entry;
-    uint64_t session;    /* that it opened last */
+    uint64_t session;    /* the last one that it opened */
     uint32_t restarts;   /* as in its session_resume */
     uint64_t leadership; /* see master_peer_note_leadership(); 0: none */
     uid_t uid;
@@ -81,7 +82,7 @@ uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint
     return count;
 }
 
-/* A closed cluster would refuse it, unless it can use the unix socket instead. */
+/* Returns whether a closed cluster would refuse this peer, unless it can use the unix socket instead. */
 static bool is_stranger(const struct auth_principal *who)
 {
     return who->proof == AUTH_BY_NOTHING && who->role == AUTH_DAEMON;
@@ -94,7 +95,7 @@ int master_peer_new(struct master_peers *all, struct rpc_peer *p, const struct m
     gid_t groups[GROUPS_MAX];
     bool trusted = !auth_is_plain_user(who);
     int n = trusted ? 0 : rpc_conn_groups(rpc_peer_conn(p), groups, GROUPS_MAX);
-    uint32_t count = n > 0 ? (uint32_t)n : 0; /* on an error: only the group it has */
+    uint32_t count = n > 0 ? (uint32_t)n : 0; /* after an error, only its primary group counts */
     struct master_peer *peer = malloc(sizeof(*peer) + count * sizeof(gid_t));
     if (!peer)
         return -ENOMEM;

@@ -23,7 +23,7 @@ struct master_server {
     _Atomic uint32_t stopping; /* loops whose server has not stopped yet */
 };
 
-/* Two threads beside the loops do real work (apply thread, writer), and the journal wants its share of the machine. */
+/* The default leaves cores for the applier, the writer and the journal. */
 static uint32_t loops_wanted(const struct master_options *o)
 {
     uint32_t n = o->threads ?: host_defaults()->master_net_loops;
@@ -92,7 +92,7 @@ static int listen_on_loop(void *arg)
     if (!s->o.socket)
         return 0;
     snprintf(address, sizeof(address), "unix:%s", s->o.socket);
-    r = rpc_server_listen(first, address, 0, 0666); /* who asks is checked per request */
+    r = rpc_server_listen(first, address, 0, 0666); /* the caller is checked for each request */
     return r < 0 ? log_error(r, "listen on %s", address) : 0;
 }
 

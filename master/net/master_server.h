@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The network side of a master: loops (one per core to spare) with listeners on TCP and a unix socket. Requests that come
- * in one turn are looked at together under one read lock:
+ * The master's network side: event loops, one for each spare core, that listen on TCP and on a unix socket. The
+ * requests of one loop iteration are handled together under one read lock:
  *
- *      read      -> meta_read on the loop                      --> answer, when what it rests on is safe
- *      mutation  -> meta_prepare on the loop --> apply thread        --> answer, when the apply thread gives it back
- *      names not known yet -> the thread ufs asks the under file system, and again
- *      rows not in memory -> the database's cache, at once; else a file thread of the loop reads them, and again
+ *      read      -> meta_read on the loop                 --> respond when its batches are safe
+ *      mutation  -> meta_prepare on the loop --> applier  --> respond when the applier returns it
+ *      unknown names      -> the thread ufs queries the store; then retry
+ *      rows not in memory -> read the database's cache at once, or else the disk on a file thread; then retry
  *
- * Who asks: clients with a key say who they are, within its rights (auth/auth_rights.def). Without one, on the unix socket, the kernel says it: root
- * and the user this daemon runs as may speak for others (a mount does), everybody else only for himself.
+ * A client with a key names its user, within the key's rights (auth/auth_rights.def). Without a key, on the unix
+ * socket, the kernel names the user. Root and this daemon's user may then act for others, as a mount does. Everybody
+ * else acts only for themselves.
  */
 #pragma once
 
@@ -36,8 +37,8 @@ struct master_server_options {
     struct metrics *metrics; /* may be NULL */
     uint32_t io_backend;     /* enum loop_backend */
     struct master_sessions *sessions;
-    struct master_lock_waits *lock_waits; /* the server sets it */
-    struct master_peers *peers;           /* and this */
+    struct master_lock_waits *lock_waits; /* set by the server */
+    struct master_peers *peers;           /* set by the server */
     struct master_process_list *process_list;
     struct master_audit *audit;
     struct master_history *history;
@@ -50,31 +51,31 @@ struct master_server_options {
     struct master_lost *lost;
     struct master_repair *repair;
     struct master_watch *watch;
-    /* Any loop: the response to cluster_status. Texts it points to go into texts. */
+    /* Fills in the response to cluster_status, on any loop. Its strings are stored in texts. */
     void (*status)(void *arg, struct msg_cluster_status_response *ret, struct buf *texts);
     void *arg;
 };
 
-/* Makes the loops and their listeners' servers, and makes them known to the apply thread (which must not run yet).
- * Errors: -ENOMEM; those of the loops. */
+/* Creates the loops and their RPC servers, and registers them with the applier, which must not run yet. Errors:
+ * -ENOMEM; those of the loops. */
 int master_server_new(struct master_core *core, struct master_applier *applier,
                       const struct master_server_options *options, struct master_server **ret);
 
-/* After master_server_end(), or when it never ran. NULL is fine. */
+/* Call after master_server_end(), or if the server never started. Accepts NULL. */
 struct master_server *master_server_free(struct master_server *s);
 DEFINE_CLEANUP(struct master_server *, master_server_free)
 
-/* Listen and start the loops. Errors: -EADDRINUSE, -EADDRNOTAVAIL, -EACCES, ... (logged) */
+/* Listens, and starts the loops. Errors: -EADDRINUSE, -EADDRNOTAVAIL, -EACCES, ... (logged) */
 int master_server_start(struct master_server *s);
 
-/* Begin to stop: no new connections and requests; what is in flight is answered, connections are closed when theirs are,
- * or after grace_ms. The apply thread must still run; stop it next: it gives back what it has. */
+/* Begins the stop, and refuses new connections and requests. A connection is closed when its requests have their
+ * responses, or after grace_ms. The applier must still run. Stop it next, so that it returns its requests. */
 void master_server_stop(struct master_server *s, uint32_t grace_ms);
 
-/* Wait until all is answered and end the loops. The apply thread has stopped and gives nothing back any more. */
+/* Waits for all responses, and ends the loops. The applier must have stopped. */
 void master_server_end(struct master_server *s);
 
-/* The TCP port, when the options asked for any. */
+/* Returns the TCP port, which the kernel chooses if the option is 0. */
 uint16_t master_server_port(const struct master_server *s);
 
 /* Any thread, approximate. */

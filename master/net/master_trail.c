@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a request leaves in the audit log and the slow log. Its description comes from the table of messages, so a new
- * message needs no code here: only a line in is_change() if it is administrative. Texts are shown only for the fields
- * named below. So values of parameters, extended attributes and content never reach a log.
+ * Describes requests for the audit log and the slow log. The description comes from the table of messages, so a new
+ * message needs no code here, except a line in is_change() if it is administrative. Strings are shown only for the
+ * fields named below. So the values of parameters, extended attributes and content never reach a log.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,7 +23,7 @@ static const char *const shown_texts[] = {"name",    "new_name",       "path", "
 static const char *const shown_numbers[] = {"inode", "parent", "new_parent", "level", "keep_ms", "ack_mode", NULL};
 static const char *const shown_ids[] = {"node", "worker", NULL};
 
-/* ---- a request in words --------------------------------------------------------------------------------------------- */
+/* ---- describing a request ---------------------------------------------------------------------------------------- */
 
 struct described {
     struct rec_op_head head;
@@ -50,7 +50,7 @@ static bool is_one_of(struct text word, const char *const *words)
     return *words != NULL;
 }
 
-/* People put keys before an '@' and tokens after a '?'. */
+/* Omits the parts of a URI that may be secret: keys before an '@', and tokens after a '?'. */
 static void describe_uri(struct text uri, struct buf *out)
 {
     const char *at = memrchr(uri.p, '@', uri.n), *from = at ? at : uri.p, *end = uri.p + uri.n;
@@ -79,7 +79,8 @@ static uint64_t number_of(const struct wire_field *f, const void *record)
     }
 }
 
-/* A request is about its first inode. If that is a directory to look into, the next text is what it looks for. */
+/* A request's subject is its first inode. If that is a directory to search, the next name or path belongs to the
+ * subject. */
 static void find_subject(const struct wire_field *f, const void *message, struct described *d)
 {
     struct slow_subject *s = &d->subject;
@@ -107,7 +108,7 @@ static void describe_field(const struct wire_field *f, const void *message, stru
     } else if (f->kind == WIRE_TEXT) {
         describe_text(text_of(f->name), *(const struct text *)at, &d->about);
     } else if (number && strcmp(f->name, "attachment") == 0) {
-        (void)buf_printf(&d->about, " mount=%" PRIu64, number); /* as released */
+        (void)buf_printf(&d->about, " mount=%" PRIu64, number); /* the released name of the field */
     } else if (number && is_one_of(text_of(f->name), shown_numbers)) {
         (void)buf_printf(&d->about, " %s=%" PRIu64, f->name, number);
     } else if (number && is_one_of(text_of(f->name), shown_ids)) {
@@ -167,7 +168,7 @@ static void describe_job(const struct rec_job *job, struct buf *out)
                          job->now.deleted);
 }
 
-/* What the fields alone do not say. */
+/* Adds details that the generic description of the fields lacks. */
 static void describe_meaning(uint16_t type, const void *message, struct buf *out)
 {
     const struct msg_record_put *put = message;
@@ -230,7 +231,7 @@ static bool names_attachment(uint16_t type)
 
 static const char job_start[] = "start";
 
-/* What a job_put does to its job. NULL: it is a checkpoint, a change of driver, or stale. */
+/* Returns the effect of a job_put on its job, or NULL for a checkpoint, a change of driver, or a stale request. */
 static const char *job_event(const struct meta *m, const struct rec_job *job)
 {
     struct rec_job before;
@@ -263,7 +264,8 @@ static void note_job(struct net_request *q)
 
 void master_trail_note(struct net_request *q)
 {
-    const struct msg_attachment_remove *m = &q->base.meta.message.attachment_remove; /* all begin alike */
+    /* these messages begin with the same fields. */
+    const struct msg_attachment_remove *m = &q->base.meta.message.attachment_remove;
     struct meta_attachment_row row;
     if (q->rpc->header.type == MSG_job_put)
         note_job(q);
@@ -282,7 +284,7 @@ static bool changes_voters(const struct rpc_request *rpc)
     return msg_raft_admin_decode(rpc->body, rpc->header.body_len, &m) == 0 && !is_one_of(m.command, questions);
 }
 
-/* Gateways and jobs ask all the time. */
+/* Gateways and jobs request secrets constantly, so those requests are not logged. */
 static bool shows_key(const struct rpc_request *rpc)
 {
     struct msg_key_secret m;
@@ -313,7 +315,7 @@ static bool is_change(const struct rpc_request *rpc)
     case MSG_trash_purge:
     case MSG_upgrade: return true;
     case MSG_record_put:
-    case MSG_record_delete: return rpc_peer_role(rpc->peer) != RPC_WORKER; /* workers note progress there */
+    case MSG_record_delete: return rpc_peer_role(rpc->peer) != RPC_WORKER; /* workers store their progress in records */
     case MSG_job_put: return rpc->user != NULL;
     case MSG_replica_accept: return accepts_replica(rpc);
     case MSG_key_secret: return shows_key(rpc);
@@ -322,14 +324,14 @@ static bool is_change(const struct rpc_request *rpc)
     }
 }
 
-/* access(2) only asks, and so does a worker for a capability. */
+/* access(2) and a worker's capability request only test a right, so their denials are not logged. */
 static bool is_refusal(const struct rpc_request *rpc, int error)
 {
     return (error == -EPERM || error == -EACCES || error == -CV_READ_ONLY_MOUNT || auth_is_refusal(error)) &&
            rpc->header.type != MSG_access && rpc->header.type != MSG_capability;
 }
 
-/* Some answers carry their error in a field, beside the reason in words. */
+/* Some responses carry their error in a field, beside a message. */
 static int error_in(const struct wire_desc *desc, const void *response)
 {
     for (uint16_t i = 0; desc && i < desc->field_count; i++)
@@ -370,7 +372,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     struct buf line cleanup(buf_fini) = {0};
     error = error ? error : error_in(desc, response);
     const char *event = rpc->header.type == MSG_job_put ? rpc->user : NULL;
-    if (error == -CV_NOT_LEADER || error == -CV_BUSY || (event && error == -CV_CONFLICT)) /* it is asked again */
+    if (error == -CV_NOT_LEADER || error == -CV_BUSY || (event && error == -CV_CONFLICT)) /* the client will retry */
         return;
     if (event)
         describe_event(net, event, error, &d.about);
