@@ -144,7 +144,7 @@ void master_audit_add(struct master_audit *a, enum audit_file file, struct text 
 
 /* ---- reading ------------------------------------------------------------------------------------------------------- */
 
-/* Put the end of a file before *tail, which grows towards `start`. */
+/* Prepends the end of a file to *tail, which grows towards `start`. */
 static int prepend(const char *path, char *start, struct text *tail)
 {
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
@@ -186,7 +186,7 @@ int master_audit_tail(struct master_audit *a, enum audit_file file, uint32_t cou
     return r;
 }
 
-/* ---- life ---------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
 
 int master_audit_start(const struct master_options *options, struct master_audit **ret)
 {

@@ -27,7 +27,7 @@ struct process_list_entry {
     uint8_t role;
     bool is_own;
     uint64_t host;       /* a hash of its name */
-    int64_t clock_ns[2]; /* its clock less clock_ns(), by the last check-ins */
+    int64_t clock_ns[2]; /* its clock minus clock_ns(), at the last two check-ins */
     uint64_t readings;
 };
 
@@ -115,7 +115,7 @@ int master_process_list_processes(struct master_process_list *r, uint8_t role, u
             continue;
         count++;
         struct rec_process p;
-        (void)rec_process_decode(e->process.p, e->process.n, &p); /* we have encoded it */
+        (void)rec_process_decode(e->process.p, e->process.n, &p); /* cannot fail: we encoded it */
         p.state = now_ns > e->due_ns ? PROCESS_SILENT : PROCESS_PRESENT;
         result = rec_process_append(texts, &p);
     }
@@ -148,7 +148,7 @@ static int add_certificate(const struct process_list_entry *e, bool ended, struc
     char when[32], detail[200];
     struct rec_process p;
     struct tm tm;
-    (void)rec_process_decode(e->process.p, e->process.n, &p); /* we have encoded it */
+    (void)rec_process_decode(e->process.p, e->process.n, &p); /* cannot fail: we encoded it */
     strftime(when, sizeof(when), "%F %R UTC", gmtime_r(&ends, &tm));
     snprintf(detail, sizeof(detail),
              "it %s valid until %s; replace the file %s of process %u there, or %scluster.tls_ca if that ends then",
