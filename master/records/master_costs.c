@@ -17,9 +17,9 @@
 #include "ufs/ufs_meter.h"
 
 #define SAVE_NS        (30 * NS_PER_S)
-#define REPORTS_MAX    4096       /* ids, to know a repeated report */
+#define REPORTS_MAX    4096       /* remembered ids, to detect a repeated report */
 #define TEAMS_MAX      500        /* of one attachment, so that they fit its record: further ones count for no team */
-#define RECEIVED_BYTES (2u << 20) /* that wait for the next call: cv top makes one each second */
+#define RECEIVED_BYTES (2u << 20) /* of reports that wait to be booked; cv top triggers that each second */
 
 struct account {
     struct list link;
@@ -28,8 +28,7 @@ struct account {
     struct store_months months;
     struct buf served[2];  /* as in struct master_cost */
     uint32_t counted_from; /* as in its record, but never 0 */
-    bool
-        on_trial; /* a date on trial has turned its month. It is not saved, so its record still has the earlier months */
+    bool on_trial; /* a date on trial has changed its month; it is not saved, so its record keeps the earlier months */
 };
 
 struct master_costs {
@@ -37,12 +36,12 @@ struct master_costs {
     struct master_records records;
     struct loop *loop;
     struct loop_timer timer;
-    pthread_mutex_t received_lock; /* of heard; taken last */
+    pthread_mutex_t received_lock; /* guards received; taken last */
     struct buf received;           /* struct rec_served */
     pthread_mutex_t lock;          /* of all below; taken before the namespace's */
-    uint64_t term;                 /* the accounts are of this one; 0: we do not lead */
+    uint64_t term;                 /* the term of the accounts; 0: this master does not lead */
     uint32_t month;
-    bool on_trial;        /* the date of that month is (master_clock.h) */
+    bool on_trial;        /* the date of `month` is on trial (master_clock.h) */
     struct list accounts; /* one for each attachment at most */
     uint64_t reports[REPORTS_MAX];
 };
@@ -119,7 +118,8 @@ static struct account *account_load(struct master_costs *c, const struct meta_at
     return a;
 }
 
-/* The date was wrong. What was counted under it goes to the sums of the record. NULL: no memory. */
+/* Reloads an account after a wrong date, and adds the counts from under that date to it. Returns NULL without
+ * memory. */
 static struct account *account_roll_back(struct master_costs *c, struct account *wrong,
                                          const struct meta_attachment_row *row)
 {
@@ -134,7 +134,7 @@ static struct account *account_roll_back(struct master_costs *c, struct account 
     return a;
 }
 
-/* NULL: no memory. */
+/* Finds or loads the attachment's account, for the current month. Returns NULL without memory. */
 static struct account *account_of(struct master_costs *c, const struct meta_attachment_row *row)
 {
     struct account *a = NULL;
@@ -153,13 +153,13 @@ static struct account *account_of(struct master_costs *c, const struct meta_atta
     return a;
 }
 
-/* The attachment with the longest URI that this one is in. */
+/* A search for the attachment with the longest URI that contains `uri`. */
 struct search {
     struct text uri;
     struct meta_attachment_row row;
 };
 
-static bool consider(void *arg, const struct meta_attachment_row *row)
+static bool match_uri(void *arg, const struct meta_attachment_row *row)
 {
     struct search *s = arg;
     uint32_t n = row->uri.n;
@@ -174,7 +174,7 @@ static void book(void *arg, struct text uri, const union store_usage *usage)
     struct master_costs *c = arg;
     struct search s = {.uri = uri};
     if (c->term)
-        meta_attachments(c->core->meta, consider, &s);
+        meta_attachments(c->core->meta, match_uri, &s);
     struct account *a = s.row.uri.n ? account_of(c, &s.row) : NULL;
     if (a)
         store_usage_add(&a->months.usage, usage);
@@ -195,7 +195,7 @@ static void book_received(struct master_costs *c)
     }
 }
 
-static void enter(struct master_costs *c)
+static void lock_and_update(struct master_costs *c)
 {
     pthread_mutex_lock(&c->lock);
     master_core_read_lock(c->core);
@@ -210,7 +210,7 @@ static void enter(struct master_costs *c)
     book_received(c);
 }
 
-static void leave(struct master_costs *c)
+static void unlock_costs(struct master_costs *c)
 {
     master_core_unlock(c->core);
     pthread_mutex_unlock(&c->lock);
@@ -219,7 +219,7 @@ static void leave(struct master_costs *c)
 void master_costs_report(struct master_costs *c, const struct msg_usage_report *report)
 {
     uint64_t *seen = &c->reports[report->id % REPORTS_MAX];
-    enter(c);
+    lock_and_update(c);
     rec_for_each (uri_usage, store, &report->stores) {
         const union store_usage usage = store_usage_unpack(store.usage);
         if (*seen != report->id)
@@ -229,7 +229,7 @@ void master_costs_report(struct master_costs *c, const struct msg_usage_report *
         if (*seen != report->id)
             ufs_meter_add_directory(&directory);
     *seen = report->id;
-    leave(c);
+    unlock_costs(c);
 }
 
 void master_costs_receive_report(struct master_costs *c, uint64_t subtree, struct text report)
@@ -251,7 +251,7 @@ void master_costs_receive_report(struct master_costs *c, uint64_t subtree, struc
     }
 }
 
-/* ---- saving: what fails now still differs from its record the next time ---- */
+/* ---- saving: after a failure, the account still differs from its record and is saved next time ---- */
 
 static struct wire_list pack_served(const struct buf *all, struct buf *list)
 {
@@ -286,7 +286,7 @@ static void account_save(struct master_costs *c, const struct account *a)
 static void save(struct master_costs *c)
 {
     struct meta_attachment_row row;
-    enter(c);
+    lock_and_update(c);
     list_for_each_safe (e, &c->accounts) {
         struct account *a = list_entry(e, struct account, link);
         if (meta_attachment_find(c->core->meta, a->attachment, &row) && (uint64_t)row.created_ns == a->created_ns)
@@ -299,7 +299,7 @@ static void save(struct master_costs *c)
             !meta_attachment_find(c->core->meta, get_le32((const uint8_t *)r.key.p), &row))
             master_records_delete(&c->records, &(struct msg_record_delete){.kind = RECORD_USAGE, .key = r.key}, NULL,
                                   NULL);
-    leave(c);
+    unlock_costs(c);
 }
 
 static void on_timer(struct loop_timer *timer)
@@ -309,7 +309,7 @@ static void on_timer(struct loop_timer *timer)
     loop_timer_start(c->loop, timer, clock_ns() + SAVE_NS);
 }
 
-/* ---- telling ---- */
+/* ---- reporting ---- */
 
 struct visit {
     struct master_costs *costs;
@@ -336,10 +336,10 @@ void master_costs_each(struct master_costs *c, void (*each)(void *arg, const str
 {
     if (!c->core->leading)
         return;
-    enter(c);
+    lock_and_update(c);
     if (c->term)
         meta_attachments(c->core->meta, visit_attachment, &(struct visit){c, each, arg});
-    leave(c);
+    unlock_costs(c);
 }
 
 struct collected {
@@ -394,7 +394,7 @@ int master_costs_fill_response(struct master_costs *c, const struct msg_costs *m
     return all.error;
 }
 
-static bool is_over(const struct master_cost *cost)
+static bool is_over_budget(const struct master_cost *cost)
 {
     return cost->prices.budget && store_cost(&cost->prices, &cost->usage) > cost->prices.budget;
 }
@@ -403,7 +403,7 @@ static void add_problem(void *arg, const struct master_cost *cost)
 {
     struct collected *to = arg;
     char path[META_PATH_MAX + 2], detail[META_PATH_MAX + 200];
-    if (!is_over(cost))
+    if (!is_over_budget(cost))
         return;
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(cost->path));
     snprintf(detail, sizeof(detail),
@@ -441,7 +441,7 @@ static void add_gauges(void *arg, const struct master_cost *cost)
     gauge_family_add(&g->month_direct_millionths, path, (int64_t)s.direct);
     if (!cost->partial[0])
         gauge_family_add(&g->month_saved_millionths, path, (int64_t)s.direct - (int64_t)s.spent);
-    g->mounts_over_budget += is_over(cost);
+    g->mounts_over_budget += is_over_budget(cost);
 }
 
 void master_costs_gauges(struct master_costs *c, struct master_gauges *g)
@@ -449,7 +449,7 @@ void master_costs_gauges(struct master_costs *c, struct master_gauges *g)
     master_costs_each(c, add_gauges, g);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int master_costs_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                      struct master_costs **ret)

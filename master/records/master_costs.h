@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the whole cluster has asked of each attachment's store, and what clients have read of it, this month and last month. The leader
- * adds up the reports and its own requests in memory. It saves the sums as records every 30 s and when somebody asks for them, so a failover loses little.
- * Any thread may call; the timer runs on the loop that master_costs_new() gets.
+ * Monthly usage of each attachment: the whole cluster's requests to its store, and the clients' reads. It covers this
+ * month and the last. The leader sums the reports and its own requests in memory. It saves the sums as records every 30
+ * s and at each query, so a failover loses little. Any thread may call. The timer runs on the loop that
+ * master_costs_new() gets.
  */
 #pragma once
 
@@ -12,15 +13,15 @@
 struct master_costs;
 struct master_gauges;
 
-/* Before the loop and the apply thread start. Errors: -ENOMEM. */
+/* Call before the loop and the applier start. Errors: -ENOMEM. */
 int master_costs_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                      struct master_costs **ret);
-/* Saves once more. Call it before the apply thread stops. */
+/* Saves the sums once more. Call it before the applier stops. */
 void master_costs_stop(struct master_costs *c);
 struct master_costs *master_costs_free(struct master_costs *c);
 
 void master_costs_report(struct master_costs *c, const struct msg_usage_report *report);
-/* A client's report (report/served.h), and the subtree of its key. It takes no lock of the namespace. */
+/* Queues a client's report (report/served.h), with the subtree of its key. It takes no lock of the namespace. */
 void master_costs_receive_report(struct master_costs *c, uint64_t subtree, struct text report);
 
 struct master_cost {
@@ -32,7 +33,8 @@ struct master_cost {
     bool partial[2];          /* the same months: an older leader has counted requests, but no reads */
 };
 
-/* Each attachment that has a store; none unless we lead. It takes the namespace's read lock and holds it while each() runs. */
+/* Calls each() for every attachment that has a store, under the namespace's read lock. It does nothing on a
+ * follower. */
 void master_costs_each(struct master_costs *c, void (*each)(void *arg, const struct master_cost *cost), void *arg);
 
 /* The response points into texts. Errors: -ENOMEM. */

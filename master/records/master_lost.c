@@ -16,14 +16,14 @@
 #include "wire/check.h"
 #include "wire/freeze.h"
 
-#define REVIEW_NS (50 * NS_PER_MS) /* of each second; the search for one name may take longer */
+#define REVIEW_NS (50 * NS_PER_MS) /* the review's share of each second; the search for one name may take longer */
 #define ADVICE    "write it again from a copy, or delete it, unless its disk can come back"
 #define ADVICE_FROZEN                                                                                                  \
     "its object has changed since the freeze: put it back, or cv thaw; cv freeze --check names all such files"
 
 #define ALL_WORKERS UINT64_MAX
 
-/* A worker's report, or one about ALL_WORKERS of a block; or, with worker 0, a cut. */
+/* An event in the inbox: a worker's report, a report about ALL_WORKERS of a block, or a truncation if worker is 0. */
 struct news {
     uint64_t worker, size;
     struct rec_lost_block block;
@@ -33,7 +33,7 @@ struct master_lost {
     struct master_core *core;
     struct master_records records;
     struct meta_request request;
-    uint64_t reviewed; /* the inode that was looked at last */
+    uint64_t reviewed; /* the last reviewed inode */
     struct thread thread;
 
     pthread_mutex_t lock; /* guards inbox */
@@ -56,7 +56,7 @@ static struct text key_for(uint64_t inode, uint8_t key[sizeof(uint64_t)])
     return (struct text){(const char *)key, sizeof(uint64_t)};
 }
 
-/* The first record after this inode. [R] */
+/* Finds the first record after this inode. [R] */
 static bool file_after(const struct meta *m, uint64_t inode, struct file *ret)
 {
     uint8_t key[sizeof(uint64_t)];
@@ -83,7 +83,7 @@ static bool find_file(struct master_lost *l, uint64_t inode, struct file *ret)
     return next_file(l, inode - 1, ret) && ret->inode == inode;
 }
 
-/* What fails here is tried again with the next report or review. */
+/* A failed write is retried at the next report or review. */
 static void store(struct master_lost *l, const struct file *f)
 {
     uint8_t key[sizeof(uint64_t)];
@@ -104,14 +104,14 @@ static void forget(struct master_lost *l, const struct file *f)
     (void)master_records_delete(&l->records, &m, NULL, NULL);
 }
 
-/* ---- questions to the namespace; each response lasts until the next question ------------------------------------------ */
+/* ---- queries of the namespace; each response is valid until the next query --------------------------------------- */
 
 static int query_core(struct master_lost *l, uint16_t type, const void *message)
 {
     return l->thread.stopping ? -CV_STOPPING : master_core_read(l->core, &l->request, type, message);
 }
 
-/* Errors: -ENODATA no worker has to have this block: it was cut off or uploaded. */
+/* Errors: -ENODATA if no worker needs to have this block, because it was truncated or uploaded. */
 static int read_extent(struct master_lost *l, uint64_t inode, uint32_t block, struct rec_extent *ret)
 {
     const struct rec_layout *layout = &l->request.response.layout.layout;
@@ -138,7 +138,7 @@ static bool is_frozen(struct master_lost *l, uint64_t inode)
     return frozen;
 }
 
-static bool path_is_true(struct master_lost *l, const struct file *f)
+static bool is_path_current(struct master_lost *l, const struct file *f)
 {
     return f->path[0] &&
            query_core(l, MSG_walk, &(struct msg_walk){.start = META_ROOT, .path = text_of(f->path)}) == 0 &&
@@ -147,7 +147,7 @@ static bool path_is_true(struct master_lost *l, const struct file *f)
 
 /* ---- the thread ---------------------------------------------------------------------------------------------------- */
 
-/* Bring a record up to date. reported: it differs from what is stored already. */
+/* Updates or deletes a record. `reported` means that *was already differs from the stored record. */
 static void review(struct master_lost *l, const struct file *was, bool reported)
 {
     struct file f = *was;
@@ -159,7 +159,7 @@ static void review(struct master_lost *l, const struct file *was, bool reported)
     if (!i.mode || i.flags & FSCK_SAVED ||
         (!f.removed && read_extent(l, f.inode, f.block, &e) == -ENODATA && !is_frozen(l, f.inode)))
         return forget(l, &f);
-    if (!f.removed && !path_is_true(l, &f) &&
+    if (!f.removed && !is_path_current(l, &f) &&
         master_path_find(l->core, &l->request, f.inode, &l->thread.stopping, f.path) == -ENOENT)
         f.path[0] = '\0';
     if (f.path[0] && !was->path[0])
@@ -168,9 +168,9 @@ static void review(struct master_lost *l, const struct file *was, bool reported)
         store(l, &f);
 }
 
-/* A reader with an old layout misses blocks for good reasons, so the report must be about what the file has now. A worker reports a
- * frozen block only after it has asked the store and all other workers. */
-static bool counts(struct master_lost *l, const struct news *n)
+/* Returns whether a report is about a block that the file has now, since a reader with an old layout may miss blocks
+ * that are not lost. A worker reports a frozen block only after it has tried the store and all other workers. */
+static bool is_report_current(struct master_lost *l, const struct news *n)
 {
     struct rec_extent e;
     const int r = read_extent(l, n->block.inode, n->block.index, &e);
@@ -185,7 +185,7 @@ static void take_report(struct master_lost *l, const struct news *n)
     struct file f;
     if (!find_file(l, n->block.inode, &f))
         f = (struct file){.inode = n->block.inode, .revision = RECORD_ABSENT, .block = UINT32_MAX};
-    if (f.block <= n->block.index || !counts(l, n))
+    if (f.block <= n->block.index || !is_report_current(l, n))
         return;
     f.block = n->block.index;
     review(l, &f, true);
@@ -255,7 +255,7 @@ void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size)
     post(lost, &(struct news){.size = size, .block.inode = inode});
 }
 
-/* ---- for people ---------------------------------------------------------------------------------------------------- */
+/* ---- reporting --------------------------------------------------------------------------------------------------- */
 
 static uint32_t add_problem(struct buf *list, const char *subject, const char *action)
 {
@@ -279,7 +279,7 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     return false;
 }
 
-/* Returns how many there are. The first `most` of them go into the list, and *listed counts these. */
+/* Returns the number of lost files. The first `most` of them go into the list, and *listed counts these. */
 static uint32_t list_files(struct master_core *core, uint32_t most, struct buf *list, uint32_t *listed)
 {
     char subject[MASTER_PATH_SIZE + 1];
@@ -319,7 +319,7 @@ uint32_t master_lost_problems(struct master_core *core, bool paths, struct buf *
            add_problem(list, subject, paths ? "for all their paths: cv fsck" : "for their paths, as root: cv health");
 }
 
-/* ---- life ---------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
 
 int master_lost_new(struct master_core *core, struct master_lost **ret)
 {

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files that have lost written or frozen data (health code DATA_LOST). Each has a record of the kind LOST, so it stays on show over
- * restarts and failovers.
+ * The files that have lost written or frozen data (health code DATA_LOST). Each has a record of the kind LOST, so it is
+ * still shown after restarts and failovers.
  *
  *      a record begins   a worker reports a block that the file still has, and no other worker holds
  *                        a worker finds a frozen block neither in its store nor on any worker
  *                        a repair finds no replica with all of a block
  *                        cv fsck finds such a block, or cv node remove gives one up
  *                        a restore under a new id leaves the block with the old workers
- *      it ends           the file is deleted for good, cut before that block, uploaded or thawed; or cv fsck finds it whole
+ *      it ends           the file is permanently deleted, truncated before that block, uploaded or thawed; or cv fsck
+ *                        finds it whole
  *
- * A thread of the leader checks the reports, keeps the paths in the records true, and ends records. The functions are for any thread.
+ * A thread of the leader checks the reports, keeps the paths in the records current, and ends records. The functions
+ * are for any thread.
  */
 #pragma once
 
@@ -22,20 +24,22 @@ struct loop;
 
 /* Errors: -ENOMEM. */
 int master_lost_new(struct master_core *core, struct master_lost **ret);
-/* Before the apply thread starts. loop: as for master_records_init(). Errors: of that, and of thread_start(). */
+/* Call before the applier starts. loop is as for master_records_init(). Errors: those of that function and of
+ * thread_start(). */
 int master_lost_start(struct master_lost *l, struct master_applier *applier, struct loop *loop);
-/* Before the apply thread stops. NULL is fine, and so is a second call. */
+/* Call before the applier stops. It accepts NULL, and may be repeated. */
 void master_lost_stop(struct master_lost *l);
 struct master_lost *master_lost_free(struct master_lost *l);
 
-/* From a heartbeat. */
+/* Queues the lost blocks that a heartbeat reports. */
 void master_lost_receive(struct master_lost *l, const struct msg_worker_heartbeat *m);
 /* A repair has found no replica with all of this block. */
 void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block);
-/* For the apply thread: the inode was cut to this size. */
+/* The applier calls this when the inode was truncated to this size. */
 void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size);
 
-/* Of those that have a name. */
+/* Counts the lost files that still have a name. */
 uint32_t master_lost_count(struct master_core *core);
-/* Append them as nodes of the role "problem" (MSG cluster_status); without paths as one node. Returns how many. */
+/* Appends the lost files as nodes of the role "problem" (MSG cluster_status). Without `paths`, one node stands for all.
+ * Returns the number of nodes. */
 uint32_t master_lost_problems(struct master_core *core, bool paths, struct buf *list);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes records (wire/record.h) from inside the leading master. Reading needs none of this: meta/meta_record.h.
+ * Changes records (wire/record.h) from inside the leading master. To read them, use meta/meta_record.h.
  *
- * Any thread may ask. Changes that one thread asks for are executed in that order. `done` runs on the loop given at
- * init, once a majority has the change or it has failed. That loop must run until the apply thread has stopped.
+ * Any thread may submit changes, and those of one thread are executed in order. `done` runs on the loop given at init,
+ * once a majority has the change or it has failed. That loop must run until the applier has stopped.
  */
 #pragma once
 
