@@ -14,19 +14,19 @@
 
 #define BATCH_BYTES   (64u << 20)
 #define PAUSE_NS      (100 * NS_PER_MS)
-#define OPEN_MAX_NS   (3 * NS_PER_S) /* nothing tells us when a file is closed, or room is freed */
+#define OPEN_MAX_NS   (3 * NS_PER_S) /* a short limit, since no event reports a closed file or freed space */
 #define FAILED_MAX_NS (60 * NS_PER_S)
 
 struct file {
     struct link link; /* key: the inode */
     struct list of_all;
     uint64_t due_ns;
-    uint32_t tasks, tries; /* tries: looks since one of its blocks was last repaired */
+    uint32_t tasks, tries; /* tries: checks since one of its blocks was last repaired */
     struct repair_count count;
     uint32_t index; /* of the block that is held up, */
     int error;      /* and why; 0: none is */
     char *why;
-    bool failed; /* since the last look */
+    bool failed; /* since the last check */
 };
 
 struct task {
@@ -115,7 +115,7 @@ uint32_t repair_queue_due(struct repair_queue *q, uint64_t now_ns, uint64_t *ino
         list_push_back(&passed, e);
         if (f->tasks || f->due_ns > now_ns)
             continue;
-        f->due_ns = UINT64_MAX; /* what is added while it is looked at makes it due again */
+        f->due_ns = UINT64_MAX; /* adding the file during its check makes it due again */
         inodes[n++] = f->link.key;
     }
     list_append_all(&q->all, &passed);
@@ -152,7 +152,7 @@ static void task_add(struct repair_queue *q, struct file *f, const struct rec_re
     q->tasks++;
 }
 
-/* The first look after them comes at once: it usually finds the file done. */
+/* The first check after a file's tasks comes at once, because it usually finds the file repaired. */
 static void tasks_end(struct repair_queue *q, struct list *tasks, uint64_t now_ns)
 {
     for (struct list *e; (e = list_pop_front(tasks));) {
@@ -283,7 +283,7 @@ void repair_queue_fini(struct repair_queue *q)
 
 /* ---- workers ----------------------------------------------------------------------------------------------------------- */
 
-/* One that has restarted does not know that it took some. */
+/* Taken tasks count too, because a restarted worker has forgotten them. */
 bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker)
 {
     const struct runner *r = runner_find(q, worker);
@@ -327,7 +327,7 @@ int repair_queue_take(struct repair_queue *q, const struct msg_repair_take *m, u
     return 0;
 }
 
-/* One failure says little: a worker may have been restarting. */
+/* A failure is reported only after three checks, because a worker may just have been restarting. */
 bool repair_queue_failure(const struct repair_queue *q, uint64_t inode, struct rec_repair_failure *ret)
 {
     const struct file *f = file_find(q, inode);

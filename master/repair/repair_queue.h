@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files that need repair, and their blocks that wait for a worker. It is a cache of what the extent rows say: a file that is done,
- * or has failed, is looked at again, and leaves when it needs nothing. No I/O, no clock and no lock: master_repair.c brings those.
+ * The queue of files that need repair, and of their blocks that wait for a worker. It only caches the extent rows: a
+ * file whose tasks have finished or failed is checked again, and leaves when it needs nothing. It has no I/O, clock or
+ * lock, which master_repair.c supplies.
  *
- *      added --due--> looked at --+--> needs nothing: gone
+ *      added --due--> checked ----+--> needs nothing: gone
  *                ^                +--> held up: due again later, each time after a longer pause
  *                |                +--> tasks wait for their runner --taken--> finished
  *                +-------------------------------------------------------------+
@@ -32,26 +33,26 @@ int repair_queue_init(struct repair_queue *q); /* Errors: -ENOMEM */
 void repair_queue_fini(struct repair_queue *q);
 void repair_queue_clear(struct repair_queue *q);
 
-/* Have the file looked at by then. Returns false when there is no room for it. */
+/* Schedules a check of the file by due_ns. Returns false if the queue is full. */
 bool repair_queue_add(struct repair_queue *q, uint64_t inode, uint64_t due_ns);
-/* Up to max files to look at now. Returns how many. */
+/* Finds up to max files that are due for a check. Returns how many. */
 uint32_t repair_queue_due(struct repair_queue *q, uint64_t now_ns, uint64_t *inodes, uint32_t max);
-/* What repair_scan says of a file that was due: all its rows. NULL: it could not be asked. */
+/* Records the result of repair_scan for a due file: all its rows, or NULL if the scan failed. */
 void repair_queue_checked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns);
-/* Until the next look, none of its blocks counts as short. */
+/* Counts none of the file's blocks as short of replicas, until its next check. */
 void repair_queue_not_short(struct repair_queue *q, uint64_t inode);
 void repair_count_add(struct repair_count *c, const struct rec_repair_row *row);
 
-/* The workers have changed: everything is due. The tasks of those that are not up are taken back. */
+/* Makes all files due after a change of workers. The tasks of workers that are not up are withdrawn. */
 void repair_queue_retry(struct repair_queue *q, bool (*is_up)(void *arg, uint64_t worker), void *arg, uint64_t now_ns);
-/* Forget the files that are held up, to make room for others. Their counts go into *left. */
+/* Drops the files that are held up, to free slots for others. Their counts are added to *left. */
 void repair_queue_evict(struct repair_queue *q, struct repair_count *left);
 
 bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker);
 /* MSG repair_take. The list borrows from texts. Errors: -ENOMEM. */
 int repair_queue_take(struct repair_queue *q, const struct msg_repair_take *m, uint64_t now_ns, struct buf *texts,
                       struct wire_list *ret);
-/* Bytes of the files that lack a replica because no worker has room. It walks the queue. */
+/* Returns the bytes of the files that lack a replica because no worker has space. It walks the whole queue. */
 uint64_t repair_queue_space_wanted(const struct repair_queue *q);
-/* Why the file's repair is held up. Returns false when it is not. The text lasts until the queue changes. */
+/* Reports why the file's repair is held up, or returns false. The message is valid until the queue changes. */
 bool repair_queue_failure(const struct repair_queue *q, uint64_t inode, struct rec_repair_failure *ret);
