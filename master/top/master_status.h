@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a master reports about itself: to clients (cluster_status), as metrics, and on /readyz and /status. */
+/* A master's status: for clients (cluster_status), for metrics, and for /readyz and /status. */
 #pragma once
 
 #include "base/uuid.h"
@@ -11,7 +11,7 @@
 #include "master/workers/master_workers.h"
 #include "wire/message.h"
 
-/* Any thread. All borrowed. */
+/* Any thread may use the status. All its pointers are borrowed. */
 struct master_gauges;
 
 struct master_status {
@@ -36,7 +36,7 @@ struct master_status {
     const char *journal; /* its socket */
 };
 
-/* The response to cluster_status; what it points to goes into texts, which must be empty. */
+/* Fills in the response to cluster_status. Its strings are stored in texts, which must be empty. */
 void master_status_fill_response(void *arg, struct msg_cluster_status_response *ret, struct buf *texts);
 
 /* For metrics_set_gauges(). */

@@ -13,9 +13,9 @@
 
 #define TICK_NS     NS_PER_S
 #define WATCHED_NS  (15 * NS_PER_S) /* longer than the longest interval of cv top */
-#define PATIENCE_NS NS_PER_S        /* the first request waits so long for the other masters */
+#define PATIENCE_NS NS_PER_S        /* how long the first request waits for the other masters */
 
-/* In the inbox, followed by the report. */
+/* The header of a report in the inbox. */
 struct letter {
     uint64_t id, at_ns;
     uint32_t bytes;
@@ -74,7 +74,7 @@ static void report_self(struct top *t, uint64_t now_ns)
 static void keep_event(void *arg, const struct top_event *event)
 {
     const struct master_status *s = arg;
-    const uint32_t colon = event->name.n && event->name.p[0] == ':'; /* a job's name has one */
+    const uint32_t colon = event->name.n && event->name.p[0] == ':'; /* a job's name begins with a colon */
     const bool is_path = event->name.n > colon && event->name.p[colon] == '/';
     const struct rec_history_entry e = {.wall_ns = master_clock_wall_ns(&s->core->clock) - (clock_ns() - event->at_ns),
                                         .host = is_path ? TEXT("") : event->name,
@@ -92,7 +92,8 @@ static void begin_term(struct top *t, uint64_t term, uint64_t now_ns)
     top_nodes_fini(&t->nodes);
     top_nodes_init(&t->nodes, now_ns);
     t->term = term;
-    /* cv top keeps the events of earlier leaders. The term does not tell them apart: a restarted master may keep it. */
+    /* cv top keeps the events of earlier leaders. The term does not distinguish leaderships, because a restarted master
+     * may keep it. */
     t->leadership = (uint32_t)hash_u64(term + now_ns);
     t->nodes.events.serial = (uint64_t)t->leadership << 32;
     t->nodes.events.on_event = keep_event;
@@ -107,7 +108,7 @@ static void begin_term(struct top *t, uint64_t term, uint64_t now_ns)
     report_self(t, now_ns);
 }
 
-/* Bring the aggregates up to date. Returns whether we lead. */
+/* Updates the aggregates. Returns whether this master leads. */
 static bool catch_up(struct top *t, uint64_t now_ns)
 {
     uint64_t term = t->status->core->leading;
@@ -151,7 +152,7 @@ static void on_tick(struct loop_timer *timer)
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
-/* On its network loop. */
+/* Runs on the request's network loop. */
 static void on_response_ready(struct loop_job *job)
 {
     struct requester *a = container_of(job, struct requester, job);
@@ -208,7 +209,7 @@ static void on_request(struct loop_job *job)
         return send_back(a, 0);
     }
     if (is_watched(t, now) && t->term == t->status->core->leading)
-        empty_inbox(t); /* the tick finds who came and went */
+        empty_inbox(t); /* the tick finds the nodes that joined or left */
     else if (!catch_up(t, now))
         return send_back(a, -CV_NOT_LEADER);
     list_push_back(&t->requesters, &a->link);
@@ -233,7 +234,7 @@ void top_request(struct top *t, struct loop *home, struct rpc_request *rpc, int 
     loop_post(t->loop, &a->job);
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------- */
+/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
 
 int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_backend, struct top **ret)
 {

@@ -22,12 +22,13 @@ int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_b
 struct top *top_free(struct top *t); /* after the network loops have ended */
 
 int top_start(struct top *t);
-/* Before the apply thread stops: ask it nothing more, and refuse requests. */
+/* Stops querying the applier, and refuses requests. Call it before the applier stops. */
 void top_stop(struct top *t);
 
-/* Any thread: a report of a ROW_CLIENT (id: its session) or a ROW_WORKER. last: the session closes. */
+/* Any thread. Queues the report of a ROW_WORKER, or of a ROW_CLIENT with its session as id. `last` means that the
+ * session is closing. */
 void top_post(struct top *t, enum row_kind kind, uint64_t id, struct text report, bool last);
 
-/* On a network loop: MSG top or top_report; answered there later. */
+/* Takes MSG top or top_report on a network loop, which later sends the response. */
 void top_request(struct top *t, struct loop *home, struct rpc_request *rpc,
-                 int administrator); /* 1, 0, or why it is refused */
+                 int administrator); /* 1, 0, or the error that refuses the request */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rows of the buckets. The master has their totals (master_costs.h, master_writeback.h); this makes rates of them. */
+/* The rows of the buckets in cv top. It turns the master's totals (master_costs.h, master_writeback.h) into rates. */
 #include "base/clock.h"
 #include "master/records/master_costs.h"
 #include "master/top/top_internal.h"
@@ -8,7 +8,7 @@
 
 #define S_PER_HOUR 3600
 
-/* A request counts when it ends, and large ones take seconds: so rates cover the whole window. */
+/* A request counts when it ends, and a large one takes seconds. So rates are averaged over the whole window. */
 struct bucket {
     struct sample {
         uint64_t at_ns;
@@ -131,7 +131,7 @@ static void visit_cost(void *arg, const struct master_cost *cost)
     for (uint32_t i = 0; i < TOP_WINDOW && !b->samples[i].at_ns; i++)
         b->samples[i] = now;
     struct sample *before = &b->samples[b->oldest];
-    for (uint32_t i = 0; i < USAGE_WORDS; i++) /* totals begin again each month */
+    for (uint32_t i = 0; i < USAGE_WORDS; i++) /* totals restart each month */
         news.words[i] -= min(before->usage.words[i], news.words[i]);
     write_rates(&news, &cost->prices, now.at_ns - before->at_ns, &n->figures);
     *before = now;
@@ -156,7 +156,7 @@ void top_buckets_write_sums(const struct top *t, struct rows *w)
             sums[i].number += row_number(top_half(&n->figures), sums[i].field);
     }
     for (size_t i = 0; i < array_size(sums); i++)
-        if (sums[i].number || sums[i].field != F_cost) /* most have no prices */
+        if (sums[i].number || sums[i].field != F_cost) /* most attachments have no prices */
             rows_cell(w, &sums[i]);
     if (oldest_ms)
         rows_number(w, F_oldest, oldest_ms);

@@ -40,7 +40,7 @@ static uint64_t likeness(const struct top_event *event)
     return hash_bytes(hash_bytes(event->from_log, event->name.p, event->name.n), words, n);
 }
 
-/* The oldest of the larger group: a flood of log lines does not push out the leader's own events, and the other way round. */
+/* Evicts the oldest event of the larger group, so that log lines and the leader's events cannot push each other out. */
 static struct stored_event *victim(const struct top_events *e)
 {
     struct stored_event *oldest[2] = {NULL, NULL};

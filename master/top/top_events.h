@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The newest events. One that repeats, also with other numbers in its text, takes one place and is counted. */
+/* The most recent events of cv top. A repeated event takes one slot and is counted. Log lines that differ only in their
+ * numbers count as repeats. */
 #pragma once
 
 #include "report/rows.h"
@@ -9,17 +10,18 @@
 struct top_event {
     uint64_t at_ns;
     enum row_level level;
-    struct text name; /* whom it is about */
+    struct text name; /* the event's subject */
     struct text code, text;
     bool from_log; /* it may name files, so only administrators see it */
 };
 
-/* All zero is empty. */
+/* A zeroed struct is empty. */
 struct top_events {
     struct stored_event *stored;
     uint32_t count;
     uint64_t serial;
-    void (*on_event)(void *arg, const struct top_event *event); /* of each, also a repeated one. May be NULL */
+    /* called for each event, including repeats; may be NULL. */
+    void (*on_event)(void *arg, const struct top_event *event);
     void *arg;
 };
 

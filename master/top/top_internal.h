@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside the thread "top". Each line calls those below it:
+ * The internal state of the thread "top". Each file calls those below it:
  *
  *      top.c           the thread: inbox, tick, requests
  *      top_view.c      the response: the cluster's row, hot paths with their names
  *      top_sources.c   sessions, workers, our own report        top_buckets.c   buckets        top_jobs.c   jobs
- *      top_masters.c   the other masters and the journal, asked only while somebody watches
+ *      top_masters.c   the other masters and the journal, queried only while cv top runs
  *      top_nodes.c     one row for each client, worker, master, bucket and job; takes their reports
  *      top_window.c    latencies and hot inodes of the last seconds
- *      top_events.c    what happened
+ *      top_events.c    recent events
  *
  * The last three do no I/O and get the time as an argument.
  */
@@ -34,8 +34,8 @@ struct top_masters {
     struct master_admin journal;
     struct top_peer peers[RPC_LEADER_MAX];
     bool querying_journal;
-    uint32_t pending;               /* questions and closing connections */
-    uint64_t known_ns;              /* when the journal last answered */
+    uint32_t pending;               /* running queries and closing connections */
+    uint64_t known_ns;              /* when the journal last responded */
     void (*settled)(struct top *t); /* pending has become 0 */
 };
 
@@ -50,10 +50,10 @@ struct top {
     _Atomic uint32_t requester_count; /* any thread */
     struct list requesters;
     struct loop_timer tick, patience;
-    uint64_t watched_ns; /* when cv top last asked */
+    uint64_t watched_ns; /* the time of cv top's last request */
 
     uint64_t term;       /* that the aggregates belong to; 0: we do not lead */
-    uint32_t leadership; /* random, and new whenever they begin anew */
+    uint32_t leadership; /* a random id, renewed whenever the aggregates restart */
     struct top_nodes nodes;
     struct top_masters masters;
     struct reporter reporter;
