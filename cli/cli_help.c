@@ -26,7 +26,7 @@ static void print_indented(const char *lines, FILE *to)
     }
 }
 
-/* Whether a command of this group stands before c. */
+/* Returns whether an earlier command has the same group as c. */
 static bool group_is_done(const struct cli_command *c)
 {
     for (const struct cli_command *before = cli_commands; before < c; before++)
@@ -38,7 +38,7 @@ static bool group_is_done(const struct cli_command *c)
 #define WIDTH     80
 #define TERM_SIZE 64
 
-/* "-n, --lines N". Without a letter it begins with blanks. */
+/* Formats a flag as "-n, --lines N". Without a letter, it begins with blanks. */
 static int term_of(const struct flag_row *row, char out[TERM_SIZE])
 {
     const char letter[] = {'-', *row->letters, ',', 0};
@@ -90,7 +90,7 @@ static int man_flags(struct buf *out, const struct flag_row *table)
 static const char exit_statuses[] = "0 ok, 1 failed, 2 wrong usage, 3 degraded, 4 unreachable.";
 static const char json_errors[] = "With CURVINE_ERRORS=json, a failure ends standard error with one line of JSON.";
 
-/* With the lines around them they fit a screen of 24 lines. */
+/* The commands of the overview. With the lines around them, they fit a screen of 24 lines. */
 static const char *const everyday[] = {
     "local up",   "local down",    "mount",          "umount", "fs ls",   "fs put",
     "fs get",     "fs df",         "load",           "why",    "refresh", "sync status",
@@ -143,7 +143,7 @@ static void print_others(const struct cli_command *c, FILE *to)
 void cli_help_command(const struct cli_command *c, FILE *to)
 {
     const bool family = cli_is_family(c->name), older = strcmp(c->group, CLI_OLDER) == 0;
-    if (family && older) { /* whoever asks is after the family */
+    if (family && older) { /* the user most likely means the family */
         fprintf(to, "Commands of cv %s:\n\n", c->name);
         print_others(c, to);
         fprintf(to, "\nAn older spelling:\n\n");
@@ -182,7 +182,7 @@ static int man_command(struct buf *out, const struct cli_command *c)
     return r;
 }
 
-/* cv(1). */
+/* Writes the manual page cv(1). */
 int cli_man_page(struct buf *out)
 {
     int r = man_head(out, "cv", 1, "everything an administrator or user of a Curvine cluster types");

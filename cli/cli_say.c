@@ -72,10 +72,10 @@ int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...)
     return nobody_responds(r) ? CLI_UNREACHABLE : CLI_FAILED;
 }
 
-/* The status of having written to stdout, r saying how that went. */
+/* Returns the exit status for the result r of writing to stdout. */
 static int written(struct cli *cli, int r)
 {
-    if (r == -EPIPE) { /* "| head" has seen enough */
+    if (r == -EPIPE) { /* a reader such as head has closed the pipe */
         clearerr(stdout);
         return CLI_OK;
     }
@@ -92,7 +92,7 @@ struct out *cli_flow(struct cli *cli, const struct out_column *columns, uint32_t
 void cli_abandon(struct out *o)
 {
     if (out_begun(o))
-        (void)out_print(o, stdout, OUT_TABLE, false); /* as it began */
+        (void)out_print(o, stdout, OUT_TABLE, false); /* a table that has begun keeps its form */
     out_free(o);
 }
 

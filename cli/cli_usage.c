@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Wrong usage, and the deadline of --timeout. */
+/* Reports wrong usage and unknown commands, and enforces the deadline of --timeout. */
 #include <errno.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@ static void on_deadline(int signal_number)
     _exit(CLI_FAILED);
 }
 
-/* Commands hold to the deadline themselves; this is for what hangs in spite of it (a dead mount, a name server). */
+/* Commands keep the deadline themselves. This alarm ends a call that still hangs, as on a dead mount or name server. */
 static void arm_deadline(const struct cli *cli)
 {
     uint64_t ms = cli->timeout_ms + 1000;
@@ -55,7 +55,7 @@ int cli_usage(struct cli *cli, const char *format, ...)
     return CLI_USAGE;
 }
 
-/* "cv NAME", as it is typed for the cluster that is meant. */
+/* Returns "cv NAME" with the options that select the current cluster. */
 static const char *name_typed(struct cli *cli, const char *family, const char *name)
 {
     char s[80];

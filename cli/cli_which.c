@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which cluster a command works on, and how messages name it. Every command that a message of cv recommends goes
- * through cli_typed(), which adds --dir, --config or --cluster, so that the user can type it as it stands.
+ * Finds the cluster that a command works on, and names it in messages. Every command that a message recommends goes
+ * through cli_typed(). That adds --dir, --config or --cluster, so that the user can type the command as it stands.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -56,9 +56,9 @@ bool release_find(struct cli *cli, struct release *ret)
     return true;
 }
 
-/* ---- naming it ------------------------------------------------------------------------------------------------------------ */
+/* ---- naming the cluster in messages ------------------------------------------------------------------------------ */
 
-/* Would cv find the same configuration without being told? */
+/* Returns whether cv would find the same configuration without options. */
 static bool is_usual(struct cli *cli)
 {
     struct cli bare = {0};
@@ -75,7 +75,7 @@ static int add_option(struct buf *b, const char *option, const char *value)
     return buf_printf(b, " %s %s", option, SHELL(value));
 }
 
-/* For cv local, which knows directories only. */
+/* Adds --dir for cv local, which accepts only directories. */
 static int add_local(struct cli *cli, struct buf *b)
 {
     char here[PATH_MAX], usual[PATH_MAX];
@@ -85,7 +85,7 @@ static int add_local(struct cli *cli, struct buf *b)
     return same ? 0 : add_option(b, "--dir", here);
 }
 
-/* " --dir /x": what a command needs beside its name, or nothing. */
+/* Appends the option that selects the cluster, such as " --dir /x", if one is needed. */
 static int add_options(struct cli *cli, bool local, struct buf *b)
 {
     if (local)
@@ -97,7 +97,7 @@ static int add_options(struct cli *cli, bool local, struct buf *b)
     return cli->config_path ? add_option(b, "--config", cli->config_path) : add_option(b, "--dir", cli->dir);
 }
 
-/* The length of the name of a command that p begins with; 0: it begins with none, or with one that needs no cluster. */
+/* Returns the length of the command name at p. Returns 0 if there is none, or if the command needs no cluster. */
 static size_t command_at(const char *p, bool *ret_local)
 {
     static const char *const alone[] = {"help", "version", "completion", "config"};
@@ -112,7 +112,7 @@ static size_t command_at(const char *p, bool *ret_local)
     for (size_t i = 0; i < array_size(alone); i++)
         if (strcmp(first, alone[i]) == 0)
             return 0;
-    if (strncmp(p, "cluster init", 12) == 0) /* what is installed on some host */
+    if (strncmp(p, "cluster init", 12) == 0) /* it works on a host's installation */
         return 0;
     if (!cli_find(words, &used) && !cli_is_family(first))
         return 0;
@@ -120,7 +120,8 @@ static size_t command_at(const char *p, bool *ret_local)
     return used == 2 ? n + 1 + more : n;
 }
 
-/* The length of the quoted name at p, or 1. A name stays as it is, even if it reads like a command. p[-1] exists. */
+/* Returns the length of the quoted name at p, or 1. A name stays unchanged even if it reads like a command. p[-1] must
+ * exist. */
 static size_t step_at(const char *p)
 {
     const char *end = *p == '\'' && strchr(" :=/$", p[-1]) && strncmp(p, "'cv ", 4) != 0 ? strchr(p + 1, '\'') : NULL;
@@ -129,7 +130,7 @@ static size_t step_at(const char *p)
     return end && !memchr(p, '\n', (size_t)(end - p)) ? (size_t)(end - p) + 1 : 1;
 }
 
-/* Does the rest of the command at p name a cluster by itself? */
+/* Returns whether the rest of the command at p already names a cluster. */
 static bool names_one(const char *p)
 {
     static const char *const options[] = {" --dir", " --cluster ", " --config"};
@@ -149,7 +150,7 @@ const char *cli_typed(struct cli *cli, const char *text)
     for (const char *p = text; r == 0 && *p;) {
         bool local = false, begins = p == text || !(isalnum((unsigned char)p[-1]) || strchr("-/_.", p[-1]));
         size_t n = begins && strncmp(p, "cv ", 3) == 0 ? command_at(p + 3, &local) : 0;
-        if (n && p[3 + n] != ':' && !names_one(p + 3 + n)) { /* "cv mount: ..." is who speaks */
+        if (n && p[3 + n] != ':' && !names_one(p + 3 + n)) { /* "cv mount: ..." is a message's prefix */
             if (in_pod && (p - text < 3 || strncmp(p - 3, "-- ", 3) != 0))
                 r = buf_printf(&b, "kubectl -n %s exec deploy/%s -- ", SHELL(pods.space), SHELL(pods.controller));
             r = r ?: buf_append(&b, p, local ? n + 3 : 2);

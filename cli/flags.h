@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The flags of a command: their rows in commands.def, and what the user has typed. cv reads them before it runs it. */
+/* The flags of a command: their rows in commands.def, and their typed values. cv parses them before it runs the
+ * command. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,7 +14,7 @@
 #define DU_DEPTH_MAX      64
 #define LOCAL_MASTERS_MAX 5
 #define LOCAL_WORKERS_MAX 9
-#define LOG_LINES_MAX     2000 /* so many fit a response */
+#define LOG_LINES_MAX     2000 /* this many fit into a response */
 
 struct cli;
 
@@ -21,22 +22,23 @@ struct flag_row {
     const char *letters; /* help shows the first; NULL ends a table */
     const char *name;    /* NULL: a note, or letters that do nothing */
     const char *value;   /* "FILE"; NULL: it takes none */
-    const char *help;    /* NULL: hidden */
+    const char *help;    /* NULL: the flag is hidden */
 
     int (*parse)(const char *value, uint64_t *ret); /* NULL: the value is text */
     uint64_t least, most;
     const char *expected; /* for the message, if parse() or these bounds refuse a value */
 
-    const char *alias;               /* a second name, which is hidden */
-    const char *parameter;           /* it means --param PARAMETER=VALUE, and commands find it as "param" */
-    bool (*owns)(const char *value); /* a global flag has one of its letters too, and gets the other values */
-    bool once;                       /* it must not be repeated */
-    bool digits;                     /* "-25" means this flag with the number 25, and with no text */
-    bool one_dash;                   /* all names of this command work with one dash too */
+    const char *alias;     /* a second name, which is hidden */
+    const char *parameter; /* it means --param PARAMETER=VALUE, and commands find it as "param" */
+    /* A global flag shares one of its letters, and gets the values that this rejects. */
+    bool (*owns)(const char *value);
+    bool once;     /* it must not be repeated */
+    bool digits;   /* "-25" means this flag with the number 25, and with no text */
+    bool one_dash; /* all names of this command work with one dash too */
 };
 #define for_each_row(row, table) for (const struct flag_row *row = (table); row->letters; row++)
 
-/* These may stand before or after the command. A letter that a command has too is the command's. */
+/* These may stand before or after the command. If a command has the same letter, the command's flag wins. */
 extern const struct flag_row cli_global_flags[];
 
 /* A flag as it was typed. */
@@ -47,9 +49,9 @@ struct flag {
 };
 
 /*
- * Read the words after (*argv)[0]: apply the global flags, and put those of cli->command into a new cli->flags, which
- * the caller frees. Without a command it stops at the first argument. Only the arguments remain in *argv.
- * Returns false after a mistake or --help: then cv ends with *ret_status.
+ * Parses the words after (*argv)[0]. It applies the global flags, and puts those of cli->command into a new cli->flags,
+ * which the caller frees. Without a command it stops at the first argument. Only the arguments remain in *argv. Returns
+ * false after a mistake or --help, and cv then exits with *ret_status.
  */
 bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status);
 
@@ -57,7 +59,7 @@ bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status);
 const struct flag *cli_next_flag(const struct cli *cli, const char *names, const struct flag *after);
 #define for_each_flag(f, cli, names) for (const struct flag *f = NULL; (f = cli_next_flag(cli, names, f));)
 
-/* Of a flag that was repeated, these take the last. NULL: it was not typed. */
+/* These use the last occurrence of a repeated flag. NULL means that it was not typed. */
 const struct flag *cli_flag(const struct cli *cli, const char *names);
 char *cli_value(const struct cli *cli, const char *names);
 uint64_t cli_number(const struct cli *cli, const char *names, uint64_t otherwise);
@@ -65,5 +67,5 @@ uint64_t cli_number(const struct cli *cli, const char *names, uint64_t otherwise
 /* f may be NULL. */
 bool flag_is(const struct flag *f, const char *name);
 
-/* Report "--name value: expected ...". Returns CLI_USAGE. */
+/* Reports "--name value: expected ...". Returns CLI_USAGE. */
 int cli_expected(struct cli *cli, const struct flag *f, const char *expected);

@@ -5,7 +5,7 @@
 #include "cli/cli.h"
 
 struct release {
-    char space[64], name[64]; /* its namespace and its name. Both have only the letters of a host name */
+    char space[64], name[64]; /* its namespace and its name, both with only the characters of a host name */
     unsigned masters;         /* 0: the cluster runs elsewhere */
     char controller[64];      /* the Deployment in which people type cv */
 };
@@ -13,10 +13,11 @@ struct release {
 /* ret may be NULL. */
 bool release_find(struct cli *cli, struct release *ret);
 
-/* The command for all pods of a component: "kubectl -n NS VERB pods -l ...". */
+/* Formats the command for all pods of a component: "kubectl -n NS VERB pods -l ...". */
 #define RELEASE_WORDS_SIZE 256
 const char *release_pods(const struct release *r, const char *verb, const char *component,
                          char out[RELEASE_WORDS_SIZE]);
 
-/* Advice to look at these pods, valid until the next call. NULL: the release does not run the cluster. */
+/* Returns advice to check these pods, valid until the next call. Returns NULL if the release does not run the
+ * cluster. */
 const char *release_hint(struct cli *cli, const char *component);

@@ -7,14 +7,15 @@
 
 bool unit_is_missing(const char *value);
 
-/* If the unit is missing, say on stderr how the value was read. what: the words before the value, such as "--wait ". */
+/* Warns on stderr how a value without a unit was read. `what` is the text before the value, such as "--wait ". */
 void unit_warn_of_time(const char *what, const char *value);
 void unit_warn_of_size(const char *what, const char *value);
 
-/* Is it a time that ends in "M"? That counts minutes, but other programs take it for months. */
+/* Returns whether a time ends in "M". That means minutes here, but months in other programs. */
 bool unit_resembles_months(const char *value);
 
-/* An age, or a local time as its age. A time without a date is the last one that has passed. Errors: -EINVAL. */
+/* Parses an age, or a local time as its age. A time without a date means its latest past occurrence. Errors:
+ * -EINVAL. */
 int parse_age_ms(const char *text, uint64_t *ret_ms);
 bool unit_is_time_of_day(const char *text);
 
