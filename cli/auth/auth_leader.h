@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the commands of cv auth begin with: a session, and what the leader says of access. */
+/* The common start of the commands of cv auth: a session, and the leader's status of access. */
 #pragma once
 
 #include "cli/rpc/connect.h"
@@ -12,8 +12,9 @@ struct auth_leader {
 
 void auth_leader_fini(struct auth_leader *l);
 
-/* Connect unless that is done, and ask. Reports, also a feature level that is too low, and returns a status. */
+/* Connects if necessary, and fetches the status. Reports errors, including a feature level that is too low, and returns
+ * an exit status. */
 int auth_leader_query(struct cli *cli, struct auth_leader *l);
 
-/* What to do about an error of a command for administrators; may be NULL. */
+/* Returns the advice for an error of an administrator's command, or NULL. */
 const char *auth_hint(int r);

@@ -19,7 +19,7 @@ int cluster_key_path(struct cli *cli, char ret[PATH_MAX])
     return r < 0 ? cli_fail(cli, r, NULL, "find the cluster key") : CLI_OK;
 }
 
-/* -1: the daemons run as the file's owner. */
+/* Returns the services' group, or -1 if the daemons run as the file's owner. */
 static gid_t services_group(struct cli *cli)
 {
     char dir[PATH_MAX];
@@ -59,7 +59,7 @@ int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, b
     return CLI_OK;
 }
 
-/* It never adds "tls": the copies on other hosts would insist on it after the cluster has gone back. */
+/* This never adds "tls", because copies on other hosts would insist on it after the cluster has stopped using it. */
 int cluster_key_note_mode(struct cli *cli, struct text issuer, enum access_mode mode)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 0};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The file with the cluster key on this host. All report what fails, and return a status. */
+/* Manages the file with the cluster key on this host. All functions report their failures, and return an exit
+ * status. */
 #pragma once
 
 #include <limits.h>
@@ -10,11 +11,12 @@
 
 int cluster_key_path(struct cli *cli, char ret[PATH_MAX]);
 
-/* Write a new key. adds: before those that the file has. mode: what the file is to say, or ACCESS_UNSET. */
+/* Writes a new key. With `adds`, it goes before the file's existing keys. mode is the access mode for the file, or
+ * ACCESS_UNSET. */
 int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, bool adds);
 
-/* Let the file say "closed", or no longer, if it is of the cluster that has this issuer. */
+/* Adds or removes the file's line "closed", if the file belongs to the cluster with this issuer. */
 int cluster_key_note_mode(struct cli *cli, struct text issuer, enum access_mode mode);
 
-/* Let the installed services read a file that root has copied here. */
+/* Lets the installed services read a file that root has copied here. */
 int cluster_key_share(struct cli *cli, const char *path);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv auth close, open, init. The mode is a record. Daemons learn it when they check in, store it, and end the connections that it does not
- * allow. Clients connect again by themselves, and their sessions go on.
+ * cv auth close, cv auth open and cv auth init. The access mode is a record. Daemons learn it when they check in, store
+ * it, and end the connections that it does not allow. Clients reconnect by themselves, and keep their sessions.
  */
 #include "auth/auth_ring.h"
 #include "base/clock.h"
@@ -19,7 +19,7 @@
 #define OBEY_MS   15000
 #define AGAIN_US  200000
 
-/* Who would be locked out. */
+/* The processes that closing the cluster would lock out. */
 struct victims {
     struct out *table;
     uint32_t count, daemons;
@@ -44,7 +44,7 @@ static bool is_daemon(const struct rec_process *p)
     return p->role != RPC_FUSE && p->role != PROCESS_GATEWAY;
 }
 
-/* By its identity: it has more connections than the one it checks in on. */
+/* Matches by host and pid, because a daemon has more connections than the one for its check-ins. */
 static bool is_of_daemon(const struct process_list *process_list, const struct rec_stranger *s)
 {
     for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count; p++)
@@ -118,7 +118,8 @@ static int search_for_victims(struct cli *cli, struct auth_leader *l, struct clu
     return CLI_OK;
 }
 
-/* Those that have just got a key need a moment to show it, and a new leader has yet to meet everybody. */
+/* Retries for a while, because a process needs a moment to use a new key, and a new leader has not met all processes
+ * yet. */
 static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, struct victims *v)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
@@ -131,7 +132,7 @@ static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, st
     return status;
 }
 
-/* Only where the leader lacks it, and a daemon of this host would read it. */
+/* Creates a key only if the leader has none, and a daemon on this host would read it. */
 static int make_key_if_none(struct cli *cli, const struct auth_leader *l)
 {
     char path[PATH_MAX], dir[PATH_MAX];
@@ -191,7 +192,7 @@ static bool has_secret(const struct rec_attachment *a)
     return false;
 }
 
-/* An update seals what is not sealed yet. */
+/* An update without changes encrypts the secrets that are still plain. */
 static int encrypt_attachments(struct cli *cli, struct curvine *cv)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
@@ -279,7 +280,8 @@ int cmd_auth_open(struct cli *cli, int argc, char **argv)
     return status == CLI_OK ? print_access(cli, ACCESS_OPEN, NULL) : status;
 }
 
-/* The mode in a key file closes no cluster that has run open. */
+/* Returns the advice to run cv auth close, or NULL. The mode in a key file does not close a cluster that has run
+ * open. */
 static const char *when_to_close(struct cli *cli)
 {
     struct host_daemon daemons[HOST_DAEMONS];
