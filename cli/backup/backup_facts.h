@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may use a state of the namespace, and which cluster keys it needs: of a backup, or of the running cluster. */
+/* The keys and the access mode of a backup or of the running cluster, and the cluster keys that they need. */
 #pragma once
 
 #include "cli/rpc/connect.h"
 #include "wire/access.h"
 
-/* All zero: not known. */
+/* A zeroed struct means unknown. */
 struct backup_facts {
     json_t *said;      /* as cv-master describe prints it */
     json_t *keys;      /* name: id */
-    json_t *encrypted; /* issuer: an attachment whose secrets it has sealed */
+    json_t *encrypted; /* issuer: an attachment whose secrets it has encrypted */
     uint64_t entry, inodes;
     enum access_mode access;
 };
@@ -19,8 +19,8 @@ void backup_facts_fini(struct backup_facts *f);
 int backup_facts_read(const char *dir, struct backup_facts *ret);
 int backup_facts_query(struct curvine *cv, struct backup_facts *ret);
 
-/* Append what will not work with the cluster keys in this file. Returns whether there is any such thing. */
+/* Appends the keys and credentials that need a cluster key which key_file lacks. Returns whether there are any. */
 bool backup_facts_lack_keys(const struct backup_facts *f, const char *key_file, struct buf *why);
 
-/* Has this key of *f been revoked or rotated by the later state? */
+/* Returns whether the later state has revoked or rotated this key of *f. */
 bool backup_facts_key_ended(const struct backup_facts *f, const struct backup_facts *later, const char *name);

@@ -4,5 +4,5 @@
 
 #include "cli/backup/backup_place.h"
 
-/* The backups in a place, the oldest first, by their manifests. Returns a status. */
+/* Prints the backups in a place, the oldest first, from their manifests. Returns an exit status. */
 int backup_list(struct cli *cli, struct backup_place *place);

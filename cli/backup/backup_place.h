@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where backups lie: a directory of this host, or a store. `name` is a backup in it, and "" the place itself. */
+/* The location of backups: a directory of this host, or a store. `name` is a backup in it, and "" is the place
+ * itself. */
 #pragma once
 
 #include <limits.h>
@@ -13,20 +14,20 @@
 
 #define BACKUP_PATH_SIZE (PATH_MAX + 320)
 
-/* All zero at first. */
+/* Start with a zeroed struct. */
 struct backup_place {
     char where[PATH_MAX];
     struct buf texts;
     struct wire_list params;       /* REC attachment_param */
     struct job_ends store;         /* opened at the first use */
-    uint32_t keep;                 /* of a schedule; 0: it is no schedule's */
+    uint32_t keep;                 /* of a schedule; 0: the place has none */
     uint64_t every_ms;             /* likewise */
-    char why[JOB_WHY_SIZE];        /* the store's words for the last error */
-    struct backup_scratch scratch; /* holds what was downloaded */
+    char why[JOB_WHY_SIZE];        /* the store's message for the last error */
+    struct backup_scratch scratch; /* holds the downloaded files */
 };
 void backup_place_fini(struct backup_place *p);
 
-/* These three return a status. */
+/* These three return an exit status. */
 int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint64_t *ret_revision);
 int backup_place_read(struct cli *cli, struct backup_place *p, const char *argument);
 int backup_place_fail(struct cli *cli, const struct backup_place *p, int r, const char *verb);
@@ -36,9 +37,10 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
 
 /* Errors: -ENOTEMPTY. */
 int backup_place_check_empty(struct backup_place *p);
-/* Call each() for the place and the directories in it. whole: it has a manifest. A name may come again, also without. */
+/* Calls each() for the place and the directories in it. `whole` means that it has a manifest. A name may repeat, also
+ * without `whole`. */
 int backup_place_each(struct backup_place *p, int (*each)(void *arg, struct text name, bool whole), void *arg);
-/* Of a schedule, in order. It reads each manifest. */
+/* Lists a schedule's backups in order. It reads each manifest. */
 int backup_place_list(struct backup_place *p, struct backup_series *ret);
 int backup_place_remove(struct backup_place *p, const char *name);
 
@@ -47,5 +49,5 @@ int backup_place_upload(struct backup_place *p, const char *name, const char *fr
                         int (*copied)(void *arg, uint64_t bytes), void *arg);
 /* Errors: of manifest_read(), and the store's. */
 int backup_place_manifest(struct backup_place *p, const char *name, struct manifest *ret);
-/* A local directory with the backup, which lasts as long as *p. */
+/* Provides a local directory with the backup, which lasts as long as *p. */
 int backup_place_fetch(struct backup_place *p, const char *name, char out[BACKUP_PATH_SIZE]);
