@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rows of the jobs that run, wait, or ended lately. A running job's age is that of its driver's last checkpoint. */
+/* The rows of cv top for jobs that run, wait, or have ended recently. A running job's age is that of its driver's last
+ * checkpoint. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -58,7 +59,7 @@ static void visit_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
     top_nodes_set_state(&t->nodes, n, job_state_name(j->state), level, TEXT(""), now_ns);
 }
 
-/* The repair of replicas is no job, but people look for it here. */
+/* The repair of replicas is not a job, but users expect it among them. */
 static void add_repair_row(struct top *t, uint64_t now_ns)
 {
     struct master_gauges g = {0};
@@ -78,7 +79,7 @@ static void add_repair_row(struct top *t, uint64_t now_ns)
     top_nodes_set_state(&t->nodes, n, "repairing", g.repair_short_blocks ? LEVEL_WARN : LEVEL_OK, TEXT(""), now_ns);
 }
 
-/* Nor is the scrub. It has a row while some worker is within a pass. */
+/* The scrub is not a job either. It has a row while some worker runs a pass. */
 static void add_scrub_row(struct top *t, uint64_t now_ns)
 {
     struct buf texts cleanup(buf_fini) = {0};

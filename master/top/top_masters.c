@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rows of the masters. Our journal names the members and their lag; each other master gives its report. The leader
- * asks them once a second while somebody watches, however many watch.
+ * The rows of cv top for the masters. Our journal reports the members and their lag, and each other master sends its
+ * own report. The leader queries them once a second while any cv top runs.
  */
 #include <jansson.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 #define RESPONSE_MS     3000
 #define JOURNAL_LOST_MS 3000
 
-static void one_less(void *arg)
+static void end_pending(void *arg)
 {
     struct top *t = arg;
     if (--t->masters.pending == 0)
@@ -27,7 +27,7 @@ struct top_node *top_masters_self(struct top *t, uint64_t now_ns)
     struct msg_leader_response us;
     if (n && !n->name[0]) {
         master_core_leader(t->status->core, address, &us);
-        bool fixed = us.address.n && t->status->options->port; /* else the journal does not know our port */
+        bool fixed = us.address.n && t->status->options->port; /* otherwise the journal does not know our port */
         top_node_describe(n, fixed ? us.address : text_of(t->status->address));
         top_nodes_set_state(&t->nodes, n, "leader", LEVEL_OK, TEXT(""), now_ns);
     }
@@ -41,13 +41,13 @@ static void on_report(struct rpc_call *call, int result, const struct rpc_frame 
     struct top_peer *p = container_of(call, struct top_peer, call);
     struct top *t = p->top;
     struct top_node *n = p->client ? top_nodes_find(&t->nodes, ROW_MASTER, p->id) : NULL;
-    if (n && f) /* also the refusal of an older master shows that it lives */
+    if (n && f) /* even an older master's refusal shows that it is alive */
         top_nodes_report(&t->nodes, ROW_MASTER, p->id,
                          (struct text){(const char *)f->data, min(f->header.data_len, (uint32_t)REPORT_BYTES_MAX)},
                          false, clock_ns());
     if (n && result != -CV_DEADLINE)
         n->down = !f;
-    one_less(t);
+    end_pending(t);
 }
 
 static void hang_up(struct top_peer *p)
@@ -55,7 +55,7 @@ static void hang_up(struct top_peer *p)
     if (!p->client)
         return;
     p->top->masters.pending++;
-    rpc_client_close(take(p->client), one_less, p->top);
+    rpc_client_close(take(p->client), end_pending, p->top);
 }
 
 void top_masters_hang_up(struct top *t)
@@ -84,7 +84,7 @@ static void query_peer(struct top *t, struct top_peer *p, uint64_t id, const cha
                     clock_ns() + RESPONSE_MS * NS_PER_MS);
 }
 
-/* ---- the journal: journal/driver/journal_status.c writes what is read here ------------------------------------------ */
+/* ---- the journal's status, as journal/driver/journal_status.c writes it ------------------------------------------ */
 
 static const char *string_of(const json_t *object, const char *key)
 {
@@ -125,7 +125,7 @@ static void describe_other(struct top *t, struct top_node *n, const json_t *memb
     bool alone = json_is_true(json_object_get(member, "journal_only"));
     rows_text(w, F_kind, text_of(alone ? "journal" : string_of(member, "role")));
     rows_number(w, F_lag, number_of(progress, "lag"));
-    /* Until its master has been asked, the journal's word counts. */
+    /* Until the member's master has been queried, the journal's last contact counts. */
     if (!*address || (!n->down && now_ns - t->masters.known_ns > RESPONSE_MS * NS_PER_MS))
         n->last_contact_ns = now_ns - silent_ms * NS_PER_MS;
     if (silent_ms >= JOURNAL_LOST_MS && !n->down)
@@ -164,7 +164,7 @@ static void on_journal(struct loop_job *job)
     json_decref(status);
     buf_fini(&a->text);
     t->masters.querying_journal = false;
-    one_less(t);
+    end_pending(t);
 }
 
 void top_masters_query(struct top *t)

@@ -10,9 +10,9 @@
 #define SILENT_PERIODS 3
 #define LOST_PERIODS   10
 #define PERIOD_MIN_MS  1000
-#define OTHERS         0    /* the id of their row: no session has it */
+#define OTHERS         0    /* the id of the row "(others)", which no session has */
 #define FIGURES_BYTES  512  /* of one node */
-#define STALLED_MS     5000 /* a request of a mount has waited so long */
+#define STALLED_MS     5000 /* a mount counts as stalled when a request has waited this long */
 #define EVENTS_MAX     8    /* of one report */
 
 void top_nodes_init(struct top_nodes *t, uint64_t now_ns)
@@ -55,7 +55,7 @@ void top_nodes_fini(struct top_nodes *t)
     top_events_fini(&t->events);
 }
 
-/* ---- who is there ----------------------------------------------------------------------------------------------- */
+/* ---- nodes and their states -------------------------------------------------------------------------------------- */
 
 struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id)
 {
@@ -72,7 +72,7 @@ struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t
     if (!n) {
         if ((counts && t->clients >= bound(top_nodes)) || !(n = malloc(sizeof(*n))))
             return NULL;
-        /* Those that a new leader finds are no news. It finds the masters only when somebody watches. */
+        /* The nodes that a new leader finds get no event JOINED. It finds the masters only when cv top runs. */
         bool old = now_ns == t->began_ns || kind == ROW_MASTER;
         *n = (struct top_node){.next = *bucket, .kind = kind, .id = id, .last_contact_ns = now_ns, .announced = old};
         *bucket = n;
@@ -234,7 +234,7 @@ static void take_event(struct top_nodes *t, const struct top_node *n, struct row
 }
 
 /* A mount that waits for a worker or a bucket still reports every second. */
-static void judge_client(struct top_nodes *t, struct top_node *n, uint64_t at_ns)
+static void update_client_state(struct top_nodes *t, struct top_node *n, uint64_t at_ns)
 {
     if (row_number(top_half(&n->figures), F_wait) >= STALLED_MS)
         top_nodes_set_state(t, n, "stalled", LEVEL_WARN, TEXT("a program waits for its answer"), at_ns);
@@ -263,7 +263,7 @@ void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, stru
         else if (row.kind == ROW_SELF && kind == ROW_CLIENT)
             add_to_others(t, row);
     if (n && kind == ROW_CLIENT)
-        judge_client(t, n, at_ns);
+        update_client_state(t, n, at_ns);
 }
 
 static void tick_others(struct top_nodes *t, uint64_t now_ns)

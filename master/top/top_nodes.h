@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One row for each client, worker, master, bucket and job. A row has two halves: what the leader knows about the node, and
- * the figures of the node's last report, as rates.
+ * The table of cv top: one row for each client, worker, master, bucket and job. A row has two halves: the leader's
+ * facts about the node, and the figures of the node's last report, as rates.
  *
  *      ok --3 periods without a report--> silent: no figures --10 periods, or known to be down--> LOST, and an event
  *
@@ -36,14 +36,14 @@ struct top_node {
     uint64_t started_wall_ns;
     uint64_t version;  /* of a job's record */
     struct rows about; /* one row of further cells */
-    void *past;        /* what its source remembers; freed with the node */
+    void *past;        /* private to the node's source; freed with the node */
 
     /* From its reports. */
     uint64_t last_contact_ns;
     bool lost, closed, announced;
     struct rows figures;
     struct top_load load;
-    uint64_t recent_read, recent_fetch; /* fading sums: read-ahead fetches before the application reads */
+    uint64_t recent_read, recent_fetch; /* decaying sums, because read-ahead fetches before the application reads */
 };
 
 struct top_nodes {
@@ -60,17 +60,19 @@ void top_nodes_init(struct top_nodes *t, uint64_t now_ns);
 void top_nodes_fini(struct top_nodes *t);
 
 struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id);
-/* It exists: find or make it. NULL: the limit of nodes is reached. */
+/* Finds or creates a node, and marks it as seen. Returns NULL at the limit of nodes. */
 struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns);
-/* Begin the leader's half again; returns where its cells go. */
+/* Clears the leader's half, and returns it for new cells. */
 struct rows *top_node_describe(struct top_node *n, struct text name);
-/* A change to a bad state, or back, is an event; so is each change of a job's. */
+/* Sets the node's state. A change into or out of a bad state adds an event, and so does each change of a job's
+ * state. */
 void top_nodes_set_state(struct top_nodes *t, struct top_node *n, const char *state, enum row_level level,
                          struct text why, uint64_t now_ns);
-/* Drop the nodes of this kind that were not seen since the last sweep; note who came, went, was lost or is back. */
+/* Drops the nodes of this kind that were not seen since the last sweep. Adds events for nodes that joined, left, were
+ * lost or are back. */
 void top_nodes_sweep(struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 
-/* report may be empty: older programs send none. */
+/* Takes a node's report, which is empty for older programs. */
 void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, struct text report, bool last,
                       uint64_t at_ns);
 void top_nodes_tick(struct top_nodes *t, uint64_t now_ns);
@@ -85,7 +87,7 @@ struct top_sums {
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 void top_nodes_write(const struct top_nodes *t, uint64_t now_ns, uint64_t wall_ns, struct rows *w);
 
-/* The one row of about or figures. */
+/* Returns the single row in `about` or `figures`. */
 static inline struct row top_half(const struct rows *half)
 {
     return row_first(rows_bytes(half), ROW_SELF);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader knows without reports: which sessions and workers there are; and its own figures. */
+/* The sources of cv top that need no report: the leader's sessions and workers, and its own figures. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -27,7 +27,8 @@ static bool visit_session(void *arg, uint64_t session, const struct meta_session
     return true;
 }
 
-/* rest: the nodes after the worker's, which begin with its problems. Returns NULL if its service has none. */
+/* Returns the state for a problem of the worker's service, or NULL. `rest` is the list after the worker's node, which
+ * begins with its problems. */
 static const char *state_of_service(struct wire_list rest, uint64_t worker, struct text *ret_why)
 {
     static const struct {

@@ -12,7 +12,7 @@
 #define TOP_OP_BUCKETS 128
 
 struct top_window {
-    uint32_t filling; /* a slot */
+    uint32_t filling; /* the slot that reports are added to */
     uint64_t began_ns[TOP_SLOTS];
     struct top_op *ops[TOP_OP_BUCKETS];
     uint32_t op_count;
@@ -22,7 +22,7 @@ struct top_window {
 void top_window_init(struct top_window *win, uint64_t now_ns);
 void top_window_fini(struct top_window *win);
 
-/* Rows of a report. */
+/* These add one row of a report. */
 void top_window_op(struct top_window *win, struct row row);
 void top_window_heat(struct top_window *win, struct row row);
 
@@ -32,5 +32,5 @@ uint64_t top_window_span_ns(const struct top_window *win);
 uint64_t top_window_age_ms(const struct top_window *win, uint64_t now_ns);
 void top_window_write_ops(const struct top_window *win, uint64_t now_ns, struct rows *w);
 
-/* The busiest first; valid until the next call. Returns how many. */
+/* Lists the hot inodes, the busiest first, and returns their number. The list is valid until the next call. */
 uint32_t top_window_hot(struct top_window *win, const struct heat **ret);
