@@ -8,7 +8,7 @@
 
 #define TICK_MS 250
 
-/* A part that takes long rests so many times as long. */
+/* After each check, a part pauses for every_ms, or for rest_times the check's duration if that is longer. */
 static const struct {
     void (*check)(struct master_watch *w, struct findings *f);
     uint64_t every_ms, rest_times;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader watches what can end or fill up, and keeps the schedule of backups. One thread does that, so a status or a scrape only
- * copies its last findings. What must outlast a leader is in records (wire/operate.h). The functions are for any thread.
+ * The leader's periodic checks for things that can expire or fill up, and its schedule of backups. One thread runs
+ * them, so a status or a scrape only copies the last findings. State that must outlast a leader is in records
+ * (wire/operate.h). Any thread may call the functions.
  */
 #pragma once
 
@@ -19,14 +20,14 @@ struct master_watch_options {
     const char *socket; /* of this master */
 };
 
-/* Before the apply thread starts. loop: as for master_records_init(). Errors: -ENOMEM; of thread_start(). */
+/* Call before the applier starts. loop is as for master_records_init(). Errors: -ENOMEM; those of thread_start(). */
 int master_watch_start(const struct master_watch_options *o, struct master_applier *applier, struct loop *loop,
                        struct master_watch **ret);
-/* Before the apply thread stops. NULL is fine, and so is a second call. */
+/* Call before the applier stops. It accepts NULL, and may be repeated. */
 void master_watch_stop(struct master_watch *w);
 struct master_watch *master_watch_free(struct master_watch *w);
 
-/* Append nodes (MSG cluster_status) of the roles "problem" and "gateway", and of these three. Returns how many.
+/* Appends nodes (MSG cluster_status) of the roles "problem" and "gateway", and of these three. Returns how many.
  *      "maintenance"   `node` is in maintenance until started_ns
  *      "backup"        there is a schedule; the last good backup began at started_ns, or 0
  *      "drill"         the same for the last drill that succeeded */
@@ -34,5 +35,5 @@ uint32_t master_watch_nodes(struct master_watch *w, struct buf *list);
 void master_watch_gauges(struct master_watch *w, struct master_gauges *g);
 uint64_t master_watch_down_blocks(struct master_watch *w);
 
-/* Count a client's report (report/reporter.h) for the subtree of its key. It takes no lock of the namespace. */
+/* Counts a client's report (report/reporter.h) for the subtree of its key. It takes no lock of the namespace. */
 void master_watch_traffic(struct master_watch *w, uint64_t subtree, struct text report);

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- *      master_watch.c     the thread, and what others ask
+ * The internal state of the thread "watch". Its files are:
+ *
+ *      master_watch.c     the thread, and the queries of its findings
  *      watch_nodes.c      maintenance, gateways, replicas that are down
  *      watch_clocks.c     which time most hosts have
  *      watch_temporary.c  forgets temporary workers that have gone
  *      watch_limits.c     keys, quotas and tables
  *      watch_backup.c     the schedule of backups, and their drills
- *      watch_run.c        a run of cv for them
- *      watch_traffic.c    what teams read and write
- *      watch_requests.c   what stores are asked for them
- *      watch_findings.c   the result of one look
+ *      watch_run.c        runs cv for backups and drills
+ *      watch_traffic.c    the bytes that teams read and write
+ *      watch_requests.c   each team's requests to the stores
+ *      watch_findings.c   the result of one check
  */
 #pragma once
 
@@ -57,9 +59,9 @@ struct vanished_search {
     uint32_t from_n;
 };
 
-/* A command of cv that the leader repeats. All zero at first. */
+/* A cv command that the leader runs repeatedly. A zeroed struct is idle. */
 struct watch_run {
-    pid_t pid; /* 0: it does not run */
+    pid_t pid; /* 0: not running */
     int output_fd, leash_fd;
     uint64_t began_ns, again_ns;
     uint32_t failures; /* in a row */
@@ -73,15 +75,15 @@ struct watch_command {
 };
 
 void watch_run_start(struct watch_run *run, const struct watch_command *command, const char *socket);
-/* While it has a pid. Returns whether it has just succeeded. */
+/* Polls a run that has a pid. Returns whether it has just succeeded. */
 bool watch_run_follow(struct watch_run *run, const struct watch_command *command);
-/* That is no failure. */
+/* Kills the run, without counting a failure. */
 void watch_run_stop(struct watch_run *run);
 
 struct backup_runs {
     uint64_t plan_revision;
     struct watch_run backup, drill;
-    struct rec_backup_made made; /* if the backup succeeds */
+    struct rec_backup_made made; /* the record to store if the backup succeeds */
     bool made_here;              /* in this term */
     uint64_t drill_seen_ns;      /* the record, when the last drill began */
 };
@@ -110,10 +112,11 @@ void watch_limits(struct master_watch *w, struct findings *f);
 void watch_backup(struct master_watch *w, struct findings *f);
 void watch_traffic(struct master_watch *w, struct findings *f);
 
-/* Take the requests that were counted by directory. Call each() once for every team in a part of an attachment that had some. */
+/* Takes the requests that were counted by directory. Calls each() once for every team whose part of an attachment had
+ * any. */
 void watch_requests(struct master_watch *w,
                     void (*each)(struct master_watch *w, uint64_t subtree, struct rec_traffic more));
 
-/* Any thread: add the nodes that are in maintenance now. */
+/* Any thread. Adds the nodes that are in maintenance now. */
 void watch_absences(struct master_watch *w, struct findings *f);
 void watch_backup_cancel(struct master_watch *w);

@@ -27,7 +27,7 @@ static bool lacks_issuer(const struct rec_key *k)
     return auth_ring_has_key(auth_process_ring()) && !auth_ring_find(auth_process_ring(), k->id, &secret);
 }
 
-static void judge_key(struct master_watch *w, const struct rec_key *k, struct findings *f)
+static void check_key(struct master_watch *w, const struct rec_key *k, struct findings *f)
 {
     const uint64_t now_ns = master_clock_wall_ns(&w->o.core->clock);
     const time_t ends = (time_t)(k->ends_ns / NS_PER_S);
@@ -52,7 +52,7 @@ static void judge_key(struct master_watch *w, const struct rec_key *k, struct fi
                          SHELL_TEXT(k->name));
 }
 
-/* These two return how many there are. */
+/* Returns the number of keys, as check_quotas() does for quotas. */
 static uint64_t check_keys(struct master_watch *w, struct findings *f)
 {
     struct buf copy cleanup(buf_fini) = {0};
@@ -64,7 +64,7 @@ static uint64_t check_keys(struct master_watch *w, struct findings *f)
     master_core_unlock(w->o.core);
     const struct wire_list keys = wire_list_of(&copy, count);
     rec_for_each (key, k, &keys)
-        judge_key(w, &k, f);
+        check_key(w, &k, f);
     return count;
 }
 
@@ -126,7 +126,7 @@ static uint64_t check_quotas(struct master_watch *w, struct findings *f)
 
 /* ---- tables ---- */
 
-static void judge_table(struct findings *f, const char *name, uint64_t used, uint64_t limit, const char *advice)
+static void check_table(struct findings *f, const char *name, uint64_t used, uint64_t limit, const char *advice)
 {
     if (percent_of(used, limit) < NEARLY_PERCENT)
         return;
@@ -144,8 +144,8 @@ void watch_limits(struct master_watch *w, struct findings *f)
     for (struct rec_job j = {0}; meta_job_next(w->o.core->meta, j.id, &j);)
         jobs += !job_has_ended(&j);
     master_core_unlock(w->o.core);
-    judge_table(f, "sessions", stats.sessions, w->o.options->sessions_max, "raise master.sessions_max");
-    judge_table(f, "jobs", jobs, bound(meta_jobs_open), "cancel some of: cv jobs list --active");
-    judge_table(f, "keys", check_keys(w, f), bound(meta_records), "revoke some of: cv auth list");
-    judge_table(f, "quotas", check_quotas(w, f), bound(meta_quotas), "remove some of: cv quota list");
+    check_table(f, "sessions", stats.sessions, w->o.options->sessions_max, "raise master.sessions_max");
+    check_table(f, "jobs", jobs, bound(meta_jobs_open), "cancel some of: cv jobs list --active");
+    check_table(f, "keys", check_keys(w, f), bound(meta_records), "revoke some of: cv auth list");
+    check_table(f, "quotas", check_quotas(w, f), bound(meta_quotas), "remove some of: cv quota list");
 }

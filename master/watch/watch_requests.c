@@ -21,7 +21,7 @@ static bool is_below(struct text path, struct text top)
     return path.n > top.n && memcmp(path.p, top.p, top.n) == 0 && path.p[top.n] == '/';
 }
 
-/* Where a directory of the namespace is in its store. */
+/* The place of a namespace directory in its store. */
 struct location {
     struct text path, key;
     struct buf *uri;
@@ -62,7 +62,7 @@ static int by_bytes(const void *a, const void *b)
     return memcmp(a, b, sizeof(uint64_t));
 }
 
-/* Those of all keys, with equal ones next to each other. */
+/* Lists the subtrees of all keys, with equal ones adjacent. */
 static size_t list_subtrees(struct master_watch *w, struct buf *ret)
 {
     struct rec_key key;

@@ -16,13 +16,13 @@
 #include "conf/program.h"
 #include "master/watch/watch_internal.h"
 
-#define REST_TIMES 4 /* as long as a run took, before the next one */
+#define REST_TIMES 4 /* the pause before the next run, as a multiple of the last run's duration */
 
 /*
  * A master that crashes cannot end its child. So the child holds one end of a pipe, which is set to kill the child's process group when
  * the master's end closes. Unlike PR_SET_PDEATHSIG, this needs no fork(), and also ends the tools that cv runs.
  */
-static void tie(int child_end, pid_t group)
+static void kill_on_master_exit(int child_end, pid_t group)
 {
     if (fcntl(child_end, F_SETOWN, -group) < 0 || fcntl(child_end, F_SETSIG, SIGKILL) < 0 ||
         fcntl(child_end, F_SETFL, O_ASYNC) < 0)
@@ -59,7 +59,7 @@ static int spawn(const struct watch_command *command, const char *socket, struct
     if (error)
         close(leash[1]);
     else
-        tie(leash[0], run->pid);
+        kill_on_master_exit(leash[0], run->pid);
     close(leash[0]);
     run->leash_fd = leash[1];
     return -error;
@@ -85,7 +85,7 @@ void watch_run_start(struct watch_run *run, const struct watch_command *command,
     note_failure(run, command);
 }
 
-/* A tool that cv has run knows the cause better than cv. */
+/* Extracts the error from the run's output. A message of cv-master is preferred, because it is more exact than cv's. */
 static void read_failure(struct watch_run *run, const struct watch_command *command, int status)
 {
     char said[4096], speaker[32];
@@ -121,7 +121,7 @@ bool watch_run_follow(struct watch_run *run, const struct watch_command *command
     return status == 0;
 }
 
-/* The next run removes what this one leaves. A process that hangs in a file system is not waited for. */
+/* The next run removes this run's leftovers. The wait is bounded, because the process may hang in a file system. */
 void watch_run_stop(struct watch_run *run)
 {
     enum { PATIENCE_MS = 1000 };

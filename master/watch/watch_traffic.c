@@ -5,7 +5,7 @@
 #include "master/watch/watch_internal.h"
 #include "report/rows.h"
 
-/* What is not in the record yet. master_watch.teams has these, sorted. */
+/* A team's traffic that is not in its record yet. master_watch.teams is a sorted array of these. */
 struct team {
     uint64_t subtree;
     struct rec_traffic more;
@@ -53,7 +53,7 @@ void master_watch_traffic(struct master_watch *w, uint64_t subtree, struct text 
         count_for(w, subtree, more);
 }
 
-/* A date on trial ends no month. */
+/* A date on trial does not end a month. */
 static bool is_current(const struct rec_record *r, struct clock_date date, struct rec_traffic *ret)
 {
     return rec_traffic_decode(r->value.p, r->value.n, ret) == 0 &&
