@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What workers are to delete. The master does not know who caches what, so all are told the same: one ring holds the latest drops, and
- * each worker has its place in it. The owner does the locking.
+ * The queue of *drops*: the deletions that workers must carry out. The master does not know which worker caches what,
+ * so all get the same drops. One ring holds the latest ones, and each worker has a position in it. The owner does the
+ * locking.
  */
 #pragma once
 
@@ -9,19 +10,19 @@
 #include "wire/message.h"
 
 #define MASTER_DROPS_PER_RESPONSE 8192       /* in one response */
-#define MASTER_DROPS_PER_ROUND    (1u << 20) /* in one response to each worker, together */
+#define MASTER_DROPS_PER_ROUND    (1u << 20) /* the total of one response to each worker */
 
 struct master_drops {
-    struct rec_worker_drop *ring; /* a drop lies at its sequence modulo capacity */
+    struct rec_worker_drop *ring; /* indexed by sequence modulo capacity */
     uint64_t capacity;
     uint64_t last; /* sequence of the newest */
     uint64_t last_fence;
 };
 
-/* A worker's place. Begin with `done` at master_drops.last. */
+/* A worker's position in the ring. Initialize `done` to master_drops.last. */
 struct master_drops_place {
-    uint64_t done; /* it has carried out all up to this sequence, or has missed them */
-    bool forgot;   /* it has missed some; for the owner to clear */
+    uint64_t done; /* the worker has executed or missed all drops up to this sequence */
+    bool forgot;   /* it has missed some; the owner clears this */
 };
 
 /* Errors: -ENOMEM. */
@@ -30,13 +31,14 @@ void master_drops_fini(struct master_drops *d);
 
 void master_drops_push(struct master_drops *d, struct rec_worker_drop drop);
 
-/* Move the place past what the ring holds no more. Returns how many that were. */
+/* Moves the position past the drops that the ring has overwritten. Returns their number. */
 uint64_t master_drops_skip_lost(const struct master_drops *d, struct master_drops_place *p);
 
-/* The worker has carried out all up to `dropped`. Numbers of another leader, or of long ago, say nothing. */
+/* Records that the worker has executed all drops up to `dropped`. Stale numbers and those of another leader are
+ * ignored. */
 void master_drops_acknowledge(const struct master_drops *d, struct master_drops_place *p, uint64_t dropped);
 
-/* The next ones after a place that has skipped what is lost. So many workers share MASTER_DROPS_PER_ROUND, but a fence does not wait
- * for that budget. *ret borrows from texts. Errors: -ENOMEM. */
+/* Lists the next drops after a position that has skipped the lost ones. All `workers` share MASTER_DROPS_PER_ROUND, but
+ * a fence does not wait for that budget. *ret borrows from texts. Errors: -ENOMEM. */
 int master_drops_next(const struct master_drops *d, const struct master_drops_place *p, uint32_t workers,
                       struct buf *texts, struct wire_list *ret);

@@ -9,15 +9,16 @@
 #include "base/error.h"
 #include "base/hash.h"
 
-#define SCORE_BAD     2
-#define SCORE_STANDS  6
-#define SCORE_MAX     8
-#define STANDS_NS     (4 * NS_PER_S)   /* longer than a restart */
-#define WITNESS_NS    (12 * NS_PER_S)  /* a client retests a worker that it avoids more often than that */
-#define PEER_NS       (120 * NS_PER_S) /* a worker does not retest: it stops asking a peer that is blamed */
-#define STORE_NS      (20 * NS_PER_S)
-#define AVOID_SLOW_NS (10 * NS_PER_S) /* then readers try its way to the store again, since nothing else does */
-#define TOGETHER_NS   (2 * NS_PER_S)  /* reports about one moment arrive within this */
+#define SCORE_BAD    2
+#define SCORE_STANDS 6
+#define SCORE_MAX    8
+#define STANDS_NS    (4 * NS_PER_S)   /* longer than a restart */
+#define WITNESS_NS   (12 * NS_PER_S)  /* a client retests a worker that it avoids more often than that */
+#define PEER_NS      (120 * NS_PER_S) /* a worker does not retest: it stops contacting a blamed peer */
+#define STORE_NS     (20 * NS_PER_S)
+/* readers then try this worker's path to the store again, since nothing else tests it. */
+#define AVOID_SLOW_NS (10 * NS_PER_S)
+#define TOGETHER_NS   (2 * NS_PER_S) /* reports about one moment arrive within this */
 #define DISK_SLOW_MS  2000
 
 static bool is_bad(const struct outcomes *o)
@@ -25,7 +26,7 @@ static bool is_bad(const struct outcomes *o)
     return 2 * (o->failed + o->slow) > o->count;
 }
 
-/* NULL: it has none, and gets none. */
+/* Finds the key's complaint, or with `make` takes a free slot for it. Returns NULL if neither works. */
 static struct complaint *find(struct complaint *all, size_t count, uint64_t key, bool make)
 {
     struct complaint *spare = NULL;
@@ -41,7 +42,7 @@ static struct complaint *find(struct complaint *all, size_t count, uint64_t key,
     return spare;
 }
 
-/* A good report weighs less than a bad one, so that a part that comes and goes keeps its complaint. */
+/* A good report weighs less than a bad one, so that an intermittent fault keeps its complaint. */
 static void weigh(struct master_service *s, struct complaint *c, const struct outcomes *o, uint64_t now_ns)
 {
     if (!is_bad(o)) {
@@ -56,7 +57,7 @@ static void weigh(struct master_service *s, struct complaint *c, const struct ou
     c->error = o->failed >= o->slow ? o->error ?: -CV_UNREACHABLE : 0;
 }
 
-/* The one with this key, or else the oldest. */
+/* Returns the slot with this key, or else the oldest. */
 static struct success *slot_of(struct success *all, size_t count, uint64_t key)
 {
     struct success *slot = all;
@@ -168,7 +169,7 @@ bool master_service_is_alone(const struct complaint *store, const struct store_s
     return false;
 }
 
-/* A refusal by a store costs a reader little, and the worker's cache is still worth asking. */
+/* A store's refusal costs a reader little, and the worker's cache is still useful. */
 static bool delays_readers(const struct complaint *store, uint64_t now_ns)
 {
     return store->stands && !store->error && now_ns < store->last_ns + AVOID_SLOW_NS;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What one worker is worth to those who use it. A heartbeat shows only that it runs. The evidence is in the reports
- * (report/outcomes.h), and health, cv top, the map and the metrics all take their verdicts from here:
+ * Rates how well one worker serves its users, since a heartbeat shows only that it runs. The evidence is in the reports
+ * (report/outcomes.h). Health, cv top, the map and the metrics all take their verdicts from here:
  *
- *      clients, other workers --> how it answers them          a *witness* is a client's address, or a worker
- *      the worker itself      --> how its disks answer, and the store of each attachment
+ *      clients, other workers --> how it responds to them      a *witness* is a client's address, or a worker
+ *      the worker itself      --> how its disks and each attachment's store respond
  *
- * A report is bad if most of its requests failed or were slow. Bad reports that go on for some seconds make a *complaint*. Good reports
- * end it, and so does time. The worker is blamed only if two witnesses complain, and more than are content. Otherwise the complaint is
- * about the link from that witness. Nothing here sends a request.
+ * A report is bad if most of its requests failed or were slow. Bad reports that continue for some seconds make a
+ * *complaint*. Good reports end it, and so does time. The worker is blamed only if at least two witnesses complain, and
+ * more than are content. Otherwise the link from that witness is blamed. This module sends no request.
  *
  * Owner: the table of workers, under its lock. now_ns is clock_ns().
  */
@@ -24,7 +24,7 @@ struct complaint {
     uint64_t key;               /* the witness, or the attachment */
     uint64_t first_ns, last_ns; /* of its bad reports */
     uint8_t score;              /* 0: the slot is free */
-    bool stands;                /* it has gone on for long enough */
+    bool stands;                /* it has lasted long enough to count */
     bool of_worker;
     int error; /* 0: slow */
     char name[WITNESS_NAME_SIZE];
@@ -37,7 +37,7 @@ struct success {
 
 enum service_verdict { SERVICE_GOOD, SERVICE_BAD_LINK, SERVICE_SLOW, SERVICE_FAILING };
 
-/* All zero at first, like the next. */
+/* This struct and the next start zeroed. */
 struct master_service {
     struct complaint witnesses[SERVICE_WITNESSES], stores[SERVICE_STORES], disk;
     struct success content[SERVICE_WITNESSES];
@@ -54,17 +54,17 @@ void master_service_witness(struct master_service *s, struct text name, bool is_
 void master_service_store(struct master_service *s, struct store_successes *successes, uint64_t attachment,
                           const struct outcomes *o, uint64_t now_ns);
 void master_service_disk(struct master_service *s, uint64_t wait_ms, uint64_t now_ns);
-/* Call it before the questions below. */
+/* Expires old complaints. Call it before the queries below. */
 void master_service_age(struct master_service *s, uint64_t now_ns);
 
 enum service_verdict master_service_verdict(const struct master_service *s, uint64_t now_ns);
-/* Others get from that store what this worker does not. */
+/* Returns whether other workers succeed at the store that this worker complains of. */
 bool master_service_is_alone(const struct complaint *store, const struct store_successes *successes);
-/* The attachment whose store keeps this worker's readers waiting; 0: none does. */
+/* Returns the attachment whose store delays this worker's readers, or 0. */
 uint64_t master_service_slow_store(const struct master_service *s, uint64_t now_ns);
 bool master_service_complains_of(struct master_service *s, uint64_t attachment);
-/* Readers and new data should go elsewhere. */
+/* Returns whether readers and new data should avoid this worker. */
 bool master_service_is_sick(const struct master_service *s, const struct store_successes *successes, uint64_t now_ns);
 
-/* In words, with the next command, for a verdict that is not SERVICE_GOOD. */
+/* Writes the explanation of a verdict other than SERVICE_GOOD, with the next command. */
 void master_service_explain(const struct master_service *s, enum service_verdict verdict, char *out, size_t size);

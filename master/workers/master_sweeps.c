@@ -7,7 +7,7 @@
 #include "base/clock.h"
 
 #define CHECK_FAST_NS (4 * NS_PER_MS)   /* slower checks reduce the rates in proportion */
-#define CHECK_SLOW_NS (256 * NS_PER_MS) /* the limit of that, so that one stalled worker cannot stop all sweeps */
+#define CHECK_SLOW_NS (256 * NS_PER_MS) /* caps the slowdown, so that one stalled worker cannot stop all sweeps */
 
 void master_sweeps_note_duration(struct master_sweeps *s, uint64_t check_ns)
 {

@@ -17,7 +17,7 @@
 
 enum { MASTER_SWEEP_QUEUES = 2 };
 
-/* All zero is an unused budget. */
+/* A zeroed struct is an unused budget. */
 struct master_sweeps {
     uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* all time before this is reserved */
     uint64_t check_ns;                     /* the recent duration of a blocks_check */
@@ -31,6 +31,6 @@ struct master_sweeps_place {
 
 void master_sweeps_note_duration(struct master_sweeps *s, uint64_t check_ns);
 
-/* Returns the pages that the worker may check now. heartbeat_ns: the time until its next request. */
+/* Returns the pages that the worker may check now. heartbeat_ns is the time until its next request. */
 uint32_t master_sweeps_grant(struct master_sweeps *s, struct master_sweeps_place *p, enum sweep_request request,
                              uint64_t now_ns, uint64_t heartbeat_ns);

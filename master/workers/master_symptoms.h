@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the leader finds wrong with one worker, from its heartbeats. Each symptom has a health code (cli/cluster/health.def) and a
- * gauge. Owner: the table of workers, under its lock. now_ns is clock_ns().
+ * The problems that the leader detects in one worker's heartbeats. Each symptom has a health code
+ * (cli/cluster/health.def) and a gauge. Owner: the table of workers, under its lock. now_ns is clock_ns().
  */
 #pragma once
 
@@ -9,23 +9,23 @@
 
 #define SYMPTOM_CLOCK_SAMPLES 3
 
-/* Another process that asks for the worker's id. */
+/* Another process that claims the worker's id. */
 struct master_rival {
-    uint64_t started_ns;               /* as it says */
-    uint64_t requested_ns, refused_ns; /* first, and last */
+    uint64_t started_ns;               /* as reported by that process */
+    uint64_t requested_ns, refused_ns; /* its first request, and its last refusal */
     char address[256];
 };
 
 /* All zero before the first heartbeat. */
 struct master_symptoms {
     struct master_rival rival;
-    int64_t ahead_ms[SYMPTOM_CLOCK_SAMPLES]; /* its clock less the cluster's time, by the last heartbeats */
+    int64_t ahead_ms[SYMPTOM_CLOCK_SAMPLES]; /* its clock minus the cluster's time, at the last heartbeats */
     uint32_t beats;
     uint64_t misplaced_bytes;
     uint64_t errors, error_ns; /* damaged chunks and lost blocks; when that number last grew */
 };
 
-/* Of all workers: how many have each symptom. */
+/* The number of workers that have each symptom. */
 struct master_symptom_counts {
     uint32_t trouble, disk_errors, nearly_full, clock_skewed, other_version, cloned;
     uint64_t unreachable_bytes, misplaced_bytes;
@@ -35,12 +35,12 @@ struct master_symptom_counts {
 void master_symptoms_receive(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
                              uint64_t wall_ns);
 
-/* By any of the last heartbeats: a delay cannot make it look so. */
+/* Returns whether any recent heartbeat shows a clock that is ahead. One suffices, because a delay cannot cause that. */
 bool master_symptoms_clock_is_ahead(const struct master_symptoms *s);
 
 void master_symptoms_count(const struct master_symptoms *s, const struct rec_node_info *worker, bool up,
                            uint64_t now_ns, struct master_symptom_counts *counts);
 
-/* Append them as nodes of the role "problem" (MSG cluster_status). Returns how many. */
+/* Appends the symptoms as nodes of the role "problem" (MSG cluster_status). Returns how many. */
 uint32_t master_symptoms_list(const struct master_symptoms *s, const struct rec_node_info *worker, bool up,
                               uint64_t now_ns, struct buf *list);

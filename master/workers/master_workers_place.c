@@ -6,8 +6,8 @@
 #include "base/hash.h"
 #include "master/workers/master_workers_internal.h"
 
-/* Less than a tenth of its disks is free, or 4 GiB if that is less. New blocks avoid it, so that the blocks that it has
- * can still grow, and keep their replicas. */
+/* Returns whether less than a tenth of the worker's disks is free, or 4 GiB if that is less. New blocks avoid such a
+ * worker, so that its existing blocks can still grow, and keep their replicas. */
 static bool is_nearly_full(const struct worker *k)
 {
     return worker_disk_free_space(k) < min((k->disk_capacity ?: k->capacity) / 10, (uint64_t)4 << 30);
@@ -45,7 +45,7 @@ void workers_update_members(struct master_workers *w)
     if (!w->members_old && w->members_version == w->version)
         return;
     bool other_map = w->members_version != w->version;
-    bool any_disk = false; /* has room. If none has, writers to the memory tier may still find some */
+    bool any_disk = false; /* has free space; if none has, the memory tier may still take writes */
     for (uint32_t i = 0; i < w->count; i++)
         any_disk |= worker_disk_free_space(w->list[i]) > 0;
     w->hosts.signature = 1;
@@ -110,7 +110,7 @@ uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t
         for (uint32_t i = 0; i < found && n < max; i++)
             n = append_new(ret, n, order[i]);
     }
-    if (n < max && more_may_come(w)) /* the block would lack a copy for good */
+    if (n < max && more_may_come(w)) /* the block would lack a replica permanently */
         n = 0;
     pthread_mutex_unlock(&w->lock);
     return n;

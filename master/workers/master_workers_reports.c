@@ -5,9 +5,10 @@
 #include "master/workers/master_workers_internal.h"
 #include "report/reporter.h"
 
-#define ROWS_MAX 256 /* of one report: the lock is held meanwhile */
+#define ROWS_MAX 256 /* of one report, because the lock is held meanwhile */
 
-/* Whoever cannot reach a worker that has died or is restarting says nothing new. */
+/* Complaints count only about a worker with recent heartbeats. That a dead or restarting one is unreachable is already
+ * known. */
 static bool is_beating(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
 {
     return k->up && k->registered &&
@@ -48,7 +49,7 @@ void master_workers_receive_client_report(struct master_workers *w, const char *
 {
     struct text rest = report;
     struct row first;
-    if (!row_next(&rest, &first) || first.kind != ROW_FROM_WORKER) /* they come first */
+    if (!row_next(&rest, &first) || first.kind != ROW_FROM_WORKER) /* these rows come first */
         return;
     pthread_mutex_lock(&w->lock);
     receive_report(w, NULL, witness_of(peer), report, now_ns);
