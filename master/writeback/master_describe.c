@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * The store requests for one object, and for one page of keys:
+ *
  *      set the tags --> HEAD --> get the tags
  *      (object_tag)              (if it has some)
  *
@@ -36,7 +38,7 @@ struct master_describe {
     struct ufs_op op;
     struct ufs_identity identity;
     char version[UFS_VERSION_SIZE];
-    struct buf lines, record;             /* lines: what goes to the store, or comes from it */
+    struct buf lines, record;             /* lines: the headers to or from the store */
     struct msg_object_list_response page; /* its objects lie in record */
     struct buf directories;               /* struct meta_page_directory */
     struct buf marked;                    /* uint32_t: the indexes of those that wait for a HEAD */
@@ -61,7 +63,7 @@ static void finish(struct master_describe *d, int r)
     loop_post(d->requester.loop, d->requester.back);
 }
 
-/* NULL: it has finished. */
+/* Prepares the next request and returns the store. After an error it finishes the query, and returns NULL. */
 static struct ufs *next_step(struct master_describe *d, int r)
 {
     struct ufs *u = NULL;
@@ -76,7 +78,7 @@ static void tags_read(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
     struct buf tagged cleanup(buf_fini) = {0}, plain cleanup(buf_fini) = d->record;
-    int r = op->result == -EACCES ? 0 : op->result; /* tags need a right of their own */
+    int r = op->result == -EACCES ? 0 : op->result; /* tags need a separate permission */
     d->record = (struct buf){0};
     r = r ? r : object_record_of_description(text_in(&d->lines), TEXT(""), &tagged);
     finish(d, r ? r : object_record_with_tags(text_in(&plain), text_in(&tagged), &d->record));
@@ -121,7 +123,8 @@ static int key_below(struct text directory, struct text rest, struct buf *out)
     return min(buf_printf(out, TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(directory), directory.n ? "/" : "", TEXT_ARG(rest)), 0);
 }
 
-/* Adds those above `key` that are not above the key before it. A page has their markers, unless it begins among their keys. */
+/* Adds the directories above `key` that are not above the previous key. A page has their markers, unless it begins
+ * among their keys. */
 static int add_directories(struct master_describe *d, struct text before, struct text key, bool is_start)
 {
     uint32_t *count = &d->request->described.directory_count;
@@ -231,7 +234,7 @@ static void listed(struct ufs_op *op)
     r < 0 || d->request->caller.uid == 0 ? finish(d, r) : request_markers(d);
 }
 
-/* An import that needs no HEADs lists flat by itself, and keeps the names. */
+/* If the import needs no HEADs, this refuses: the import then lists flat itself, and keeps the names. */
 static void list(struct master_describe *d)
 {
     const struct meta_request *q = d->request;
@@ -267,7 +270,7 @@ static void request_staged(struct master_describe *d)
         master_staged_list(&d->staged, msg->directory, msg->after);
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 /* While the store is down, the gateway serves cached bytes without their headers, and lists the names that are here. */
 static void on_tick(struct loop_timer *timer)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks a bucket about objects, on the thread ufs, for MSG object_describe, object_tag, object_list
- * and writeback_strays (meta/op/meta_op_object.c). */
+/* Queries a bucket about objects, on the thread ufs. It serves MSG object_describe, object_tag, object_list and
+ * writeback_strays (meta/op/meta_op_object.c). */
 #pragma once
 
 #include "master/attachments/master_ufs.h"
@@ -16,8 +16,8 @@ struct master_describe_requester {
     int *result;
 };
 
-/* For a request that has returned -CV_NOT_LISTED. Then *result is set, with 0 also q->described, and `back` is posted to `loop`.
- * Free *ret when the request has ended. Errors: -ENOMEM. */
+/* Starts the query for a request that has returned -CV_NOT_LISTED. At its end, *result is set and `back` is posted to
+ * `loop`. On success, q->described is set too. Free *ret when the request has ended. Errors: -ENOMEM. */
 int master_describe_start(struct master_ufs *ufs, struct meta_request *q, struct master_describe_requester requester,
                           struct master_describe **ret);
 struct master_describe *master_describe_free(struct master_describe *d);

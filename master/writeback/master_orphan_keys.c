@@ -35,7 +35,7 @@ static void search_begin(struct master_orphan_keys *s, struct orphan_key_count *
     loop_post(master_ufs_loop(s->ufs), &s->job);
 }
 
-static void search_go_on(struct master_orphan_keys *s, struct meta_request *q)
+static void search_continue(struct master_orphan_keys *s, struct meta_request *q)
 {
     struct orphan_key_count *c = s->searched;
     const struct text next = s->staged.page.next;
@@ -63,13 +63,13 @@ static uint32_t place_of(const struct master_orphan_keys *s, uint32_t attachment
     return n;
 }
 
-static void follow(struct master_orphan_keys *s, const struct wire_list *attachments)
+static void track_attachments(struct master_orphan_keys *s, const struct wire_list *attachments)
 {
     bool stays[META_ATTACHMENTS_MAX] = {0};
     rec_for_each (writeback_attachment, m, attachments) {
         uint32_t n = place_of(s, m.attachment);
         if (n == array_size(stays) && (n = place_of(s, 0)) == array_size(stays))
-            continue; /* the next call finds a place */
+            continue; /* the next call finds a free slot */
         s->counts[n].attachment = m.attachment;
         stays[n] = true;
     }
@@ -84,10 +84,10 @@ void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_
                                 struct meta_request *q)
 {
     if (atomic_exchange(&s->responded, false))
-        search_go_on(s, q);
+        search_continue(s, q);
     if (s->searched)
         return;
-    follow(s, attachments);
+    track_attachments(s, attachments);
     const uint64_t now = clock_ns();
     const bool outdated = atomic_exchange(&s->outdated, false);
     for (struct orphan_key_count *c = s->counts; c < s->counts + array_size(s->counts); c++) {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Counts stray staging keys, for cv health. A leader searches each attachment once. It searches again, ever more rarely, while it
- * finds some or the store fails: write-back may have deleted a key just after it was listed. Owner: the thread sync.
+ * Counts orphaned staging keys, for cv health. A leader searches each attachment once. It searches again, ever more
+ * rarely, while it finds some or the store fails, because write-back may have deleted a key just after it was listed.
+ * Owner: the thread sync.
  */
 #pragma once
 
@@ -9,11 +10,11 @@
 #include "master/core/master_core.h"
 #include "master/writeback/master_staged.h"
 
-/* Zero it, and set the first three. */
+/* Zero the struct, and set its first three fields. */
 struct master_orphan_keys {
     struct master_core *core;
     struct master_ufs *ufs;
-    struct thread *thread; /* is woken when the store has answered */
+    struct thread *thread; /* is woken when the store has responded */
 
     /* Private. */
     struct orphan_key_count {
@@ -28,10 +29,11 @@ struct master_orphan_keys {
     _Atomic bool responded, outdated;
 };
 
-/* attachments: rec_writeback_attachment; none unless we lead. q: for its questions. Never waits for a store. */
+/* Advances the search without waiting for a store. attachments is a list of rec_writeback_attachment, which is empty on
+ * a follower. q is reused for queries of the namespace. */
 void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_list *attachments,
                                 struct meta_request *q);
-void master_orphan_keys_outdate(struct master_orphan_keys *s); /* any thread: some may be gone */
+void master_orphan_keys_outdate(struct master_orphan_keys *s); /* any thread: some keys may have been deleted */
 uint64_t master_orphan_keys_of(const struct master_orphan_keys *s, uint32_t attachment); /* any thread */
 uint64_t master_orphan_keys_total(const struct master_orphan_keys *s);                   /* any thread */
 void master_orphan_keys_fini(struct master_orphan_keys *s); /* after the thread ufs has ended */

@@ -35,7 +35,7 @@ struct master_writeback {
     struct thread thread;
     struct sync_db *db; /* NULL: not open */
     int error;          /* of sync.db, as last logged */
-    bool db_current;    /* it has the summary, and nothing is pending */
+    bool db_current;    /* sync.db has the summary, and nothing is pending */
     struct meta_request request;
     struct master_orphan_keys orphan_keys;
     struct pass passes[META_ATTACHMENTS_MAX]; /* in the order of the summary */
@@ -51,7 +51,7 @@ static int query_core(struct master_writeback *m, uint16_t type, const void *mes
     return master_core_read(m->core, &m->request, type, message);
 }
 
-/* Returns whether it has changed. */
+/* Returns whether the summary has changed. */
 static bool renew_summary(struct master_writeback *m)
 {
     struct wire_list now = {0};
@@ -136,7 +136,7 @@ static void tick(struct master_writeback *m, struct wire_list reports)
     if (lost)
         m->db = sync_db_free(m->db);
     bool wanted =
-        m->attachment_count || access(m->path, F_OK) == 0; /* a former leader's must say that it is out of date */
+        m->attachment_count || access(m->path, F_OK) == 0; /* a former leader must mark its file as outdated */
     int r = !m->db && wanted ? sync_db_open(m->path, sync_db_migrations, &m->db) : 0;
     struct pass *p = m->passes;
     m->db_current = true;
@@ -252,7 +252,7 @@ static bool is_held_back(const struct rec_writeback_attachment *attachment)
 struct problems {
     struct buf *list;
     uint32_t count;
-    const struct pass *pass; /* of the next attachment; NULL: the asker gets no paths */
+    const struct pass *pass; /* of the next attachment; NULL: the caller gets no paths */
     const struct master_orphan_keys *orphan_keys;
 };
 

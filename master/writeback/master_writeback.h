@@ -11,24 +11,25 @@
 struct master_ufs;
 struct master_writeback;
 
-/* dir: where sync.db goes once an attachment writes back. Errors: -ENOMEM; those of thread_start(). */
+/* sync.db is created in dir once an attachment writes back. Errors: -ENOMEM; those of thread_start(). */
 int master_writeback_start(struct master_core *core, struct master_ufs *ufs, const char *dir,
                            struct master_writeback **ret);
-void master_writeback_stop(struct master_writeback *m); /* before the thread ufs ends. NULL is fine */
-struct master_writeback *master_writeback_free(struct master_writeback *m); /* after that */
+void master_writeback_stop(struct master_writeback *m); /* before the thread ufs ends; accepts NULL */
+struct master_writeback *master_writeback_free(struct master_writeback *m); /* after the thread ufs has ended */
 
-/* An attachment is new, or stray staging keys were deleted. */
+/* Triggers a new count of orphaned keys, after an attachment was added or such keys were deleted. */
 void master_writeback_recount(struct master_writeback *m);
 
-/* A report was committed. */
+/* Queues a committed report for sync.db. */
 void master_writeback_note(struct master_writeback *m, const struct msg_writeback_report *report);
 
-/* The attachments that write back, as of the last second. age_ms: of the oldest change that the store lacks. */
+/* Calls each() for the attachments that write back, as of the last second. age_ms is the age of the oldest change that
+ * the store lacks. */
 void master_writeback_each(struct master_writeback *m,
                            void (*each)(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms),
                            void *arg);
 
-/* Append nodes of the role "problem". Returns how many. */
+/* Appends write-back's problems as nodes of the role "problem". Returns how many. */
 uint32_t master_writeback_problems(struct master_writeback *m, bool paths, struct buf *list);
 
 struct master_gauges;

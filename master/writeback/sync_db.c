@@ -89,7 +89,7 @@ static int script(struct sync_db *db, const char *sql)
     return db->error ? db->error : check(db, sqlite3_exec(db->sql, sql, NULL, NULL, NULL));
 }
 
-/* An empty text is NULL. */
+/* A parameter of a statement. An empty string is bound as NULL. */
 struct value {
     uint64_t number;
     bool is_text;

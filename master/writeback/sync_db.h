@@ -12,21 +12,23 @@ struct sync_db;
 /* Script n brings the schema from version n to n + 1. Ends with NULL. */
 extern const char *const sync_db_migrations[];
 
-/* Create or migrate it. A damaged file, or one of a later schema, is renamed to PATH.old first. Errors: as sync_db_commit(). */
+/* Creates or migrates the database. A damaged file, or one of a later schema, is renamed to PATH.old first. Errors: as
+ * sync_db_commit(). */
 int sync_db_open(const char *path, const char *const *migrations, struct sync_db **ret);
 struct sync_db *sync_db_free(struct sync_db *db);
-/* Has somebody removed or replaced the file? */
+/* Returns whether the file has been removed or replaced. */
 bool sync_db_is_lost(struct sync_db *db);
 
-/* Changes stand between begin and commit, which reports their first error. Errors: -EBUSY somebody else writes; -ENOSPC;
- * -CV_BAD_FORMAT it is damaged; -EIO. */
+/* All changes go between begin and commit, which reports their first error. Errors: -EBUSY if another process writes;
+ * -ENOSPC; -CV_BAD_FORMAT if the file is damaged; -EIO. */
 void sync_db_begin(struct sync_db *db, bool leading, uint64_t now_ns);
 int sync_db_commit(struct sync_db *db);
 
-/* Each attachment once in each transaction: commit removes the others. */
+/* Call this for each attachment in each transaction. The commit removes all others. */
 void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachment *m, uint64_t oldest_ns);
-/* A pass over the objects of an attachment may take several transactions. Its end removes those of other passes. */
+/* A pass over the objects of an attachment may take several transactions. Its end removes the objects of other
+ * passes. */
 void sync_db_object(struct sync_db *db, uint32_t attachment, uint64_t pass, const struct rec_writeback_entry *e);
 void sync_db_pass_end(struct sync_db *db, uint32_t attachment, uint64_t pass);
-/* Its parts stay as long as an object has their upload. */
+/* Records a worker's report. Its parts stay as long as an object has their upload. */
 void sync_db_step(struct sync_db *db, const struct msg_writeback_report *report);
