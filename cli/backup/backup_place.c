@@ -95,13 +95,13 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
     return join(p->where, name, out);
 }
 
-/* A schedule stores no identity, because the leader's process finds its own here. */
+/* A schedule stores no identity for the store, so the running process adds its host's settings here. */
 static int add_host_settings(const struct backup_place *p, struct buf *texts, struct wire_list *ret)
 {
     struct attachment_params given cleanup(attachment_params_fini) = {0};
     struct ufs_param params[ATTACHMENT_PARAMS_MAX];
     struct host_settings host;
-    char name[64], value[512]; /* the search needs no long value whole */
+    char name[64], value[512]; /* the search tolerates truncated values */
     int r = buf_append(texts, p->params.p, p->params.bytes);
     rec_for_each (attachment_param, e, &p->params) {
         snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(e.name));
@@ -222,7 +222,7 @@ static int delete_object(struct backup_place *p, const char *key)
     return job_end_write(&p->store.to, &(struct ufs_write){.kind = UFS_WRITE_DELETE, .key = text_of(key)}, p->why);
 }
 
-/* The manifest goes first: what is left after a crash does not look whole. */
+/* The manifest is removed first, so that the leftovers of a crash do not look complete. */
 int backup_place_remove(struct backup_place *p, const char *name)
 {
     struct buf keys cleanup(buf_fini) = {0};

@@ -16,7 +16,7 @@
 
 #define PREFIX   "cv-restore."
 #define TEMPLATE PREFIX "XXXXXX"
-#define MARK     "scratch-of-cv" /* made under the lock: without it a directory is new, or not ours */
+#define MARK     "scratch-of-cv" /* created under the lock; a directory without it is new, or not ours */
 
 const char *backup_scratch_parent(void)
 {
@@ -69,7 +69,7 @@ int backup_scratch_init(struct backup_scratch *s)
     s->lock_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (s->lock_fd < 0)
         return -errno;
-    if (flock(s->lock_fd, LOCK_EX) < 0) /* a file system without locks: nobody sweeps it */
+    if (flock(s->lock_fd, LOCK_EX) < 0) /* without locks the directory stays unmarked, and is never swept */
         return 0;
     return mkdirat(s->lock_fd, MARK, 0700) < 0 ? -errno : 0;
 }

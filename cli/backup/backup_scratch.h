@@ -5,13 +5,14 @@
 #include <limits.h>
 #include <stdint.h>
 
-/* All zero at first. */
+/* Start with a zeroed struct. */
 struct backup_scratch {
     char path[PATH_MAX];
     int lock_fd;
 };
 
-/* It first deletes those that this user's killed processes have left. A second call does nothing. Errors: errno. */
+/* Creates the directory, after deleting those that this user's killed processes have left. A second call does nothing.
+ * Errors: errno. */
 int backup_scratch_init(struct backup_scratch *s);
 void backup_scratch_fini(struct backup_scratch *s);
 

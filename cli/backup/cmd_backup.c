@@ -24,7 +24,7 @@
 #define BACKUP_MS    (10u * 60 * 1000)
 #define KEEP_DEFAULT 12
 #define EVERY_MAX_MS (365 * 24ull * 3600 * 1000)
-#define SCHEDULED_ID 2 /* of the checkpoint: it replaces what a killed run has left */
+#define SCHEDULED_ID 2 /* a fixed id, so that the checkpoint replaces that of a killed run */
 
 static struct out *describe(const char *dir, const struct manifest *m, const char *master)
 {
@@ -71,7 +71,7 @@ static void checkpoint_end(struct checkpoint *c)
     cluster_view_fini(&c->view);
 }
 
-/* One master: 0, or why not, in words too. */
+/* Requests the checkpoint from one master. A failure also appends its reason to `why`. */
 static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
 {
     struct buf text cleanup(buf_fini) = {0};
@@ -94,7 +94,7 @@ static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
     return r < 0 ? r : directory ? 0 : -CV_BAD_MESSAGE;
 }
 
-/* Followers first: they have time. */
+/* Tries the followers first, because they have less load. */
 static int find_master(struct checkpoint *c, struct buf *why)
 {
     int r = cluster_view_poll_voters(&c->view, clock_ns() + 5000 * NS_PER_MS),
@@ -114,7 +114,8 @@ static int find_master(struct checkpoint *c, struct buf *why)
     return worst;
 }
 
-/* Without a leader there is nothing to do: the next one knows no grants. */
+/* Renews the write grants, so that a restore notices later changes of open files. Without a leader that is unnecessary,
+ * because the next one knows no grants. */
 static void renew_grants(struct cli *cli, struct cluster_view *view)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -134,7 +135,7 @@ static int copied(void *arg, uint64_t bytes)
     return interrupted() ? -ECANCELED : 0;
 }
 
-/* Half a backup is of no use. */
+/* Removes the files of an incomplete backup. */
 static void remove_copies(const char *to, const struct manifest *m)
 {
     int dir cleanup(closep) = open(to, O_DIRECTORY | O_CLOEXEC);
@@ -159,7 +160,7 @@ static int copy(struct cli *cli, const char *from, struct backup_place *place, c
         progress_fail(&p, r, bad, NULL);
     else
         progress_add(&p, m->file_count, 0);
-    if (r < 0 && r != -EEXIST && !to_store) /* those would be of another backup into the same place */
+    if (r < 0 && r != -EEXIST && !to_store) /* with -EEXIST, the files belong to another backup */
         remove_copies(to, m);
     (void)progress_end(&p);
     return r;
@@ -176,7 +177,7 @@ static int thin(struct backup_place *place, const char *newest)
     return r;
 }
 
-/* In the place of a schedule it joins the series. */
+/* Makes one backup. In a schedule's place, the backup joins the series. */
 static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
 {
     const bool scheduled = place->keep;
@@ -219,7 +220,7 @@ static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
     return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
-/* It closes its session, or a backup would have that. */
+/* Closes its session before the backup, which would otherwise contain it. */
 static int read_schedule(struct cli *cli, struct backup_place *place)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

@@ -40,7 +40,7 @@ static int check_dirs(struct restore *x, const struct config *config)
     return CLI_OK;
 }
 
-/* The latest incarnation of the backup's cluster that this host knows of. */
+/* Returns the latest incarnation of the backup's cluster that this host knows of. */
 static uint32_t known_incarnation(const struct config *config, const struct manifest *m)
 {
     struct data_dir dirs[DATA_DIRS];
@@ -53,7 +53,8 @@ static uint32_t known_incarnation(const struct config *config, const struct mani
     return latest;
 }
 
-/* A later incarnation would take the workers away from a cluster that still has a master. Such a one knows the latest state. */
+/* Checks for surviving masters. A later incarnation would take the workers away from their cluster, and they know its
+ * latest state. */
 static int search_for_survivors(struct restore *x)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
@@ -75,7 +76,7 @@ static int search_for_survivors(struct restore *x)
     return status;
 }
 
-/* It may be damaged: that is a reason to restore an older one. */
+/* Reads the newest backup's facts. A failure is only reported, because damage is a reason to restore an older one. */
 static void check_newest(struct restore *x)
 {
     char dir[BACKUP_PATH_SIZE];
@@ -88,7 +89,7 @@ static void check_newest(struct restore *x)
         cli_say(x->cli, "cv restore: the newest backup, %s, cannot be read: %s\n", x->newest, cv_error_text(r));
 }
 
-/* Sort the keys into those that stay and those that end. */
+/* Sorts the keys into those that stay valid and those that end. */
 static int settle_keys(struct restore *x)
 {
     char *list cleanup(freep) = strdup(
@@ -127,8 +128,8 @@ static void say_what_is_undone(const struct restore *x)
         cli_say(x->cli, "These keys were revoked or rotated since, and stay out: %s\n", words_of(&x->ended));
 }
 
-/* A revocation after the last backup is known nowhere, so only a person can tell. Returns whether to go on. */
-static bool say_who_gets_in(const struct restore *x)
+/* Only the user can know of a revocation after the last backup. Returns whether to continue. */
+static bool confirm_valid_keys(const struct restore *x)
 {
     if (x->valid.n)
         cli_say(x->cli,
@@ -142,7 +143,8 @@ static bool say_who_gets_in(const struct restore *x)
     return cli_reads_yes();
 }
 
-/* Completes *id. A worker of the backup's cluster on this host decides for that id: a host serves one cluster. */
+/* Chooses the cluster's id and incarnation. A worker of the backup's cluster on this host forces that id, because a
+ * host serves one cluster. */
 static int choose_identity(struct restore *x)
 {
     struct cli *cli = x->cli;
@@ -155,7 +157,7 @@ static int choose_identity(struct restore *x)
         return CLI_USAGE;
     id->cluster = uuid_new();
     if (!id->same && data_dirs_check(config, d->master, id->cluster, &why) == 0) {
-        id->incarnation = max(m->incarnation, 1u); /* not before the state's */
+        id->incarnation = max(m->incarnation, 1u); /* at least the backup's */
         return CLI_OK;
     }
     why.n = 0;
@@ -213,7 +215,7 @@ static struct out *describe_restored(const struct restore *x)
     return o;
 }
 
-/* Everything that can be known before a change. */
+/* Runs all the checks that are possible before anything is changed. */
 static int prepare(struct restore *x)
 {
     const struct config *config;
@@ -261,7 +263,7 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         cli_say(cli, "A new cluster makes no backups until it gets its own schedule: cv backup --every 1h PLACE\n"
                      "It has none of the old cluster's workers. cv fsck --quick lists the files that lack their data.\n"
                      "An old gateway joins if you start it with the new masters. Otherwise: cv node remove NODE\n");
-    if ((cli->form < OUT_AS_JSON || !x.dry_run) && !say_who_gets_in(&x))
+    if ((cli->form < OUT_AS_JSON || !x.dry_run) && !confirm_valid_keys(&x))
         return cli_fail(cli, -ECANCELED, "--revoke NAMES leaves keys out; nothing was changed", "restore");
     int r = x.dry_run ? 0 : restore_found_node(&x);
     if (r == -ECHILD) {

@@ -16,7 +16,7 @@
 #include "cli/host/process.h"
 #include "conf/program.h"
 
-#define SETS_MAX 32 /* --set given on, to who formats the log */
+#define SETS_MAX 32 /* the most --set options that are passed on to cv-journal format */
 
 void restore_fini(struct restore *x)
 {
@@ -28,22 +28,23 @@ void restore_fini(struct restore *x)
     buf_fini(&x->ended);
 }
 
-static struct stat new_owner; /* nftw() hands nothing on */
+static struct stat new_owner; /* static, because nftw() passes no argument */
 
-static int give_name(const char *path, const struct stat *st, int type, struct FTW *at)
+static int chown_entry(const char *path, const struct stat *st, int type, struct FTW *at)
 {
     return lchown(path, new_owner.st_uid, new_owner.st_gid) < 0 ? -errno : 0;
 }
 
-/* The daemons are not root, and must be able to open what root restored. It goes to the directory's owner, or to the services' user. */
-static int give_away(const char *dir)
+/* Passes the restored files to the directory's owner, or to the services' user. The daemons are not root, and must be
+ * able to open them. */
+static int chown_tree(const char *dir)
 {
     const struct passwd *services = host_user();
     if (stat(dir, &new_owner) < 0)
         return -errno;
     if (new_owner.st_uid == 0 && services)
         new_owner = (struct stat){.st_uid = services->pw_uid, .st_gid = services->pw_gid};
-    return geteuid() == 0 && new_owner.st_uid != 0 ? nftw(dir, give_name, 16, FTW_PHYS) : 0;
+    return geteuid() == 0 && new_owner.st_uid != 0 ? nftw(dir, chown_entry, 16, FTW_PHYS) : 0;
 }
 
 int restore_found_node(const struct restore *x)
@@ -91,9 +92,9 @@ int restore_found_node(const struct restore *x)
     int r = process_run(restore);
     if (x->drill)
         return r ?: process_run(format);
-    r = r < 0 ? r : give_away(d->master); /* first: the format asks whose it is, as its owner */
+    r = r < 0 ? r : chown_tree(d->master); /* first, because the journal's format checks this directory as its owner */
     r = r < 0 ? r : process_run(format);
-    return r < 0 ? r : give_away(d->journal);
+    return r < 0 ? r : chown_tree(d->journal);
 }
 
 static int refuse_mixed(const struct restore *x, const struct backup_series *series)
@@ -106,7 +107,7 @@ static int refuse_mixed(const struct restore *x, const struct backup_series *ser
     return cli_usage(x->cli, "'%s' has backups of several clusters: name one of them", x->place.where);
 }
 
-/* The argument is a backup, one of a series, or a series, of which the newest counts. */
+/* The argument is a backup, one backup of a series, or a series. In a series the newest backup is used. */
 int restore_find(struct restore *x)
 {
     struct backup_series series cleanup(backup_series_fini) = {0};

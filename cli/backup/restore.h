@@ -5,12 +5,12 @@
 #include "cli/backup/backup_facts.h"
 #include "cli/backup/backup_place.h"
 
-/* Directories of the new cluster's first node, as the configuration says. */
+/* The configured directories of the new cluster's first node. */
 struct node_dirs {
     char master[4100], journal[4100];
 };
 
-/* Which cluster it becomes. */
+/* The identity of the restored cluster. */
 struct identity {
     bool same; /* it keeps the id of the backup */
     uint32_t incarnation;
@@ -23,7 +23,7 @@ struct restore {
     const char *self, *revoke; /* names with commas, "all" or "none" */
     struct backup_place place;
     char name[BACKUP_NAME_SIZE], newest[BACKUP_NAME_SIZE]; /* in a series */
-    uint32_t series_incarnation;                           /* the latest there, of its cluster */
+    uint32_t series_incarnation;                           /* the latest incarnation of its cluster in the series */
     const char *like;            /* only backups of this one's cluster count; NULL: the series must have one cluster */
     char from[BACKUP_PATH_SIZE]; /* a local directory */
     struct manifest manifest;
@@ -31,7 +31,7 @@ struct restore {
     const char *later_name;  /* NULL: no later state is known */
     struct buf valid, ended; /* names of keys, with commas */
     enum access_mode access;
-    bool in_use; /* this host's directories are, or the cluster runs */
+    bool in_use; /* this host's directories are in use, or the cluster runs */
     struct node_dirs dirs;
     struct identity id;
 };
@@ -42,10 +42,10 @@ static inline const char *words_of(const struct buf *b)
     return b->n ? (const char *)b->p : NULL;
 }
 
-/* These three return a status. */
-int restore_find(struct restore *x); /* which backup of x->place is meant */
-int restore_read(struct restore *x); /* fetch it, and verify it */
+/* These three return an exit status. */
+int restore_find(struct restore *x); /* selects the backup in x->place */
+int restore_read(struct restore *x); /* fetches and verifies it */
 int restore_check_cluster_keys(const struct restore *x, const struct config *config);
 
-/* Fill x->dirs. Errors: -ECHILD a tool has failed, and has said why; errno. */
+/* Creates the node in x->dirs. Errors: -ECHILD if a tool has failed and printed its reason; errno. */
 int restore_found_node(const struct restore *x);
