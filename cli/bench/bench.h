@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv bench. Each line calls those below it:
+ * The internal interfaces of cv bench. Each file calls those below it:
  *
- *      cmd_bench.c       options, and the tests of a directory     cmd_bench_ufs.c   the layers between a bucket and a program
- *      bench_options.c   what both take                            cmd_bench_compare.c
+ *      cmd_bench.c       options, and the tests of a directory     cmd_bench_ufs.c   the layers between a bucket and a
+ *                        program
+ *      bench_options.c   shared options                            cmd_bench_compare.c
  *      bench_report.c    the table, and the file of --save
- *      bench_tests.c     what one operation of each test does
+ *      bench_tests.c     one operation of each test
  *      bench_local.c, bench_library.c, bench_store.c, bench_network.c      targets
  *      bench_run.c       threads, times, percentiles
- *      bench_limit.c     what was busiest on this host
+ *      bench_limit.c     the busiest resource of this host
  *      bench_watch.c     progress, Ctrl-C, the deadline, a target that hangs
  */
 #pragma once
@@ -39,9 +40,9 @@ struct bench_target {
     int (*sync)(struct bench_target *t, union bench_file f);
     int (*rename)(struct bench_target *t, const char *from, const char *to);
     int (*unlink)(struct bench_target *t, const char *name);
-    /* Drop the file from this host's page cache; NULL: the target does not use it. */
+    /* Drops the file from this host's page cache. It is NULL if the target does not use that cache. */
     int (*forget)(struct bench_target *t, union bench_file f);
-    /* Remove every file, whichever test was cut short. */
+    /* Removes all files, after any interrupted test. */
     int (*clear)(struct bench_target *t);
     int open_flags; /* for content: O_DIRECT */
 };
@@ -82,7 +83,7 @@ struct bench_result {
 struct bench {
     struct cli *cli;
     struct bench_options o;
-    const char *target, *through;  /* for the report: what was measured, and "library" or the type of its file system */
+    const char *target, *through;  /* for the report: the measured path, and "library" or the type of its file system */
     char scratch[BENCH_NAME_SIZE]; /* a name that no other run has */
     struct bench_row {
         const char *test;
@@ -90,7 +91,7 @@ struct bench {
         uint32_t run_count;
     } rows[BENCH_TESTS_MAX];
     uint32_t row_count;
-    const char *failed; /* the test */
+    const char *failed; /* the name of the failed test */
 };
 
 struct bench_thread {
@@ -102,16 +103,16 @@ struct bench_thread {
     struct prng prng;
 };
 
-/* What the threads of a test do. begin and end count towards its time, but are no operations. */
+/* The steps of a test's threads. begin and end count towards its time, but are not operations. */
 struct bench_steps {
     int (*begin)(struct bench_thread *t); /* may be NULL */
     int (*step)(struct bench_thread *t, uint64_t i);
-    int (*end)(struct bench_thread *t); /* after a begin that worked; may be NULL */
+    int (*end)(struct bench_thread *t); /* after a successful begin; may be NULL */
     bool no_buffer;                     /* the step has its bytes from elsewhere */
 };
 
 struct bench_test {
-    const char *name; /* NULL: it only prepares or tidies up, and is not reported */
+    const char *name; /* NULL: an unreported step that prepares or cleans up */
     const struct bench_steps *steps;
     struct bench_target *target;
     uint64_t threads, ops;
@@ -121,31 +122,32 @@ struct bench_test {
 };
 
 /* --- bench_options.c */
-/* Set b up from the flags. groups: the four names for --only, ending with NULL. Returns a status. */
+/* Initializes b from the flags. groups has the four names for --only, and a final NULL. Returns an exit status. */
 int bench_init(struct bench *b, struct cli *cli, const char *const *groups);
 
-/* --- bench_report.c: print what was measured, or that r or Ctrl-C ended it. Returns the status. why may be NULL. */
+/* --- bench_report.c: prints the results, and the error r if there is one. Returns the exit status. why may be NULL. */
 int bench_report(struct bench *b, int r, const char *why);
-/* A cell of a column OUT_JSON: "1.25 ms" for people, ns for scripts. */
+/* Adds a cell of a column OUT_JSON: "1.25 ms" for people, nanoseconds for scripts. */
 void bench_out_ns(struct out *o, uint64_t ns);
 
-/* --- bench_tests.c. Of many files, one an operation: */
+/* --- bench_tests.c. The tests of many files, with one file for each operation: */
 extern const struct bench_steps bench_create, bench_stat, bench_open, bench_rename, bench_delete, bench_forget,
     bench_remove;
-/* Of a big file for each thread, one block an operation: */
+/* The tests of one big file for each thread, with one block for each operation: */
 extern const struct bench_steps bench_write, bench_read, bench_random_write, bench_random_read;
 
 /* --- bench_run.c. Errors: the first of a step; -ECANCELED, see bench_stopped(). */
 int bench_run(struct bench *b, const struct bench_test *test);
-/* Bytes that do not compress; n is a multiple of 8. */
+/* Fills p with incompressible bytes. n is a multiple of 8. */
 void bench_fill(struct prng *prng, void *p, size_t n);
 
-/* --- bench_limit.c. Append how long each resource of this host has been busy. root: "", or where a test has /proc and /sys. */
+/* --- bench_limit.c. Appends each resource's busy time on this host. root is "", or a test's parent of /proc and
+ * /sys. */
 void bench_usage_read(const char *root, struct buf *ret);
 struct bench_limit bench_limit_find(const struct buf *before, const struct buf *after, uint64_t span_ns);
 
 /* --- bench_watch.c: one for the process */
-/* From now on. leftovers: what stays if the process has to end without tidying up. */
+/* Starts the watchdog. leftovers names the files that stay if the process has to exit without cleaning up. */
 void bench_watch_start(struct cli *cli, const char *leftovers);
 void bench_watch_end(void);
 void bench_watch_test(const char *name, uint64_t ops);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two targets that only cv bench ufs has. Each reads one object, whatever name it is asked for, and drops the bytes. */
+/* The two targets that only cv bench ufs has. Each reads one object, whatever the requested name, and discards the
+ * bytes. */
 #pragma once
 
 #include "cli/bench/bench.h"
@@ -17,7 +18,7 @@ struct bench_store {
     char message[400];     /* why the first request failed */
 };
 
-/* Set key and timeout_ms before. End it with bench_store_close() in every case. */
+/* Set key and timeout_ms first. Call bench_store_close() even after a failure. */
 int bench_store_open(struct bench_store *s, const char *uri, const struct attachment_params *params);
 void bench_store_close(struct bench_store *s);
 int bench_store_upload(struct bench_store *s, uint64_t bytes, uint32_t parallel);
@@ -31,6 +32,6 @@ struct bench_network {
     uint32_t timeout_ms;
 };
 
-/* End it with bench_network_fini() in every case. */
+/* Call bench_network_fini() even after a failure. */
 int bench_network_init(struct bench_network *n, struct curvine *cv, uint64_t inode, uint32_t timeout_ms);
 void bench_network_fini(struct bench_network *n);

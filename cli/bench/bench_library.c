@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A directory of the namespace, through libcurvine: no kernel and no FUSE are in the way. */
+/* The benchmark's target for a directory of the namespace. It uses libcurvine, without the kernel or FUSE. */
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -11,7 +11,7 @@ static struct curvine_text name_of(const char *name)
     return (struct curvine_text){name, (uint32_t)strlen(name)};
 }
 
-/* In our directory, unless q names an inode. */
+/* Runs a request in the benchmark's directory, unless q names an inode. */
 static int run(struct bench_target *t, struct curvine_request *q)
 {
     const struct bench_library *l = container_of(t, struct bench_library, target);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What limits a test on this host. All resources are counted in the time for which they were busy: the cores together, each thread of
- * Curvine's programs, each disk, and each direction of each network interface. What cannot be read is left out.
+ * Finds the resource that limits a test on this host. Each resource is measured by its busy time: all cores together,
+ * each thread of Curvine's programs, each disk, and each direction of each network interface. Unreadable counters are
+ * skipped.
  */
 #include <glob.h>
 #include <stdarg.h>
@@ -21,7 +22,7 @@ struct line {
     char text[256];
 };
 
-/* The first line of a file; "" if there is none. */
+/* Returns the first line of a file, or "". */
 static struct line line_of(const char *dir, const char *name)
 {
     struct line line = {""};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A directory of any file system of this host, through system calls. */
+/* The benchmark's target for a directory of any local file system, through system calls. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

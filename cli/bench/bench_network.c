@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Plain block reads, each thread on a connection of its own: no read-ahead, no checksums, no copy. */
+/* The benchmark's target for the network to the workers. Each thread reads blocks on a separate connection, without
+ * read-ahead, checksums or copies. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "cli/bench/bench_layers.h"

@@ -23,7 +23,7 @@ static int take_groups(struct bench *b, const char *list, const char *const *gro
     }
 }
 
-/* Before the run, which may take long. */
+/* Checks --save before the run, which may take long. */
 static int check_save(struct cli *cli, const char *file)
 {
     char copy[PATH_MAX];

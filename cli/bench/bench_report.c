@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a benchmark has found, with the machine and the sizes that it ran with. Of several runs it shows the median one. */
+/* Prints a benchmark's results, with the machine and the sizes that it ran with. Of several runs it shows the median
+ * one. */
 #include <inttypes.h>
 #include <sys/utsname.h>
 
@@ -8,7 +9,7 @@
 #include "cli/bench/bench.h"
 #include "cli/progress/interrupt.h"
 
-#define LIMIT_PERCENT 75 /* what is less busy does not limit a test */
+#define LIMIT_PERCENT 75 /* a less busy resource does not limit a test */
 
 void bench_out_ns(struct out *o, uint64_t ns)
 {

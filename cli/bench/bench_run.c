@@ -18,7 +18,7 @@
 #define REPORT_NS (20 * NS_PER_MS)
 
 struct race {
-    pthread_rwlock_t start_lock; /* held for writing until all threads are there */
+    pthread_rwlock_t start_lock; /* held for writing until all threads have started */
     _Atomic int error;
 };
 
@@ -133,7 +133,7 @@ static void add_up(struct runner *sum, const struct runner *x)
         sum->buckets[i] += x->buckets[i];
 }
 
-/* The kernel counts in ticks, so a short test has none. */
+/* The kernel counts busy time in ticks, so a short test reports no limit. */
 static struct bench_limit limit_of(const struct runner *sum, const struct buf *before)
 {
     const uint64_t span_ns = sum->ended_ns - sum->began_ns;

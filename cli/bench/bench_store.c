@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Threads of a test hand their requests to one loop, as a worker's do, and wait. */
+/* The benchmark's target for the store itself. A test's threads pass their requests to one loop, as a worker's do, and
+ * wait. */
 #include <semaphore.h>
 
 #include "base/clock.h"
@@ -106,8 +107,8 @@ static int store_stat(struct bench_target *t, const char *name)
     return c.op.entry.type == UFS_DIRECTORY ? -EISDIR : 0;
 }
 
-/* The same bytes for the same place, since a part may be asked for again. */
-static void make_up(struct ufs_source *source, struct ufs_read *rd)
+/* Generates the upload's bytes from their offset, since a part may be read again. */
+static void generate_bytes(struct ufs_source *source, struct ufs_read *rd)
 {
     uint8_t page[BENCH_PAGE];
     for (size_t at = 0, n; at < rd->n; at += n) {
@@ -122,7 +123,7 @@ static void make_up(struct ufs_source *source, struct ufs_read *rd)
 
 int bench_store_upload(struct bench_store *s, uint64_t bytes, uint32_t parallel)
 {
-    struct ufs_source source = {make_up};
+    struct ufs_source source = {generate_bytes};
     struct upload u = {.up = {.key = text_of(s->key),
                               .size = bytes,
                               .source = &source,

@@ -154,8 +154,9 @@ static uint64_t offset_of(const struct bench_thread *t, uint64_t i)
     return (t->test->shared ? i : i - t->first) * t->test->bytes;
 }
 
-/* Each block of the thread's share once, so that no read finds the page of an earlier one. The steps below permute the
- * numbers up to the next power of two; they are repeated until the result is within the share ("cycle walking"). */
+/* Visits each block of the thread's share once, so that no read finds the page of an earlier one. The steps below
+ * permute the numbers up to the next power of two. They repeat until the result is within the share ("cycle
+ * walking"). */
 static uint64_t shuffled(const struct bench_thread *t, uint64_t i)
 {
     uint32_t bits = 64u - (uint32_t)__builtin_clzll(t->count);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A thread that shows progress and ends a benchmark that hangs. After Ctrl-C or --timeout the command removes its
- * files, which may take a while: so the process is ended here only when nothing moves any more.
+ * The watchdog of cv bench: a thread that shows progress, and ends a benchmark that hangs. After Ctrl-C or --timeout
+ * the command removes its files, which may take a while. So this thread ends the process only when progress stops.
  */
 #include <inttypes.h>
 #include <pthread.h>
@@ -77,8 +77,8 @@ void bench_watch_start(struct cli *cli, const char *leftovers)
     watch.deadline_ns = cli->timeout_ms ? clock_ns() + cli_timeout_ms(cli, 0) * NS_PER_MS : UINT64_MAX;
     watch.running = thread_spawn("watch", 0, run, NULL, &watch.thread) == 0;
     if (!watch.running)
-        return; /* then the signals kill */
-    alarm(0);   /* that of --timeout */
+        return; /* the signals then keep their default action */
+    alarm(0);   /* cancels the alarm of --timeout */
     interrupt_catch(wait_for_tidying, NULL);
 }
 

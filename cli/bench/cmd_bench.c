@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv bench: the same tests in a directory of the namespace or of any file system. It works in a directory of its own there. */
+/* cv bench runs the same tests in a directory of the namespace or of any file system. It works in a new subdirectory
+ * there. */
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -78,7 +79,7 @@ static int in_namespace(struct bench *b, const char *dir)
     return conclude(b, r, curvine_rmdir(cv, path), dir);
 }
 
-/* The mount that holds a directory. */
+/* Finds the mount that holds a directory. */
 static bool find_mount(const char *dir, struct host_mount *ret)
 {
     char path[PATH_MAX];

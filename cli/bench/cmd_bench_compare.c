@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv bench compare: two saved runs, test by test. */
+/* cv bench compare compares two saved runs, test by test. */
 #include <fcntl.h>
 
 #include "base/error.h"

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv bench ufs: reads one object through each layer between a bucket and a program, so that the slow one shows.
+ * cv bench ufs reads one object through each layer between a bucket and a program, so that the slow one shows.
  *
  *      store     this host and the bucket, without Curvine
  *      cache     libcurvine and the workers: cold, then warm
  *      network   this host and the workers
  *      mount     the kernel and cv-fuse, on top of the warm cache
  *
- * The bucket is attached and mounted under a name of its own for the run. So the first read is cold, and what others
- * have cached of the same object is not dropped for it.
+ * The bucket is attached and mounted under a unique name for the run. So the first read is cold, and other users'
+ * cached copies of the object stay.
  */
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -23,7 +23,7 @@
 
 #define REQUEST_MS     60000
 #define RANGE_BYTES    (8ull << 20) /* the default of worker.fill_range_bytes */
-#define STORE_REQUESTS 100          /* of a test of latency: they cost money */
+#define STORE_REQUESTS 100          /* in a test of latency, because requests cost money */
 #define PINGS          1000
 
 enum layer { STORE = 1, CACHE = 2, NETWORK = 4, MOUNT = 8, OF_CLUSTER = CACHE | NETWORK | MOUNT };
@@ -34,8 +34,8 @@ struct layers {
     struct attachment attachment;
     struct bench_store store;
     struct curvine *cv;
-    bool ours;   /* the object is written and deleted here */
-    bool failed; /* something besides a test, which was reported */
+    bool ours;   /* the benchmark writes and deletes the object */
+    bool failed; /* a step outside the tests has failed, and was reported */
     char path[BENCH_NAME_SIZE + 1], point[PATH_MAX];
 };
 
