@@ -47,7 +47,7 @@ static __attribute__((format(printf, 4, 5))) void line(struct screen *s, const c
     put(s, colour, safe ? safe : "");
 }
 
-/* One problem stands for all of its code. */
+/* Prints one problem for all that have its code. */
 static void print_problem(struct screen *s, const struct cluster_problem *p, uint32_t count)
 {
     char more[40] = "", left[32];
@@ -89,7 +89,8 @@ static void print_service(struct screen *s, const char *label, struct cluster_co
          rest);
 }
 
-/* For some seconds, a new leader lists workers and gateways as up that it has not heard from. It knows no version of those. */
+/* For some seconds, a new leader lists workers and gateways as up before they have reported. It knows no version for
+ * those. */
 static void print_reporting(struct screen *s, const char *label, struct text role, struct cluster_count count,
                             const char *rest)
 {
@@ -177,7 +178,7 @@ static void print_data(struct screen *s, const struct msg_cluster_status_respons
              s->survey->worker_count.all);
 }
 
-/* All nodes if they fit; otherwise those that have a problem, if they do. */
+/* Prints all nodes if they fit, or else the unhealthy ones if those fit. */
 static int print_nodes(struct screen *s, bool unhealthy)
 {
     struct cluster_survey *l = s->survey;

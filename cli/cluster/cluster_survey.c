@@ -17,7 +17,7 @@
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
 
-#define PATIENCE_MS 2000 /* for somebody to lead: a failover takes about a second */
+#define PATIENCE_MS 2000 /* the wait for a leader; a failover takes about a second */
 #define AGAIN_MS    100
 #define JOURNALS_MS 2000
 #define SILENT_MS   3000
@@ -61,7 +61,8 @@ static bool is_absent(const struct cluster_survey *l, uint64_t node)
            cluster_survey_find(l, "maintenance", node, NULL);
 }
 
-/* The voter beside a master, or 0. The configuration may spell its address differently: then it is the only silent one. */
+/* Returns the voter beside a master, or 0. If the configuration spells the address differently, the only silent voter
+ * is taken. */
 static uint64_t voter_of(const struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -75,7 +76,7 @@ static uint64_t voter_of(const struct cluster_survey *l, const struct master_say
     return count == 1 ? silent : 0;
 }
 
-/* How a daemon is started again here. */
+/* Adds the problem of a daemon that is down, with the command that starts it in this installation. */
 static void found_down(struct cluster_survey *l, enum health_code code, const char *program, const char *address,
                        uint64_t node)
 {
@@ -92,7 +93,7 @@ static void found_down(struct cluster_survey *l, enum health_code code, const ch
 
 /* ---- rows ------------------------------------------------------------------------------------------------------------------- */
 
-/* One row. term, behind: UINT64_MAX: does not apply, or not known. */
+/* Adds one row. term and behind are UINT64_MAX if they are unknown or do not apply. */
 static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term, uint64_t behind, bool well)
 {
     uint64_t now = clock_wall_ns();
@@ -111,7 +112,7 @@ static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term,
     out_text_of(o, n->detail);
 }
 
-/* After its problems were added. subject: what they call it. */
+/* Call this after adding the node's problems. subject is the node's name in them. */
 static void add_node(struct cluster_survey *l, const struct rec_node_info *n, struct text subject, uint64_t term,
                      uint64_t behind, bool well)
 {
@@ -145,7 +146,8 @@ struct text cluster_survey_address(const struct cluster_survey *l, const struct 
     return strncmp(m->address, "unix:", 5) == 0 ? said : text_of(m->address);
 }
 
-/* The journal beside it is no member: it was removed, or is of a life of the cluster that was given up. It follows nobody. */
+/* Returns whether the master's journal is not a member, and so follows no leader. It was removed, or belongs to an
+ * abandoned incarnation. */
 static bool is_outside(const struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -154,7 +156,7 @@ static bool is_outside(const struct cluster_survey *l, const struct master_says 
 
 #define JOURNAL_ADDRESS_SIZE 300
 
-/* Where the journal beside this master listens, unless it has another port. */
+/* Returns the address of the journal beside this master, assuming the default port. */
 static const char *journal_address(const struct master_says *m, char out[JOURNAL_ADDRESS_SIZE])
 {
     const char *colon = strrchr(m->address, ':');
@@ -167,7 +169,7 @@ static const char *journal_address(const struct master_says *m, char out[JOURNAL
     return out;
 }
 
-/* cv-journal force-new-cluster was here, and the hosts that were given up for lost serve again. */
+/* Reports two clusters: after cv-journal force-new-cluster, the hosts that were given up as lost serve again. */
 static void found_two(struct cluster_survey *l)
 {
     const struct master_says *leader = l->view.leader, *other = l->view.given_up;
@@ -202,7 +204,7 @@ static void found_outside(struct cluster_survey *l, const struct master_says *m)
           m->address, SHELL(journal_address(m, journal)), incarnation);
 }
 
-/* Without it, the others must still have a majority and a master. */
+/* Advises replacing the master only if the others would still have a majority and a master. */
 static void found_damaged(struct cluster_survey *l, const struct master_says *m, struct text address)
 {
     const struct raft_view *v = &l->view.voters;
@@ -221,7 +223,7 @@ static void found_damaged(struct cluster_survey *l, const struct master_says *m,
                            : "no other master has these names, so see: cv help restore");
 }
 
-/* If every voter's master has answered, this one is no member: after a restore, or a removal. */
+/* If every voter's master has responded, this one is not a member. That happens after a restore or a removal. */
 static void found_master_down(struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -279,7 +281,7 @@ static void add_master(struct cluster_survey *l, const struct master_says *m)
     add_node(l, &n, text_of(m->address), m->response.term, behind, well);
 }
 
-/* A voter as the journals tell it. */
+/* Adds a member's row from the journals' status. */
 static void add_journal(struct cluster_survey *l, const struct raft_view_member *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -349,7 +351,8 @@ static bool has_expired(const struct cluster_survey *l, const struct master_says
     return false;
 }
 
-/* If none of these addresses works, this host is outside of the cluster's network. */
+/* Reports members whose stored client address does not reach them. If no address works, this host is outside the
+ * cluster's network. */
 static void check_client_addresses(struct cluster_survey *l)
 {
     const struct raft_view *v = &l->view.voters;
@@ -481,9 +484,9 @@ static void make_table(struct cluster_survey *l)
         found(l, HEALTH_TWO_VOTERS, TEXT(""), "cv raft add HOST:PORT (a third vote may be --journal-only)");
 }
 
-/* ---- asking ----------------------------------------------------------------------------------------------------------------- */
+/* ---- querying ---------------------------------------------------------------------------------------------------- */
 
-/* A new leader has not read its rows yet, or a worker has yet to tell it what it holds. */
+/* Returns whether a new leader has not read its rows yet, or a worker has yet to report its data. */
 static bool is_settling(const struct cluster_view *v)
 {
     if (!v->leader)
@@ -506,7 +509,7 @@ int cluster_survey(struct cli *cli, struct cluster_survey *ret)
     if (status != CLI_OK)
         return status;
     if (!ret->view.responses) {
-        /* Here, what is missing and the command for it; elsewhere, what may be the matter. */
+        /* On a host with daemons, name the missing one and its command. Elsewhere, give a general hint. */
         const struct master_says *m = &ret->view.list[0];
         struct host_daemon here[HOST_DAEMONS];
         bool advise = host_inspect(cli, here) == CLI_OK && host_is_one(cli, here);

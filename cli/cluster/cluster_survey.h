@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A look at the whole cluster: all masters and journals, the workers and buckets as the leader sees them, and what is wrong, each
- * with the command that helps. `cv cluster status`, `cv health` and `cv node list` show it.
+ * A survey of the whole cluster: all masters and journals, the leader's view of workers and buckets, and the problems,
+ * each with its remedy. `cv cluster status`, `cv health` and `cv node list` show it.
  */
 #pragma once
 
@@ -19,8 +19,8 @@ struct cluster_problem {
 struct cluster_survey {
     struct cli *cli;
     struct cluster_view view;
-    struct out *table;     /* of all nodes; whoever looked prints or frees it */
-    struct out *unhealthy; /* the same of those that have a problem; may be taken */
+    struct out *table;     /* of all nodes; the caller prints or frees it */
+    struct out *unhealthy; /* of the nodes that have a problem; the caller may take it */
     uint32_t unhealthy_count;
     struct cluster_count {
         uint32_t all, up;
@@ -31,27 +31,30 @@ struct cluster_survey {
     int error;                        /* -ENOMEM: some are missing */
 };
 
-/* Whether it makes the cluster degraded: it is neither muted nor a notice. */
+/* Returns whether the problem degrades the cluster, because it is neither muted nor a notice. */
 bool cluster_problem_counts(const struct cluster_problem *p);
 
-/* The first that counts; NULL: the cluster is healthy. */
+/* Returns the first problem that counts, or NULL if the cluster is healthy. */
 const struct cluster_problem *cluster_survey_worst(const struct cluster_survey *l);
 
-/* Whether the leader knows how much unsaved data this worker has. A released leader shows that by the time of its start. */
+/* Returns whether the leader knows this worker's unsaved data. A leader of an earlier release shows that by the
+ * worker's start time. */
 static inline bool cluster_worker_counted(const struct rec_node_info *worker)
 {
     return !worker->uncounted && worker->started_ns;
 }
 
-/* Ask everybody. Returns CLI_OK when at least one master answered, or reports and returns a status. End it in every case. */
+/* Queries all masters and journals. Returns CLI_OK if any master has responded, or else reports and returns an exit
+ * status. Always call cluster_survey_end(). */
 int cluster_survey(struct cli *cli, struct cluster_survey *ret);
 void cluster_survey_end(struct cluster_survey *l);
 
-/* Where a master is found that says it listens on `said`. If that is all addresses: as the configuration of the voters has it, else
- * where it was asked. */
+/* Returns the address of a master that reports listening on `said`. For a wildcard, that is its address in the voters'
+ * configuration, or else the queried one. */
 struct text cluster_survey_address(const struct cluster_survey *l, const struct master_says *m, struct text said);
 
-/* What the leader lists with this role and id (0: any). ret may be NULL. */
+/* Finds the leader's node with this role and id (0: any). ret may be NULL. */
 bool cluster_survey_find(const struct cluster_survey *l, const char *role, uint64_t node, struct rec_node_info *ret);
-/* "3h2m ago", of the last good "backup" or "drill" on the schedule. NULL: the leader makes none. */
+/* Formats the age of the last good scheduled "backup" or "drill", as "3h2m ago". Returns NULL if the leader makes
+ * none. */
 const char *cluster_survey_age(const struct cluster_survey *l, const char *role, char out[64]);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cluster status, cv node list, cv health: how the cluster is, and what to type when something is wrong. */
+/* cv cluster status, cv node list and cv health show the cluster's state, and the command that mends each problem. */
 #include <stdio.h>
 #include <string.h>
 
@@ -48,7 +48,7 @@ int cmd_node_list(struct cli *cli, int argc, char **argv)
     return status == CLI_OK ? cli_print(cli, l.table) : status;
 }
 
-/* For scripts, and -o wide. */
+/* Builds the output for scripts and for -o wide. */
 static struct out *status_record(struct cluster_survey *l, const struct msg_cluster_status_response *a, bool unhealthy)
 {
     static const struct out_column columns[] = {
@@ -122,7 +122,7 @@ int cmd_cluster_status(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     const struct master_says *m = l.view.leader ? l.view.leader : l.view.list;
-    while (m->error < 0) /* one has answered */
+    while (m->error < 0) /* at least one master has responded */
         m++;
     status = cli->form == OUT_TABLE ? cluster_screen_print(&l, &m->response, unhealthy)
                                     : cli_print(cli, status_record(&l, &m->response, unhealthy));

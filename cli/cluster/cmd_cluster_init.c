@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv cluster init: formats the data directories of the daemons that are installed on this host, for one cluster. The
+ * cv cluster init formats the data directories of the daemons that are installed on this host, for one cluster. The
  * formats run as the user of the services. The cluster's id is written to /var/lib/curvine/cluster-id before anything
  * is formatted. So the command can be repeated after a failure, and for a daemon that was installed later.
  */
@@ -24,10 +24,10 @@
 
 struct plan {
     const char *peers, *self, *cluster;
-    const char *listen; /* NULL: a new cluster of this host alone on the loopback, others as the configuration says */
+    const char *listen; /* NULL: loopback for a new single-host cluster, otherwise as configured */
     bool single;
     char id[UUID_STRING];
-    const struct passwd *user; /* NULL: we are not root, or there is no such user: formats run as who we are */
+    const struct passwd *user; /* NULL: we are not root, or the user is missing; formats then run as us */
 };
 
 static int read_id(char id[UUID_STRING])
@@ -48,13 +48,13 @@ static int write_id(const struct plan *p)
     return file_replace(AT_FDCWD, ID_FILE, &(struct file_content){line, strlen(line), 0666});
 }
 
-/* What was formatted here before, and for whom. */
+/* The cluster that an existing data directory belongs to. */
 struct found {
     struct uuid cluster;
-    int error; /* 0; -CV_NOT_FORMATTED nothing is there; else nobody can tell whose it is */
+    int error; /* 0; -CV_NOT_FORMATTED if it is empty; otherwise its owner is unknown */
 };
 
-/* Look at everything that is here. What a format that was cut short left behind is formatted again. */
+/* Reads the cluster of each data directory. An interrupted format is repeated. */
 static void check_data(struct host_daemon daemons[HOST_DAEMONS], struct found found[HOST_DAEMONS])
 {
     for (size_t i = 0; i < HOST_DAEMONS; i++) {
@@ -88,7 +88,7 @@ static int refuse(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS
     return CLI_FAILED;
 }
 
-/* Which cluster: as told, as what is here is of, as begun here before, or a new one. */
+/* Chooses the cluster's id: the given one, that of the existing data, that of an earlier attempt, or a new one. */
 static int choose_id(struct cli *cli, struct plan *p, const struct host_daemon daemons[HOST_DAEMONS],
                      const struct found found[HOST_DAEMONS])
 {
@@ -115,13 +115,13 @@ static int choose_id(struct cli *cli, struct plan *p, const struct host_daemon d
     return r < 0 ? cli_fail(cli, r, "be root: sudo cv cluster init", "write '" ID_FILE "'") : CLI_OK;
 }
 
-/* A directory that is not there yet is made for the services' user, with those above it. */
+/* Creates a missing directory for the services' user, with its parents. */
 static int make_dir(const struct plan *p, const char *dir)
 {
     char part[4096];
     struct stat st;
     if (stat(dir, &st) == 0 && !(p->user && st.st_uid == 0))
-        return 0; /* somebody's: the format finds out whether it may */
+        return 0; /* it has an owner; the format checks the access */
     for (const char *c = dir + 1;; c++)
         if (*c == '/' || !*c) {
             snprintf(part, sizeof(part), "%.*s", (int)(c - dir), dir);
@@ -172,7 +172,7 @@ static int format(struct cli *cli, const struct plan *p, const struct host_daemo
         argv[n++] = "--single";
     argv[n] = NULL;
     r = process_run(argv);
-    if (r == -ECHILD) { /* it said why */
+    if (r == -ECHILD) { /* the tool has printed its reason */
         print_text(stderr, "cv cluster init: %s did not format '%s'; mend that, and type this again\n", d->program,
                    d->dir);
         return CLI_FAILED;
@@ -183,7 +183,7 @@ static int format(struct cli *cli, const struct plan *p, const struct host_daemo
     return CLI_OK;
 }
 
-/* The commands that start what does not run, and start again what is to listen elsewhere. */
+/* Prints the commands that start the stopped daemons, and restart those that must listen elsewhere. */
 static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restart)
 {
     static const struct {
@@ -205,7 +205,7 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
     }
 }
 
-/* A new cluster of this host alone is closed. Another one is if the host has a key that says so. */
+/* A new single-host cluster is closed. Any other is closed if the host's key file says so. */
 static int ensure_key(struct cli *cli, bool founds_alone)
 {
     char path[PATH_MAX];

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv health mute, unmute. A mute is a record: its key is the code, its value the duration in ms (u64, little-endian). It counts from
- * the record's revision, which is the leader's time, so the clock of this host does not matter.
+ * cv health mute and cv health unmute. A mute is a record: its key is the code, and its value is the duration in ms
+ * (u64, little-endian). It counts from the record's revision, which is the leader's time, so this host's clock does not
+ * matter.
  */
 #include <errno.h>
 
@@ -48,7 +49,7 @@ static int print_mutes(struct cli *cli)
     return cli_printed(cli, 0);
 }
 
-/* ms 0: unmute. */
+/* ms 0 removes the mute. */
 static int change_one(struct curvine *cv, const char *code, uint64_t ms)
 {
     char value[sizeof(ms)], note[100], duration[32];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv health explain: what each code means. */
+/* cv health explain prints the meaning of health codes. */
 #include "cli/cluster/health.h"
 
 #include <stdio.h>
@@ -17,7 +17,7 @@ const struct health_row health_rows[HEALTH_CODES] = {
 #undef HEALTH
 };
 
-/* Paragraphs, indented, in lines of WIDTH columns at most. */
+/* Prints indented paragraphs, wrapped at WIDTH columns. */
 static void print_wrapped(const char *text)
 {
     size_t column = 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What can be wrong with a cluster: the rows of health.def. */
+/* The health codes of a cluster's problems, from the rows of health.def. */
 #pragma once
 
 #include "base/text.h"
@@ -20,5 +20,5 @@ struct health_row {
 
 extern const struct health_row health_rows[HEALTH_CODES];
 
-/* A code by its name, in capitals or not; HEALTH_CODES: there is none. */
+/* Finds a code by its name, ignoring case. Returns HEALTH_CODES if there is none. */
 enum health_code health_find(struct text name);

@@ -27,7 +27,8 @@ static void add(struct open_ports *p, const char *program, const char *address)
         p->r |= buf_printf(&p->shown, "%s%s", p->count > 1 ? ", " : "", text);
 }
 
-/* A master says "0.0.0.0:8995" of itself; where it was asked says more, unless that was this host's loopback. */
+/* A master reports a wildcard such as "0.0.0.0:8995". The queried address is more useful, unless it is this host's
+ * loopback. */
 static void add_masters(struct open_ports *p, const struct cluster_view *masters)
 {
     for (uint32_t i = 0; i < masters->count; i++) {
@@ -53,7 +54,7 @@ static void add_workers(struct open_ports *p, const struct cluster_view *masters
     }
 }
 
-/* Metrics and health of the daemons that this host's configuration is for. */
+/* Adds the HTTP ports of the daemons in this host's configuration. */
 static void add_http(struct open_ports *p, struct cli *cli)
 {
     static const char *const sections[][2] = {
@@ -81,7 +82,7 @@ json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, con
     if (masters) {
         add_masters(&p, masters);
         for (uint32_t i = 0; journals->count > 1 && i < journals->count; i++)
-            add(&p, "cv-journal", journals->members[i].address); /* one that votes alone opens no port */
+            add(&p, "cv-journal", journals->members[i].address); /* a single voter opens no port */
         add_workers(&p, masters);
     }
     add_http(&p, cli);
