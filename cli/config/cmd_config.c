@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv config: shows and checks options (conf/options.h) and configuration files. Works without a cluster. */
+/* cv config shows and checks options (conf/options.h) and configuration files. It works without a cluster. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -30,7 +30,7 @@ static bool selected(const struct selection *s, struct option_ref ref)
     return false;
 }
 
-/* Hold the words against the tables. Returns CLI_OK, or reports the first that names nothing. */
+/* Checks the arguments against the option tables. Returns CLI_OK, or reports the first unknown one. */
 static int check_selection(struct cli *cli, const struct selection *s)
 {
     for (char **word = s->words; *word; word++) {
@@ -52,7 +52,7 @@ static int check_selection(struct cli *cli, const struct selection *s)
             for (struct option_ref ref = {(cli)->sections[s_], &(cli)->sections[s_]->options[o_]}; ref.option;         \
                  ref.option = NULL)
 
-/* What a writer of conf/ appends, as a cell. */
+/* Adds the output of a formatter of conf/ as a cell. */
 static void add_text(struct out *o, int r, struct buf *b)
 {
     out_text(o, r == 0 && buf_append(b, "", 1) == 0 ? (char *)b->p : NULL);
@@ -86,7 +86,7 @@ static void add_default(struct out *o, struct option_ref ref)
     add_text(o, r, &b);
 }
 
-/* Read one file (NULL: none, all defaults) into a fresh configuration, with the messages of what is wrong with it still inside. */
+/* Reads one file, or only the defaults for NULL, into a new configuration. That also holds the error messages. */
 static int load_file(struct cli *cli, const char *path, struct config **ret)
 {
     int r = config_new(cli->sections, ret);
@@ -95,7 +95,7 @@ static int load_file(struct cli *cli, const char *path, struct config **ret)
     return r < 0 ? r : config_check(*ret);
 }
 
-/* "a\nb\n" as ["a", "b"]. */
+/* Converts "a\nb\n" to ["a", "b"]. */
 static json_t *lines_to_json(const char *lines)
 {
     json_t *array = json_array();
@@ -146,7 +146,7 @@ static bool any_is_dynamic(struct cli *cli, const struct selection *which)
     return any;
 }
 
-/* What cv config set has stored; the list borrows from *body. */
+/* Fetches the settings that cv config set has stored. The list borrows from *body. */
 static struct wire_list read_settings(struct cli *cli, struct buf *body)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
@@ -163,7 +163,7 @@ static struct wire_list read_settings(struct cli *cli, struct buf *body)
     return settings.list;
 }
 
-/* The setting that counts on this host: its own, or else the one for all. */
+/* Returns the setting for this host, or else the one for all hosts. */
 static struct rec_setting setting_of(const struct wire_list *settings, struct option_ref ref)
 {
     char key[128], host[HOST_NAME_MAX + 1] = "";
@@ -176,7 +176,7 @@ static struct rec_setting setting_of(const struct wire_list *settings, struct op
     return found;
 }
 
-/* The value that counts, and its origin. */
+/* Adds the effective value and its origin. */
 static void add_effective(struct out *o, const struct config *c, const struct wire_list *settings,
                           struct option_ref ref)
 {
@@ -266,7 +266,7 @@ int cmd_config_diff(struct cli *cli, int argc, char **argv)
     return cli_print(cli, d.out);
 }
 
-/* For people: all there is to say about the options named, the keys of the sections named, or the sections. */
+/* Explains for people: the named options in full, the keys of the named sections, or the list of sections. */
 static int explain_in_words(struct cli *cli, const struct selection *which)
 {
     struct buf b cleanup(buf_fini) = {0};

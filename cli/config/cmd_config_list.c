@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv config list: what cv config set has changed, and what it can change. */
+/* cv config list shows the options that cv config set has changed, and those that it can change. */
 #include "base/error.h"
 #include "cli/rpc/process_list.h"
 
-/* The first process that says why the setting is not in effect there. */
+/* Adds the reason of the first process in which the setting is not in effect. */
 static void add_exception(struct out *o, const struct process_list *r, const struct rec_setting *s)
 {
     char text[2 * OPTION_MESSAGE_MAX] = "";

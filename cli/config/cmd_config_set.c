@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv config set and unset: options that change in the running cluster. All settings are one record, so a command
+ * cv config set and cv config unset change options in the running cluster. All settings are one record, so a command
  * changes all of its options or none. cv checks them against the option tables and the cluster, stores the record, and
- * waits until every process says that it has it. If a daemon refuses a value, cv stores the old record again.
+ * waits until every process confirms it. If a daemon refuses a value, cv stores the old record again.
  */
 #include <stdio.h>
 
@@ -25,7 +25,7 @@ struct change {
     bool unset, dry_run, force;
     uint64_t deadline_ns;
     struct process_list before, after;
-    uint64_t revision; /* that has the change */
+    uint64_t revision; /* of the record with the change */
 };
 
 static void change_fini(struct change *c)
@@ -43,7 +43,7 @@ static const struct rec_setting *find_item(const struct change *c, struct text k
     return NULL;
 }
 
-/* Empty when it was not set. */
+/* Returns the previous value, which is empty if the key was not set. */
 static struct text value_before(const struct change *c, struct text key, struct text host)
 {
     rec_for_each (setting, s, &c->before.settings)
@@ -64,7 +64,7 @@ static int fail(struct cli *cli, int r, const char *what)
 
 /* ---- checks ---------------------------------------------------------------------------------------------------------- */
 
-/* KEY=VALUE, KEY VALUE, or for unset KEY. */
+/* Parses KEY=VALUE, KEY VALUE, or for unset KEY. */
 static int read_items(struct change *c, char **words)
 {
     for (; *words; words++) {
@@ -86,7 +86,8 @@ static int read_items(struct change *c, char **words)
     return c->count ? CLI_OK : cli_usage(c->cli, "which option? cv config list --all shows those that can be set");
 }
 
-/* Returns a status. A short history_ms deletes the history at once. */
+/* Returns an exit status. An unclear unit is refused for history_ms, because a short value deletes the history at
+ * once. */
 static int check_unit(struct cli *cli, const struct rec_setting *s)
 {
     char key[128];
@@ -144,7 +145,7 @@ static int check_host(const struct change *c)
     return CLI_FAILED;
 }
 
-/* A cache that is smaller than what exists only there takes no more writes. */
+/* Refuses a cache size below a worker's unsaved data, because that worker would take no more writes. */
 static int check_cache_size(const struct change *c)
 {
     const struct rec_setting *s = find_item(c, TEXT("worker.cache_bytes"));
@@ -187,7 +188,7 @@ static bool differs(const struct change *c)
     return false;
 }
 
-/* Replace the record of c->revision. */
+/* Replaces the record, if its revision is still c->revision. */
 static int put(struct change *c, struct wire_list settings, const char *verb)
 {
     struct buf value cleanup(buf_fini) = {0}, note cleanup(buf_fini) = {0};
@@ -226,7 +227,7 @@ static int store_once(struct change *c)
     return r < 0 ? r : put(c, wire_list_of(&list, count), c->unset ? "unset" : "set");
 }
 
-/* When another administrator was faster, both changes stay. */
+/* Retries after a concurrent change by another administrator, so that both changes stay. */
 static int store(struct change *c)
 {
     int r;
@@ -236,7 +237,7 @@ static int store(struct change *c)
     return r;
 }
 
-/* ---- who has it ------------------------------------------------------------------------------------------------------ */
+/* ---- the effect in each process ---------------------------------------------------------------------------------- */
 
 static bool begins(struct text key, const char *section)
 {
@@ -284,7 +285,7 @@ static enum verdict verdict_of(const struct change *c, const struct rec_process 
     return verdict;
 }
 
-/* The processes in which the change is not in effect. counts: of all that it concerns. */
+/* Lists the processes in which the change is not in effect. counts covers all processes that it concerns. */
 static struct out *exceptions(const struct change *c, uint32_t counts[VERDICTS])
 {
     static const char *const words[VERDICTS] = {"in effect", "overridden", "not reached", "refused"};

@@ -32,10 +32,10 @@ static void find_port(const struct config *c, struct port *p)
 static bool is_wanted(const char *one, const char *other, bool together)
 {
     bool worker = strcmp(one, "worker") == 0 || strcmp(other, "worker") == 0;
-    return strcmp(one, other) != 0 && worker != together; /* within a section the daemon looks itself */
+    return strcmp(one, other) != 0 && worker != together; /* each daemon checks its own section */
 }
 
-/* Where the value is from that somebody chose. */
+/* Returns the origin of whichever value is not a default. */
 static const char *chosen(const char *one, const char *other)
 {
     return strcmp(one, "default") != 0 ? one : other;
