@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The daemons that packages have installed on this host: which there are, whether their data directories are formatted,
- * whether they run. For cv cluster init, and for cv cluster status when no master answers.
+ * Inspects the daemons that packages have installed on this host: whether their data directories are formatted, and
+ * whether they run. cv cluster init uses this, and so does cv cluster status when no master responds.
  */
 #pragma once
 
@@ -14,9 +14,9 @@
 enum host_state {
     HOST_ABSENT,      /* the program is not installed */
     HOST_UNFORMATTED, /* its data directory is empty or not there */
-    HOST_STOPPED,     /* formatted, nobody runs on it */
+    HOST_STOPPED,     /* formatted, but no process uses it */
     HOST_RUNNING,
-    HOST_HIDDEN, /* the directory is not ours to look into */
+    HOST_HIDDEN, /* we may not read the directory */
 };
 
 struct passwd;
@@ -31,27 +31,27 @@ struct host_daemon {
 #define HOST_USER    "curvine"
 #define HOST_DAEMONS 3 /* DATA_DIRS: conf/data_dirs.h */
 
-/* Look at all three, in the order they start in. Returns a status; a wrong configuration is reported. */
+/* Inspects all three daemons, in their start order. Returns an exit status, and reports a wrong configuration. */
 int host_inspect(struct cli *cli, struct host_daemon ret[HOST_DAEMONS]);
 
-/* The cluster that its data belongs to. Errors: -CV_NOT_FORMATTED nothing is there, or the program is not installed; others:
- * nobody can tell. */
+/* Reads the cluster that the daemon's data belongs to. Errors: -CV_NOT_FORMATTED if there is no data or the program is
+ * not installed; others if that is unknown. */
 int host_cluster(const struct host_daemon *d, struct uuid *ret);
 
 const char *host_state_name(enum host_state state);
 
-/* The user that packages make for the services, when we are root and can make files theirs; else NULL: files stay ours. */
+/* Returns the services' user if we are root and so can give files to it. Otherwise it returns NULL. */
 const struct passwd *host_user(void);
 
-/* Have the daemons of this host listen on address from their next start on. asked: by name; else only where curvine.yaml does
- * not say it. Says on stderr what that means. Returns a status. */
+/* Makes this host's daemons listen on address from their next start on. Unless the user has `requested` that, it
+ * applies only where curvine.yaml sets no address. Explains the effect on stderr, and returns an exit status. */
 int host_listen(struct cli *cli, const char *address, bool requested);
 
-/* Whether an address ("127.0.0.1:8995", "unix:/path") is reached from this host only. */
+/* Returns whether only this host can reach an address ("127.0.0.1:8995", "unix:/path"). */
 bool host_is_loopback(const char *address);
 
-/* Whether any of them is installed here, and cv was not told to ask another cluster (--cluster, --dir). */
+/* Returns whether any daemon is installed here, and no option (--cluster, --dir) names another cluster. */
 bool host_is_one(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]);
 
-/* On stderr: the state of each, and the command to type next. For when no master answers. */
+/* Prints each daemon's state and the next command on stderr, for when no master responds. */
 void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]);
