@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Where the daemons of this host listen. There is no authentication yet: whoever reaches a port can do everything. So a
- * cluster of one host listens on its loopback, and "cv cluster init --listen ADDRESS" opens it. The choice is kept in
- * host.yaml beside curvine.yaml, which overrides it.
+ * Sets the address on which this host's daemons listen. In an open cluster, whoever reaches a port can do everything.
+ * So a cluster of one host listens on its loopback, until "cv cluster init --listen ADDRESS" changes that. The choice
+ * is stored in host.yaml, which curvine.yaml beside it overrides.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -29,7 +29,7 @@ bool host_is_loopback(const char *address)
     return strcmp(address, "localhost") == 0 || strcmp(address, "::1") == 0;
 }
 
-/* Whether a program of this host can listen there. */
+/* Checks that a program of this host can listen on the address. */
 static int try_address(const char *address)
 {
     char text[300];
@@ -40,7 +40,7 @@ static int try_address(const char *address)
     return r < 0 ? r : net_listen(&a, 0, &fd);
 }
 
-/* The option that curvine.yaml itself sets to something else, as where it does; NULL: none. */
+/* Returns the place where curvine.yaml itself sets another address, or NULL. */
 static const char *set_elsewhere(const struct config *config, const char *host_file, const char *address)
 {
     static const char *const sections[] = {"master", "worker"};
@@ -63,12 +63,12 @@ static int write_file(const char *path, const char *address, const char *master_
     struct buf b cleanup(buf_fini) = {0};
     int r = buf_printf(&b, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
                            "# curvine.yaml overrides it.\n");
-    if (!is_wildcard(address) && !host_is_loopback(address)) /* then nobody listens on the loopback */
+    if (!is_wildcard(address) && !host_is_loopback(address)) /* the master then does not listen on the loopback */
         r = r
                 ?: buf_printf(&b, "cluster:\n  masters: [\"%s%s%s:%s\"]\n", strchr(address, ':') ? "[" : "", address,
                               strchr(address, ':') ? "]" : "", master_port);
     r = r ?: buf_printf(&b, "master:\n  listen: \"%s\"\nworker:\n  listen: \"%s\"\n", address, address);
-    if (!host_is_loopback(address)) /* a journal that votes alone opens no port; with others it must be reached */
+    if (!host_is_loopback(address)) /* a single voter opens no port, but later voters must reach it */
         r = r ?: buf_printf(&b, "journal:\n  listen: \"%s\"\n", address);
     return r ?: file_replace(AT_FDCWD, path, &(struct file_content){b.p, b.n, 0644, .ignore_umask = true});
 }
@@ -87,7 +87,7 @@ int host_listen(struct cli *cli, const char *address, bool requested)
         return cli_usage(cli, "--listen %s: %s says where to listen and overrides this: change it there", address,
                          elsewhere);
     if (elsewhere)
-        return CLI_OK; /* told otherwise */
+        return CLI_OK; /* curvine.yaml has chosen the address */
     r = strpbrk(address, "\"\\\n") ? -EINVAL : try_address(address);
     if (r < 0)
         return cli_fail(cli, r, "an address of this host (ip address), or 0.0.0.0 for all of them", "--listen %s",

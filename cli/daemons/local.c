@@ -79,7 +79,7 @@ unsigned local_daemons(const char *dir, struct local_daemon ret[LOCAL_DAEMONS_MA
 
 /* ---- starting ------------------------------------------------------------------------------------------------------------- */
 
-/* A pid in a file may be another process's by now. */
+/* A stored pid may belong to another process by now. */
 static bool is_program(pid_t pid, const char *program)
 {
     char path[64], name[64] = "";
@@ -91,7 +91,7 @@ static bool is_program(pid_t pid, const char *program)
     return strcmp(name, program) == 0;
 }
 
-/* A worker whose first directory has left holds no lock there. */
+/* Finds a worker by its socket, because it holds no lock once its first directory is gone. */
 static pid_t listener_of(const char *dir, const struct local_daemon *d)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -117,7 +117,7 @@ static int if_gateway(pid_t pid, const char *const *argv, void *arg)
     return !s->pid;
 }
 
-/* It has no directory to lock. */
+/* Finds the gateway by its arguments, because it has no directory to lock. */
 static pid_t gateway_pid(const char *dir)
 {
     struct gateway_search s = {.pid = 0};
@@ -138,7 +138,8 @@ pid_t local_pid(const char *dir, const struct local_daemon *d)
     return holder && is_program(holder, d->program) ? holder : 0;
 }
 
-/* Its folder in the cluster's directory is empty, and the configuration names it. A disk elsewhere may be not mounted. */
+/* Returns whether a worker's configured folder in the cluster's directory is empty. A disk elsewhere does not count,
+ * because it may only be unmounted. */
 static bool was_wiped(struct cli *cli, const char *dir, const struct local_daemon *d, const char *config)
 {
     struct config *c cleanup(config_free_p) = NULL;
@@ -163,7 +164,7 @@ int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, 
     if (wiped)
         print_text(stderr, "%-10s has lost its data, and begins with an empty cache\n", d->name);
     int r = process_start(argv, log, true, deadline_ns, ret);
-    if (r == -ECHILD) { /* why: its own last lines, which are shown */
+    if (r == -ECHILD) { /* the log's last lines, which are shown, give the reason */
         print_text(stderr, "cv local up: %s ended while it started; its log: %s\n", d->program, log);
         return CLI_FAILED;
     }
@@ -193,7 +194,7 @@ struct leftover {
     pid_t pid;
 };
 
-/* name: of a link in /proc/PID. */
+/* Compares a link in /proc/PID with ours. */
 static bool shares_with_us(pid_t pid, const char *name)
 {
     char theirs[64], ours[64];
@@ -203,7 +204,7 @@ static bool shares_with_us(pid_t pid, const char *name)
     return stat(theirs, &a) == 0 && stat(ours, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
-/* A container may have a cluster of its own at the same path. */
+/* A container may have a separate cluster at the same path. */
 static int if_left_over(pid_t pid, const char *const *argv, void *arg)
 {
     struct leftover *l = arg;

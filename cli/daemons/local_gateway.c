@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The gateway of a local cluster: its configuration, a key for its clients, and the lines that tell programs of both. */
+/* The gateway of a local cluster: its configuration, a key for its clients, and the environment variables that give
+ * programs both. */
 #include <stdio.h>
 
 #include "auth/auth_file.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sets up the directory of a local cluster: the configuration, then the data directories, then the file that says that
- * all is done.
+ * Sets up the directory of a local cluster: first the configuration, then the data directories, and last the file that
+ * marks it as complete.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -41,7 +41,7 @@ static bool is_free(unsigned port)
     return fd >= 0 && bind(fd, (const struct sockaddr *)&a, sizeof(a)) == 0;
 }
 
-/* The file with the port this user's clusters were given last; locked until it is closed. Negative: none, without harm. */
+/* Opens and locks the file with the last port that this user's clusters got. A negative result is harmless. */
 static int open_last_port(void)
 {
     const char *dir = getenv("XDG_RUNTIME_DIR");
@@ -54,8 +54,8 @@ static int open_last_port(void)
     return take_fd(fd);
 }
 
-/* A port nobody uses now; 0: none was found. In turn, so that clusters that are set up at the same time do not get the same,
- * and one that is stopped finds its own free when it is started again. */
+/* Returns a free port, or 0. Ports are assigned in sequence, so that concurrent set-ups get different ones, and a
+ * stopped cluster finds its ports free again. */
 static unsigned free_port(void)
 {
     static unsigned last;
@@ -71,7 +71,7 @@ static unsigned free_port(void)
             continue;
         snprintf(text, sizeof(text), "%5u\n", last);
         ssize_t n = fd < 0 ? 0 : pwrite(fd, text, strlen(text), 0);
-        (void)n; /* what is not kept is drawn again */
+        (void)n; /* after a failed write, the next search starts at random */
         return last;
     }
     return 0;
@@ -91,7 +91,7 @@ static int end_file(FILE *f, struct draft *d, const char *path)
     return r;
 }
 
-/* A tenth of what is free, not more than a developer's machine has to spare. */
+/* Uses a tenth of the free space, up to a limit that a developer's machine can spare. */
 static uint64_t default_capacity(const char *dir, unsigned workers)
 {
     struct statvfs s;
@@ -99,14 +99,14 @@ static uint64_t default_capacity(const char *dir, unsigned workers)
     return max(min(available / 10, CAPACITY_MAX) / workers, CAPACITY_MIN) >> 20 << 20;
 }
 
-/* "run", "run-2": of a node. */
+/* Formats a node's folder: "run", "run-2". */
 static const char *of_node(const char *folder, unsigned node, char out[24])
 {
     snprintf(out, 24, node > 1 ? "%s-%u" : "%s", folder, node);
     return out;
 }
 
-/* A text as YAML has it between quotes: paths may contain anything. */
+/* Writes a quoted YAML string, because paths may contain any character. */
 static __attribute__((format(printf, 2, 3))) void put_quoted(FILE *f, const char *format, ...)
 {
     char text[PATH_SIZE + 32];
@@ -135,7 +135,7 @@ static void write_cluster(FILE *f, const char *dir, unsigned node, unsigned mast
     put_quoted(f, "%s/%s", dir, of_node("run", node, name));
 }
 
-/* What a journal and a master are told, and who talks to them. */
+/* Writes the sections of a journal and a master, and the section for their clients. */
 static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters)
 {
     static const char *const daemons[] = {"journal", "master"};
@@ -237,7 +237,7 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     return end_file(f, &d, path);
 }
 
-/* curvine.yaml last: when it is there, all are, and are the user's from then on. */
+/* curvine.yaml is written last. Once it exists, all files do, and they belong to the user. */
 static int write_configs(const char *dir, struct local_size size)
 {
     char path[PATH_SIZE];
@@ -258,7 +258,7 @@ static int make_dir(const char *path)
     return mkdir(path, 0700) < 0 && errno != EEXIST ? -errno : 0;
 }
 
-/* The id of the cluster to be, on disk before anything is formatted. again: an attempt before this one got as far. */
+/* Stores the new cluster's id before anything is formatted. *ret_again means that an earlier attempt had stored it. */
 static int cluster_id(const char *dir, char id[UUID_STRING], bool *ret_again)
 {
     char path[LOCAL_DIR_MAX + 32];
@@ -281,7 +281,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
     return remove(path);
 }
 
-/* What an attempt that was cut short has formatted, perhaps half: no daemon has ever run there. */
+/* Removes a folder that an interrupted attempt has formatted. No daemon has ever run there. */
 static void remove_folder(const char *dir, const char *folder)
 {
     char path[LOCAL_DIR_MAX + 32];
@@ -323,7 +323,7 @@ static int find_peers(struct set_up *s)
     return r ? r : buf_append(&s->peers, "", 1);
 }
 
-/* Address of the n-th of the peers. */
+/* Writes the journal address of the n-th peer. */
 static void peer(const struct set_up *s, unsigned node, char *out, size_t size)
 {
     const char *p = (const char *)s->peers.p;
@@ -376,8 +376,8 @@ static int make_dirs(const char *dir, unsigned masters)
     return r < 0 ? r : make_dir(path);
 }
 
-/* Data that an attempt of ours did not leave behind is somebody's: nothing is set up over it. */
-static int check_nobodys(struct cli *cli, const char *dir, struct local_size size)
+/* Refuses to set up over data that no attempt of ours has left. */
+static int refuse_foreign_data(struct cli *cli, const char *dir, struct local_size size)
 {
     static const char *const programs[] = {"cv-journal", "cv-master", "cv-worker"};
     char name[24], id[UUID_STRING];
@@ -396,7 +396,7 @@ static int check_nobodys(struct cli *cli, const char *dir, struct local_size siz
     return CLI_OK;
 }
 
-/* One that an earlier attempt or the user has put there stays. */
+/* Keeps a key from an earlier attempt or from the user. */
 static int make_key(const char *dir)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 1, .mode = ACCESS_CLOSED};
@@ -414,7 +414,7 @@ int local_set_up(struct cli *cli, const char *dir, struct local_size size)
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     bool again = false;
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);
-    int status = access(path, F_OK) == 0 ? CLI_OK : check_nobodys(cli, dir, size);
+    int status = access(path, F_OK) == 0 ? CLI_OK : refuse_foreign_data(cli, dir, size);
     if (status != CLI_OK)
         return status;
     int r = make_dirs(dir, masters);

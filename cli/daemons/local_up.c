@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Brings a local cluster up: sets it up if it is new, starts what does not run, and waits until it serves. */
+/* Starts a local cluster. It sets up a new one, starts the stopped daemons, and waits until the cluster serves. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -39,13 +39,14 @@ static int start_all(struct cli *cli, const char *dir)
     return CLI_OK;
 }
 
-/* The root of a new namespace is root's. Who starts the daemons may speak for root, and gets it: it is their cluster. */
+/* The root of a new namespace belongs to root. The user who starts the daemons may act for root, and so gets that
+ * directory. */
 static int chown_root(struct cli *cli, struct curvine *cv)
 {
     static const struct curvine_caller root = {0};
     struct curvine_attr attr;
     int r = geteuid() == 0 ? 0 : curvine_stat(cv, "/", 0, &attr);
-    /* A key that may not look was issued by this cluster, so the namespace is not new. */
+    /* A key without the right to read it was issued by this cluster, so the namespace is not new. */
     if (geteuid() == 0 || r == -CV_KEY_TOO_WEAK || (r == 0 && attr.uid != 0))
         return CLI_OK;
     struct curvine_request q = {.op = CURVINE_SETATTR,
@@ -71,7 +72,7 @@ static bool lacks_worker(struct curvine *cv, unsigned workers)
     return up < workers || map.count - cluster_awaited(&map) < workers;
 }
 
-/* A worker tells its size when it registers. */
+/* A worker reports its capacity when it registers. */
 static void say_capacity(struct curvine *cv, unsigned workers)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
@@ -88,7 +89,7 @@ static void say_capacity(struct curvine *cv, unsigned workers)
         print_text(stderr, "the cache holds %s\n", format_size(capacity, size, sizeof(size)));
 }
 
-/* A daemon is ready when it listens: whether the cluster serves shows when it is asked. */
+/* A daemon is ready when it listens. Only a request shows whether the cluster serves. */
 static int check_serves(struct cli *cli, const char *dir)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
@@ -123,7 +124,7 @@ static int check_installed(struct cli *cli)
     return CLI_OK;
 }
 
-/* Is this the size that the cluster was set up with? */
+/* Returns whether the cluster was set up with this capacity. */
 static bool has_capacity(struct cli *cli, const char *dir, uint64_t capacity)
 {
     struct config *c cleanup(config_free_p) = NULL;
