@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: does this host have what Curvine needs, and what mends it. */
+/* cv doctor checks whether this host has what Curvine needs, and names the remedies. */
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
@@ -24,7 +24,7 @@ static void add(enum doctor_check check, const struct doctor_finding *f, void *a
     a->mend |= f->state != DOCTOR_OK;
 }
 
-/* Which checks the words name; none: all. */
+/* Selects the checks that the arguments name, or all. */
 static int choose(struct cli *cli, char **words, bool wanted[DOCTOR_CHECKS])
 {
     for (unsigned i = 0; i < DOCTOR_CHECKS; i++)

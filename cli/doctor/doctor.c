@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the checks of cv doctor share: how they answer, and the configuration. */
+/* Helpers for the checks of cv doctor: reporting findings, and reading the configuration. */
 #include "cli/doctor/doctor.h"
 
 #include <assert.h>
@@ -23,7 +23,7 @@ void doctor_say(struct doctor *d, enum doctor_state state, const char *action, c
     snprintf(f.action, sizeof(f.action), "%s", action ? cli_typed(d->cli, action) : "");
     d->wrong += state != DOCTOR_OK;
     ssize_t n = write(d->to, &f, sizeof(f));
-    (void)n; /* nobody reads: we are about to be ended */
+    (void)n; /* without a reader, this process is about to be killed */
 }
 
 void doctor_node_unreachable(struct doctor *d, const char *node, int error)

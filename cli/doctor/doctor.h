@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The checks of cv doctor: does this host have what Curvine needs? A row of doctor.def and one function each:
+ * The checks of cv doctor. Each is a row of doctor.def and one function:
  *
  *     void doctor_check_clock(struct doctor *d)
  *     {
@@ -10,8 +10,8 @@
  *             doctor_say(d, DOCTOR_OK, NULL, "synchronised");
  *     }
  *
- * Each runs in a process of its own, all at once. So a check may block: it is given up at its deadline. It leaves nothing, and it
- * never touches a mount of ours.
+ * All checks run at once, each in a separate process. So a check may block, and is abandoned at its deadline. It must
+ * leave nothing behind, and must never touch a Curvine mount.
  *
  *      doctor_run.c      runs the checks
  *      doctor_kernel.c   kernel, fuse, clock            doctor_cluster.c   masters, versions
@@ -20,7 +20,7 @@
  *      doctor_network.c  network                        doctor_buckets.c   buckets
  *      doctor_disks.c    disks
  *      doctor_host.c     the daemons that are set up on this host, for limits, directories and ports
- *      doctor.c          how a check answers
+ *      doctor.c          how a check reports
  */
 #pragma once
 
@@ -35,45 +35,46 @@ enum doctor_check {
 
 enum doctor_state {
     DOCTOR_OK,
-    DOCTOR_WARNING, /* works, but not as it should */
+    DOCTOR_WARNING, /* it works, but not as it should */
     DOCTOR_WRONG,   /* something does not work */
 };
 
-/* One line of the response. It goes through a pipe, whole. */
+/* One line of the output. It goes through a pipe in one write. */
 struct doctor_finding {
     enum doctor_state state;
     char found[1000];
-    char action[700]; /* the command or setting that mends it; "" */
+    char action[700]; /* the command or setting that mends it, or "" */
 };
 
 struct doctor {
     struct cli *cli;
     uint64_t deadline_ns;
-    int to;         /* where findings go */
+    int to;         /* the pipe for findings */
     unsigned wrong; /* how many were not DOCTOR_OK */
-    unsigned seen;  /* the check's own: how many things it has looked at */
+    unsigned seen;  /* for the check's use: how many things it has inspected */
 };
 
-/* Report a finding. action: may be NULL; commands of cv in it get the options that name the cluster. */
+/* Reports a finding. action may be NULL. Commands of cv in it get the options that name the cluster. */
 void doctor_say(struct doctor *d, enum doctor_state state, const char *action, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* Report that a node could not be asked to try something. */
+/* Reports that a node could not be reached for a test. */
 void doctor_node_unreachable(struct doctor *d, const char *node, int error);
 
-/* The configuration; NULL: it is wrong, and the finding says so. */
+/* Returns the configuration, or reports a finding and returns NULL if it is invalid. */
 const struct config *doctor_config(struct doctor *d);
 
-/* Look at the cluster, in at most half of the check's time. False: no master answers. End the look in every case. */
+/* Surveys the cluster in at most half of the check's time. Returns false if no master responds. Always call
+ * cluster_survey_end(). */
 bool doctor_survey(struct doctor *d, struct cluster_survey *ret);
 
-/* How long the check may still wait for answers, so that it can say who gave none. */
+/* Returns how long the check may still wait for responses, and still have time to report the missing ones. */
 uint32_t doctor_left_ms(const struct doctor *d);
 
 const char *doctor_name(enum doctor_check check);
 
-/* Run the checks that are wanted, each for deadline_ms at most, and call each() for every finding, in the order of the table.
- * Errors: errno, when not even a process can be made. */
+/* Runs the wanted checks, each for deadline_ms at most. Calls each() for every finding, in the order of the table.
+ * Errors: errno, if a process cannot be started. */
 int doctor_run(struct cli *cli, const bool wanted[DOCTOR_CHECKS], uint32_t deadline_ms,
                void (*each)(enum doctor_check check, const struct doctor_finding *f, void *arg), void *arg);
 

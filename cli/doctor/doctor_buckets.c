@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv doctor: do the leader and each worker have the rights they need at each bucket? They try it themselves, all at once: hosts differ
- * in their keys, routes and directories, and no secret comes to cv.
+ * cv doctor: checks that the leader and each worker have the rights they need at each bucket. The nodes try that
+ * themselves, all at once, because hosts differ in their keys, routes and directories. So no secret reaches cv.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,7 +20,7 @@
 struct trial {
     char name[280]; /* "worker HOST:PORT" */
     union {
-        struct msg_attachment_update leader; /* that changes nothing */
+        struct msg_attachment_update leader; /* an update that changes nothing */
         struct msg_store_check worker;
     } message;
     struct question question;
@@ -39,7 +39,7 @@ static void start(struct query_client *query_client, struct trial *t, uint16_t t
     question_start(query_client, &t->question);
 }
 
-/* Returns how many: the same for each attachment. */
+/* Returns the number of trials, which is the same for each attachment. */
 static uint32_t start_all(const struct cluster_view *v, const struct rec_attachment *m, struct trial *trials,
                           uint64_t deadline_ns)
 {
@@ -59,7 +59,7 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
     return n;
 }
 
-/* What the store said to it. Errors: why the node could not be asked. */
+/* Gets the store's response to the node. Errors: why the node could not be queried. */
 static int outcome_of(struct question *q, struct msg_store_check_response *ret)
 {
     struct msg_attachment_update_response leaders;

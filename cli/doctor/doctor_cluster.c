@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: does each master answer, and how soon? Do all programs have the same version? */
+/* cv doctor: checks that each master responds, and how soon, and that all programs have the same version. */
 #include <stdio.h>
 #include <string.h>
 
@@ -11,9 +11,9 @@
 #include "conf/program.h"
 
 #define POLL_MS 2000
-#define SLOW_US 100000 /* changes wait for several such ways */
+#define SLOW_US 100000 /* a change waits for several such round trips */
 
-/* One question over the connection that is there. Returns 0: no response. */
+/* Times one request over the existing connection. Returns 0 without a response. */
 static uint64_t measure_us(struct cluster_view *v, const char *address)
 {
     static const struct msg_cluster_status message;

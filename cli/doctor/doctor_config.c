@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: is the configuration valid? */
+/* cv doctor: checks that the configuration is valid. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: are the data directories there, on a disk that fits, with room, and do they belong to who uses them? */
+/* cv doctor: checks that the data directories exist, are on a suitable disk with free space, and belong to their
+ * daemon's user. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -42,7 +43,7 @@ static void missing(struct doctor *d, const struct doctor_dir *dir)
                    "%s: there is no such directory", dir->path);
 }
 
-/* The first file in it that belongs to somebody else: a tool that root ran has left it. */
+/* Finds the first file with another owner, such as one that a tool run by root has left. */
 static bool find_foreign(const char *path, uid_t owner, char *name, size_t size)
 {
     DIR *list = opendir(path);
@@ -59,7 +60,7 @@ static bool find_foreign(const char *path, uid_t owner, char *name, size_t size)
     return found;
 }
 
-/* Whom the services run as; NULL: these are not the services' directories. */
+/* Returns the services' user, or NULL if these are not the services' directories. */
 static const struct passwd *find_service_user(struct doctor *d)
 {
     const char *path = cli_config_path(d->cli);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: do the disks take a write, how long does a sync take, and can a worker's punch holes? The file for that has no name. */
+/* cv doctor: checks that the disks accept a write, how long a sync takes, and that a worker's disk can punch holes. The
+ * test file has no name. */
 #include <errno.h>
 #include <fcntl.h>
 
@@ -11,7 +12,7 @@
 
 static const char page[4096] = {1};
 
-/* The fastest counts: the daemons use the disk, too. */
+/* The fastest sync counts, because the daemons use the disk too. */
 static int time_sync(int fd, uint64_t *ret_ns)
 {
     *ret_ns = UINT64_MAX;
@@ -27,7 +28,7 @@ static int time_sync(int fd, uint64_t *ret_ns)
 static void check(struct doctor *d, const struct doctor_dir *dir)
 {
     uint64_t ns = 0;
-    if (dir->mount.ours || dir->error < 0) /* the check "directories" says so */
+    if (dir->mount.ours || dir->error < 0) /* the check "directories" reports these */
         return;
     int fd cleanup(closep) = open(dir->path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     int r = fd < 0 ? -errno : time_sync(fd, &ns);

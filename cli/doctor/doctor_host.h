@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The data directories of the daemons that are installed on this host, and who runs on them, for the checks of cv doctor. Nothing is
- * locked or written, so a daemon that starts meanwhile does not notice.
+ * Finds the data directories of this host's installed daemons, and the processes that use them, for cv doctor. Nothing
+ * is locked or written, so a daemon that starts meanwhile is not disturbed.
  */
 #pragma once
 
@@ -15,16 +15,16 @@ struct doctor_dir {
     const char *section; /* "worker" */
     const char *program; /* "cv-worker" */
     bool first;          /* of this daemon's directories */
-    bool chosen;         /* the configuration names it; else it is the default */
+    bool chosen;         /* the configuration names it; otherwise it is the default */
     char path[4096];
-    struct host_mount mount; /* that it is on; ours: nobody looked at the directory */
-    int error;               /* 0, or why it cannot be looked into: -ENOENT, -EACCES, -ENOTDIR ... */
+    struct host_mount mount; /* that holds it; a directory in a Curvine mount is not inspected */
+    int error;               /* 0, or why it cannot be opened: -ENOENT, -EACCES, -ENOTDIR ... */
     pid_t pid;               /* of the daemon; 0: none runs on it */
 };
 
-/* Call each() for every directory of every installed daemon. */
+/* Calls each() for every directory of every installed daemon. */
 void doctor_host_dirs(struct doctor *d, const struct config *c,
                       void (*each)(struct doctor *d, const struct doctor_dir *dir));
 
-/* A value of the section that dir belongs to; NULL: there is no such option. */
+/* Returns a pointer to an option's value, or NULL if there is no such option. */
 const void *doctor_option(const struct config *c, const char *section, const char *key);

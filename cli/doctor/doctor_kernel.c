@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: what the kernel gives Curvine: its version, io_uring, FUSE, the time. */
+/* cv doctor: checks the kernel's version, io_uring, FUSE and the clock. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -19,11 +19,11 @@
 #include "wire/check.h"
 
 #define FUSE_DEVICE makedev(10, 229) /* Documentation/admin-guide/devices.txt */
-/* The kernel lets the error it assumes grow to this many µs while nobody sets the clock (kernel/time/ntp.c). STA_UNSYNC says less:
- * some set it to keep the kernel from writing the hardware clock. */
+/* The kernel's estimated error grows to this many µs while nothing sets the clock (kernel/time/ntp.c). STA_UNSYNC is
+ * less reliable, because some programs set it to keep the kernel from writing the hardware clock. */
 #define UNSYNCHRONISED_US 16000000
 
-/* These are no warnings: most hosts lack something, and Curvine works there. */
+/* Missing features are not warnings, because most hosts lack some and Curvine works there. */
 static void say_what_lacks(struct doctor *d)
 {
     static const struct {
@@ -84,7 +84,7 @@ static void check_device(struct doctor *d)
                    "/dev/fuse cannot be opened: %s", strerror(errno));
 }
 
-/* libfuse looks where it was installed, then in PATH. */
+/* libfuse searches its installation directory, and then PATH. */
 static bool find_helper(struct stat *ret)
 {
     const char *path = getenv("PATH");

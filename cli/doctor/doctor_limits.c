@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: may the daemons open as many files, and lock as much memory, as they need? */
+/* cv doctor: checks the daemons' limits on open files and locked memory. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -21,7 +21,7 @@ static bool is_local(struct doctor *d)
     return cli_is_local(d->cli, dir, sizeof(dir));
 }
 
-static void judge(struct doctor *d, const char *who, uint64_t files, uint64_t locked)
+static void check_limits(struct doctor *d, const char *who, uint64_t files, uint64_t locked)
 {
     bool local = is_local(d);
     uint64_t least = local ? FILES_LOCAL : FILES_SERVICE;
@@ -38,7 +38,7 @@ static void judge(struct doctor *d, const char *who, uint64_t files, uint64_t lo
                    LOCKED_BYTES / 1024);
 }
 
-/* The first number after a name in /proc/PID/limits: the limit that holds. */
+/* Returns the soft limit: the first number after its name in /proc/PID/limits. */
 static uint64_t read_limit(const char *text, const char *name)
 {
     const char *at = strstr(text, name);
@@ -57,7 +57,7 @@ static void check(struct doctor *d, const struct doctor_dir *dir)
         return;
     const char *text = (const char *)limits.p;
     d->seen++;
-    judge(d, dir->program, read_limit(text, "Max open files"), read_limit(text, "Max locked memory"));
+    check_limits(d, dir->program, read_limit(text, "Max open files"), read_limit(text, "Max locked memory"));
 }
 
 void doctor_check_limits(struct doctor *d)
@@ -66,11 +66,11 @@ void doctor_check_limits(struct doctor *d)
     if (!config)
         return;
     doctor_host_dirs(d, config, check);
-    if (!d->seen && is_local(d)) { /* it gets those of this shell, and raises that of files as cv has done */
+    if (!d->seen && is_local(d)) { /* a daemon inherits this shell's limits, and raises that of files as cv has */
         struct rlimit files, locked;
         getrlimit(RLIMIT_NOFILE, &files);
         getrlimit(RLIMIT_MEMLOCK, &locked);
-        judge(d, "what this shell starts", files.rlim_cur, locked.rlim_cur);
+        check_limits(d, "what this shell starts", files.rlim_cur, locked.rlim_cur);
     }
     if (!d->wrong)
         doctor_say(d, DOCTOR_OK, NULL,

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv doctor: the network between all nodes. This host and each master and worker probe the others (rpc/rpc_probe.h), all at once. In a
- * large cluster a node probes the masters and the workers that follow it, so each is tried from some thirty others. Only masters probe
- * journals: a firewall may keep everybody else out. While the cluster is down, this host probes the masters of its configuration.
+ * cv doctor: checks the network between all nodes. This host and each master and worker probe the others
+ * (rpc/rpc_probe.h), all at once. In a large cluster, a node probes the masters and the workers that follow it, so each
+ * is tried from some thirty others. Only masters probe journals, because a firewall may keep all others out. While the
+ * cluster is down, this host probes the masters in its configuration.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -55,7 +56,7 @@ struct node {
     char name[280];
     const char *probe_at; /* NULL: it probes nobody */
 
-    /* As one that probes. */
+    /* As the source of probes. */
     struct node *targets[PROBE_TARGETS_MAX];
     struct rec_probe_result results[PROBE_TARGETS_MAX];
     uint32_t result_count;
@@ -128,7 +129,7 @@ static int list_nodes(const struct cluster_survey *l, struct network *net)
     return 0;
 }
 
-static void aim(struct node *from, struct node *at)
+static void add_target(struct node *from, struct node *at)
 {
     uint32_t count = from->message.targets.count;
     const struct rec_probe_target target = {.address = text_of(at->address), .role = (uint8_t)at->role};
@@ -142,14 +143,14 @@ static void aim(struct node *from, struct node *at)
     from->message.targets = wire_list_of(&from->list, count + 1);
 }
 
-static void aim_all(struct network *net, uint32_t from)
+static void choose_targets(struct network *net, uint32_t from)
 {
     uint32_t workers = net->count - net->first_worker,
              next = from < net->first_worker ? from * PROBE_TARGETS_MAX : from - net->first_worker;
     for (uint32_t i = 0; i < net->first_worker; i++)
-        aim(&net->nodes[from], &net->nodes[i]);
+        add_target(&net->nodes[from], &net->nodes[i]);
     for (uint32_t i = 0; i < min(workers, PROBE_TARGETS_MAX); i++)
-        aim(&net->nodes[from], &net->nodes[net->first_worker + (next + i) % workers]);
+        add_target(&net->nodes[from], &net->nodes[net->first_worker + (next + i) % workers]);
 }
 
 /* ---- probing ------------------------------------------------------------------------------------------------------ */
@@ -164,7 +165,7 @@ static void request_probe(struct query_client *query_client, struct node *n, uin
     question_start(query_client, &n->question);
 }
 
-/* Several hosts may run cv doctor at once. */
+/* Retries a busy node, because several hosts may run cv doctor at once. */
 static void wait_for(struct query_client *query_client, struct node *n, uint64_t deadline_ns)
 {
     for (question_wait(&n->question); n->question.result == -CV_BUSY && clock_ns() < deadline_ns;
@@ -178,7 +179,7 @@ static void probe_all(struct network *net, struct query_client *query_client, ui
 {
     uint64_t deadline_ns = clock_ns() + left_ms * NS_PER_MS;
     for (uint32_t i = 0; i < net->count; i++) {
-        aim_all(net, i);
+        choose_targets(net, i);
         net->nodes[i].message.timeout_ms = left_ms / 2;
         if (net->nodes[i].probe_at)
             request_probe(query_client, &net->nodes[i], deadline_ns);
@@ -196,9 +197,9 @@ static void probe_all(struct network *net, struct query_client *query_client, ui
     }
 }
 
-/* ---- what it means ------------------------------------------------------------------------------------------------ */
+/* ---- evaluating the results -------------------------------------------------------------------------------------- */
 
-static void note(const struct node *from, struct node *at, enum fault fault, const char *detail)
+static void note_fault(const struct node *from, struct node *at, enum fault fault, const char *detail)
 {
     struct sighting *s = &at->seen[fault];
     at->faulty |= faults[fault].state == DOCTOR_WRONG;
@@ -216,26 +217,27 @@ static uint32_t mtu_towards(const struct node *from, const struct node *at)
     return 0;
 }
 
-static void judge(struct network *net, const struct node *from, struct node *at, const struct rec_probe_result *r)
+static void evaluate_probe(struct network *net, const struct node *from, struct node *at,
+                           const struct rec_probe_result *r)
 {
     static const enum fault after[PROBE_ALL] = {FAULT_NAME, FAULT_NO_CONNECTION, FAULT_SILENT, FAULT_LARGE};
     uint32_t back = mtu_towards(at, from);
     char detail[80];
     if (r->reached < PROBE_ALL)
-        return note(from, at, r->error == ECONNREFUSED ? FAULT_REFUSED : after[r->reached],
-                    cv_error_text(-(int)r->error));
+        return note_fault(from, at, r->error == ECONNREFUSED ? FAULT_REFUSED : after[r->reached],
+                          cv_error_text(-(int)r->error));
     net->paths++;
     net->slowest_us = max(net->slowest_us, r->round_trip_us);
     net->least_mtu = min(net->least_mtu, r->mtu);
     snprintf(detail, sizeof(detail), "node %016" PRIx64, r->node);
     if (at->id && r->node != at->id)
-        note(from, at, FAULT_STRANGER, detail);
+        note_fault(from, at, FAULT_STRANGER, detail);
     snprintf(detail, sizeof(detail), "%.0f ms", r->round_trip_us / 1000.0);
     if (r->round_trip_us > SLOW_US)
-        note(from, at, FAULT_SLOW, detail);
+        note_fault(from, at, FAULT_SLOW, detail);
     snprintf(detail, sizeof(detail), "%" PRIu32 " to it, %" PRIu32 " back", r->mtu, back);
     if (back && back < r->mtu && back < UINT16_MAX) /* a loopback has one byte more for IPv6 */
-        note(from, at, FAULT_MTU, detail);
+        note_fault(from, at, FAULT_MTU, detail);
 }
 
 static void report(struct doctor *d, const struct node *n)
@@ -271,7 +273,7 @@ static void check_rdma(struct doctor *d, const struct node *host)
         doctor_say(d, DOCTOR_OK, NULL, "RDMA works between this host and %u of %u workers", good, count);
 }
 
-/* Only Kubernetes knows the zones of hosts, and only the controller's pod may ask it. */
+/* Only Kubernetes knows the zones of hosts, and only the controller's pod may query it. */
 static void check_zones(struct doctor *d)
 {
     char zones[400] = "";
@@ -298,7 +300,7 @@ void doctor_check_network(struct doctor *d)
     probe_all(&net, l.view.query_client, doctor_left_ms(d));
     for (const struct node *n = net.nodes; n < net.nodes + net.count; n++)
         for (uint32_t i = 0; i < n->result_count; i++)
-            judge(&net, n, n->targets[i], &n->results[i]);
+            evaluate_probe(&net, n, n->targets[i], &n->results[i]);
     for (uint32_t i = 0; i < net.count; i++)
         report(d, &net.nodes[i]);
     if (net.paths)

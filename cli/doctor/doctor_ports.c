@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv doctor: can the daemons of this host have their ports? A port is tried by binding to it, without listening: that fails when
- * somebody listens there, and is in nobody's way when not, since the daemons bind with SO_REUSEADDR, too (socket(7)).
+ * cv doctor: checks that the ports of this host's daemons are available. It binds to each port without listening, which
+ * fails if another program listens there. That disturbs no daemon, since they bind with SO_REUSEADDR too (socket(7)).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -81,7 +81,7 @@ void doctor_check_ports(struct doctor *d)
     const struct config *config = doctor_config(d);
     if (!config)
         return;
-    if (release_find(d->cli, NULL)) /* it cannot see the processes of the pod's other containers */
+    if (release_find(d->cli, NULL)) /* cv cannot see the processes of the pod's other containers */
         return doctor_say(d, DOCTOR_OK, NULL, "not checked in a pod");
     doctor_host_dirs(d, config, check);
     if (!d->wrong)

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Runs the checks of cv doctor, each in a process of its own. A disk that hangs holds whoever touches it, for ever and against
- * every signal; here that is a child, which is left behind. A process rather than a thread: one that has a thread in such a state
- * cannot end.
+ * Runs each check of cv doctor in a child process. A hung disk blocks its users forever, whatever signal they get, so
+ * such a child is left behind. A thread would not do, because a process with a blocked thread cannot exit.
  */
 #include "cli/doctor/doctor.h"
 
@@ -38,7 +37,7 @@ const char *doctor_name(enum doctor_check check)
     return rows[check].name;
 }
 
-/* In the child. What functions of other commands say on stderr, the findings say too. */
+/* Runs in the child. Its stderr is discarded, because the findings repeat what shared functions print there. */
 static _Noreturn void run(struct cli *cli, const struct row *row, uint32_t deadline_ms, int to)
 {
     struct doctor d = {.cli = cli, .to = to, .deadline_ns = clock_ns() + deadline_ms * NS_PER_MS};
@@ -47,7 +46,7 @@ static _Noreturn void run(struct cli *cli, const struct row *row, uint32_t deadl
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     for (int fd = STDIN_FILENO; null >= 0 && fd <= STDERR_FILENO; fd++)
         dup2(null, fd);
-    cli->timeout_ms = deadline_ms / 2; /* for what it asks masters: it is to say who does not answer */
+    cli->timeout_ms = deadline_ms / 2; /* leaves time to report a master that does not respond */
     row->check(&d);
     _exit(0);
 }
@@ -66,12 +65,12 @@ static int start(struct cli *cli, const struct row *row, uint32_t deadline_ms, s
         close(ends[0]);
         return r;
     }
-    setpgid(pid, pid); /* whichever of us is first */
+    setpgid(pid, pid); /* both processes call this, since either may run first */
     *p = (struct patient){.pid = pid, .from = ends[0]};
     return 0;
 }
 
-/* The next finding. Returns 1; 0: that was all; -ETIME. */
+/* Reads the next finding. Returns 1, 0 at the end, or -ETIME. */
 static int next(struct patient *p, uint64_t deadline_ns, struct doctor_finding *ret)
 {
     struct pollfd ready = {.fd = p->from, .events = POLLIN};
@@ -85,7 +84,7 @@ static int next(struct patient *p, uint64_t deadline_ns, struct doctor_finding *
     }
 }
 
-/* Does not wait for one that cannot be killed. */
+/* Kills the child, without waiting for one that hangs. */
 static void end(struct patient *p)
 {
     kill(-p->pid, SIGKILL);
