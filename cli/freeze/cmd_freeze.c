@@ -76,7 +76,7 @@ static void warn_of_loss(const struct freeze_set *s, bool pins)
         cli_say(s->cli, "  to keep all of it in the cache: cv freeze --pin :%s\n", SHELL(s->path));
 }
 
-/* Other commands do a part of the work. What they print is not our result. */
+/* Runs another command of cv, with its output on stderr because that is not our result. */
 static int run_aside(struct cli *cli, int (*command)(struct cli *, int, char **), const char *name, char *option,
                      struct text path)
 {
@@ -101,7 +101,8 @@ static int open_set(struct freeze_set *s, const char *argument)
 {
     const int status = cli_any_path(s->cli, argument, s->path, sizeof(s->path));
     char *to = s->path;
-    for (const char *from = s->path; status == CLI_OK && *from; from++) /* as attachments are listed */
+    /* normalizes the path, as attachments are listed. */
+    for (const char *from = s->path; status == CLI_OK && *from; from++)
         if (*from != '/' || from == s->path || (from[1] && to[-1] != '/'))
             *to++ = *from;
     to -= to > s->path + 1 && to[-1] == '/';
@@ -153,7 +154,7 @@ static int attach(struct order *o)
     return status;
 }
 
-/* The store lags behind its writable attachments. */
+/* Flushes the writable attachments that overlap the set, because the store lags behind them. */
 static int flush_writers(struct freeze_set *s, const struct rec_attachment *of)
 {
     struct store_name frozen, written;
@@ -301,7 +302,8 @@ static void *end_search_later(void *arg)
     return NULL;
 }
 
-/* Returns 0 if the cache has no only copy. Errors: -CV_FROZEN with an example; -CV_DEADLINE; of asking. */
+/* Returns 0 if the cache has no only copy of a file. Errors: -CV_FROZEN with an example; -CV_DEADLINE; those of the
+ * queries. */
 static int search_briefly(struct sole_search *sole, struct cluster_map *map)
 {
     const _Atomic bool *before = client_thread.give_up;

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv freeze and cv thaw (wire/freeze.h, docs/guides/training.md). Each line calls those below it:
+ * cv freeze and cv thaw (wire/freeze.h, docs/guides/training.md). Each file calls those below it:
  *
- *      cmd_freeze.c        arguments, attaching, and what is printed
+ *      cmd_freeze.c        arguments, attaching, and the output
  *      freeze_steps.c      leads an attachment through the states of a freeze       freeze_check.c   --check
- *      freeze_compare.c    has the master list all directories                      freeze_digest.c  the digest of the rows
+ *      freeze_compare.c    has the master list all directories                      freeze_digest.c  the digest of the
+ *                          rows
  *      freeze_set.c        the attachment, as the leader has it
  */
 #pragma once
@@ -28,22 +29,22 @@ struct freeze_set {
 };
 void freeze_set_fini(struct freeze_set *s);
 
-/* Errors: -ENOENT nothing is attached at its path; those of asking. */
+/* Errors: -ENOENT if nothing is attached at its path; those of the query. */
 int freeze_set_read(struct freeze_set *s);
 /* Errors: see MSG attachment_update. */
 int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to);
-void freeze_set_detach(struct freeze_set *s); /* and say so */
-/* Report that the store, or the cluster, has failed. Returns a status. */
+void freeze_set_detach(struct freeze_set *s); /* also prints the outcome */
+/* Reports a failure of the store or the cluster. Returns an exit status. */
 int freeze_set_fail(struct freeze_set *s, int r, const char *what, const char *path);
 
 struct freeze_comparison {
     bool takes;                /* the differences are imported */
     struct progress *progress; /* gets the files: as work to do if it takes, else as done */
-    /* Each named difference, on any thread. It may be NULL. */
+    /* Called for each named difference, on any thread. It may be NULL. */
     void (*each)(struct freeze_comparison *c, const struct rec_store_change *change, const char *path);
     /* Results. */
     uint64_t differences, left_out;
-    uint64_t unnamed_losses; /* changed or deleted, and each() has not heard of them */
+    uint64_t unnamed_losses; /* changed or deleted files that each() did not get */
     uint64_t newest_ns;      /* see MSG compare_response */
     char where[PATH_MAX];    /* of the error, or of one difference */
 };
@@ -55,17 +56,17 @@ struct freeze_digest {
     uint8_t sum[FREEZE_DIGEST_BYTES];
     char where[PATH_MAX]; /* of the error */
 };
-/* Errors: -EAGAIN a directory lacks names; -ENODATA a file has no ETag; those of listing. */
+/* Errors: -EAGAIN if a directory lacks names; -ENODATA if a file has no ETag; those of listing. */
 int freeze_digest(struct freeze_set *s, struct freeze_digest *ret);
 const char *freeze_digest_format(const void *sum, char out[FREEZE_DIGEST_SIZE]);
 
-/* These two report, and return a status. */
+/* The options of a freeze. The two functions below report failures, and return an exit status. */
 struct freeze_wish {
     bool no_versions;
     uint64_t as_of_ns;  /* 0: now */
     const char *digest; /* NULL: any */
     bool detaches;      /* after a failure */
 };
-/* Afterwards s has it as it is frozen. s->reason may say why it has no versions. */
+/* Afterwards s has the frozen attachment. s->reason may say why it has no versions. */
 int freeze_steps(struct freeze_set *s, const struct freeze_wish *wish);
 int freeze_check(struct freeze_set *s);

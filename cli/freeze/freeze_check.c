@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv freeze --check. A listing finds the objects that the store has otherwise. Only those are read. */
+/* cv freeze --check. A listing finds the objects that differ in the store, and only their files are read. */
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -19,7 +19,7 @@ struct check {
     uint64_t lost, cached;
 };
 
-/* Returns 1 if it has content. */
+/* Reads a whole file. Returns 1 if it has content. */
 static int read_all(struct curvine *cv, const char *path)
 {
     void *bytes cleanup(freep) = malloc(READ_BYTES);

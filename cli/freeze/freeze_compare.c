@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A task has the master compare one directory with its store, and then adds a task for each subdirectory. */
+/* Compares a frozen set with its store, in parallel. A task has the master compare one directory, and then adds a task
+ * for each subdirectory. */
 #include <sys/stat.h>
 
 #include "base/thread_pool.h"
@@ -30,7 +31,7 @@ struct task {
 
 static void run_task(struct thread_task *task);
 
-/* It takes the path, which is NULL without memory. */
+/* Takes over the path, which is NULL if its allocation failed. */
 static int add_task(struct pass *p, uint64_t inode, char *path)
 {
     struct task *t = path ? malloc(sizeof(*t)) : NULL;
@@ -109,7 +110,7 @@ static void run_task(struct thread_task *task)
     struct pass *p = t->pass;
     const int r = interrupted() || p->error ? -ECANCELED : compare(t) ?: add_children(t);
     pthread_mutex_lock(&p->lock);
-    if (r < 0 && !p->error && !(tree_is_gone(r) && p->comparison->takes)) { /* the second listing judges that */
+    if (r < 0 && !p->error && !(tree_is_gone(r) && p->comparison->takes)) { /* the second listing will detect that */
         p->error = r;
         snprintf(p->comparison->where, sizeof(p->comparison->where), "%s", t->path);
     }

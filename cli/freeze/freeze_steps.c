@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Each turn reads the attachment's state, and takes the next step. A command first begins a round of its own, so that the set is not
- * older than the command. If another one then begins a later round, both work on that.
+ * Leads an attachment through the states of a freeze. Each iteration reads its state, and takes the next step. A
+ * command first begins a new round, so that the set is not older than the command. If another command then begins a
+ * later round, both work on that.
  */
 #include <unistd.h>
 
@@ -24,7 +25,7 @@ struct steps {
     struct freeze_digest digest;
 };
 
-/* Results of a step beside 0 and errors. */
+/* The results of a step, besides 0 and errors. */
 enum { IS_FROZEN = 1, KEEPS_CHANGING, OTHER_DIGEST, NO_ETAG, WAS_THAWED, WAS_REFUSED };
 
 static int begin_round(struct steps *t)
@@ -128,7 +129,7 @@ static int report(struct steps *t, int r)
     }
 }
 
-/* Nobody shall take half a freeze for a whole one. The round of another command stays. */
+/* Undoes an unfinished freeze, so that it is not mistaken for a complete one. Another command's round stays. */
 static void undo(struct steps *t, int status)
 {
     struct freeze_set *s = t->set;
@@ -164,7 +165,8 @@ int freeze_steps(struct freeze_set *s, const struct freeze_wish *wish)
     progress_start(&t.progress, s->cli, "freeze", stderr);
     t.progress.leaves = "it may be half frozen: repeat the command, or run cv thaw";
     interrupt_hold(true);
-    while ((r = next_step(&t)) == 0 || r == -CV_CONFLICT || r == -CV_FROZEN) /* these two: another command was faster */
+    /* both errors mean that another command was faster. */
+    while ((r = next_step(&t)) == 0 || r == -CV_CONFLICT || r == -CV_FROZEN)
         continue;
     progress_stop(&t.progress);
     const int status = r == IS_FROZEN ? CLI_OK : report(&t, r);
