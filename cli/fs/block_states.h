@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the workers say of the blocks of one file. Each is asked for a part of its list at a time, while a command goes through the
- * blocks in order. */
+/* Fetches the states of one file's blocks from the workers. Each worker's list is read a page at a time, while a
+ * command goes through the blocks in order. */
 #pragma once
 
 #include "client/rpc/cluster_map.h"
@@ -15,10 +15,10 @@ struct block_states {
     int *errors;
 };
 
-/* map is borrowed. End it with block_states_fini() in every case. Errors: -ENOMEM. */
+/* map is borrowed. Call block_states_fini() even after a failure. Errors: -ENOMEM. */
 int block_states_init(struct block_states *s, struct curvine *cv, const struct cluster_map *map, uint64_t inode);
 void block_states_fini(struct block_states *s);
 
-/* What worker w of the map says of a block; index never goes down. Errors: -ENOENT the worker has nothing of it; -CV_UNREACHABLE the
- * worker is down; of asking. */
+/* Gets a block's state at worker w of the map. index must never decrease. Errors: -ENOENT if the worker has nothing of
+ * the block; -CV_UNREACHABLE if it is down; those of the query. */
 int block_states_find(struct block_states *s, unsigned w, uint32_t index, struct rec_block_state *ret);

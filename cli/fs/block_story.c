@@ -11,7 +11,7 @@ static const char *const causes[FETCH_CAUSES] = {
     [FETCH_PIN] = "by cv pin",   [FETCH_WRITE] = "for a write into it",
 };
 
-/* All zero if it does not say. It borrows from body. */
+/* The response borrows from body, and is all zero after a failure. */
 static struct msg_block_history_response query_history(struct curvine *cv, uint64_t worker, const struct rec_block *b,
                                                        struct buf *body)
 {

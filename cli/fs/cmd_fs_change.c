@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fs mkdir, touch, rm, mv, ln, chmod, chown, truncate: change the namespace. Trees are changed many names at a time.
+ * cv fs mkdir, touch, rm, mv, ln, chmod, chown and truncate change the namespace. In a tree, many names are changed in
+ * parallel.
  */
 #include <errno.h>
 #include <limits.h>
@@ -20,7 +21,7 @@
 
 #define ERROR_PATH 4400
 
-/* Connect and run one() for each path argument; the first failure ends it. */
+/* Connects, and runs one() for each path argument until the first failure. */
 static int each_path(struct cli *cli, char **arguments,
                      int (*one)(struct cli *, struct curvine *, const char *, void *), void *arg)
 {
@@ -120,7 +121,7 @@ static void print_removed(void *arg)
             isatty(STDERR_FILENO) ? "\r\033[K" : "", (unsigned long long)rm->removed);
 }
 
-/* A directory goes when all that was in it is gone: the fan is drained first. */
+/* A directory is removed after its content, so the pending requests must finish first. */
 static int rm_entry(const struct tree_entry *e, void *arg)
 {
     struct rm *rm = arg;
@@ -206,7 +207,7 @@ static int rm_check(struct cli *cli, struct curvine *cv, const char *path, const
     struct curvine_attr attr;
     if (strspn(path, "/") == strlen(path))
         return cli_usage(cli, "the root of the namespace cannot be removed; name what is in it");
-    if (ends_in_dots(path)) /* the name itself could not go, but everything below it would */
+    if (ends_in_dots(path)) /* the name could not be removed, but its content would be */
         return cli_usage(cli, "':%s' ends in '.' or '..': name what is to be removed", path);
     int r = tree_check_removal(cv, NULL, path, 0, &attr);
     char refused[PATH_MAX] = "";
@@ -243,7 +244,7 @@ int cmd_fs_rm(struct cli *cli, int argc, char **argv)
 
 /* ---- mv, ln --------------------------------------------------------------------------------------------------------------- */
 
-/* "to" itself, or below it when it is a directory. */
+/* The target is `to` itself, or a name below it if it is a directory. */
 static int target_path(struct curvine *cv, const char *from, const char *to, char *out, size_t size)
 {
     struct curvine_attr attr;
@@ -329,7 +330,7 @@ static int change_entry(const struct tree_entry *e, void *arg)
 {
     struct change *ch = arg;
     if (ch->mode && S_ISLNK(e->attr.mode))
-        return 0; /* symlinks have no mode of their own */
+        return 0; /* symlinks have no mode */
     struct curvine_request *q = fan_next(&ch->fan, e->name);
     int r = change_request(ch, &e->attr, q);
     if (r == 0)
@@ -398,7 +399,7 @@ struct truncate {
     bool allocate;
 };
 
-/* Later writes do not fail for want of room, then. */
+/* Reserves space, so that later writes cannot fail for lack of it. */
 static int allocate(struct curvine *cv, const char *path, uint64_t size)
 {
     struct curvine_file *f;
@@ -415,7 +416,7 @@ static int truncate_one(struct cli *cli, struct curvine *cv, const char *path, v
     const struct truncate *t = arg;
     struct curvine_attr attr = {0};
     int r = t->allocate ? curvine_stat(cv, path, CURVINE_FOLLOW, &attr) : 0;
-    if (r == 0 && t->allocate) /* first: when there is no room, nothing is changed */
+    if (r == 0 && t->allocate) /* first, so that a lack of space changes nothing */
         r = allocate(cv, path, t->size);
     if (r < 0)
         return cli_fail_path(cli, r, "allocate", path);

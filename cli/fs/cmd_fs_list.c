@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs ls, stat, find: list and search the namespace. */
+/* cv fs ls, stat and find list and search the namespace. */
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdio.h>
@@ -48,9 +48,9 @@ static void add_entry(struct out *o, const struct curvine_attr *a, const char *n
 
 /* ---- lines ----------------------------------------------------------------------------------------------------------------- */
 
-/* Names for people and for xargs, one a line, as they are found. */
+/* Prints names one a line as they are found, for people and for xargs. */
 struct lines {
-    bool terminal; /* names go there without what it would take for orders */
+    bool terminal; /* control characters in names are escaped there */
     int error;     /* of the first write to stdout that failed */
 };
 
@@ -71,12 +71,12 @@ struct listing {
     struct cli *cli;
     struct curvine *cv;
     bool recursive, itself;
-    bool several;    /* paths were given: names are shown with theirs */
+    bool several;    /* several paths were given, so names are shown with their path */
     struct out *out; /* NULL: only names */
     struct lines lines;
     const char *path; /* of the directory */
-    size_t prefix;    /* of paths that are left out */
-    bool any;         /* a path was there */
+    size_t prefix;    /* the length that is stripped from each path */
+    bool any;         /* at least one path exists */
 };
 
 static int list_one(struct listing *l, const struct curvine_attr *a, const char *name)
@@ -121,8 +121,8 @@ static int list_path(struct listing *l, const char *path)
     else if (r == 0)
         r = curvine_list(l->cv, attr.inode, list_entry, l); /* in order of names */
     if (r == 0 || l->lines.error || (l->out && out_error(l->out) < 0))
-        return CLI_OK; /* printing says it */
-    fflush(stdout);    /* what was found comes before what was not */
+        return CLI_OK; /* printing reports the error */
+    fflush(stdout);    /* the results come before the error */
     return cli_fail_path(l->cli, r, "list", where);
 }
 
@@ -220,7 +220,7 @@ struct find {
     struct out *out;    /* forms other than table */
     struct lines lines; /* the table */
     const char *name, *type;
-    char size_sign, age_sign; /* '+' more, '-' less, '=' equal, 0: not asked */
+    char size_sign, age_sign; /* '+' more, '-' less, '=' equal, 0: no filter */
     uint64_t size, age_ns, now_ns;
 };
 
@@ -263,7 +263,7 @@ static int find_entry(const struct tree_entry *e, void *arg)
     return out_error(f->out);
 }
 
-/* "7": days, as find(1) has them; "12h" and such: what it says. */
+/* A bare number counts days, as in find(1). Otherwise the unit counts, as in "12h". */
 static int parse_age(const char *value, uint64_t *ret_ms)
 {
     char days[32];
@@ -322,7 +322,7 @@ int cmd_fs_find(struct cli *cli, int argc, char **argv)
             break;
         if (r == 0)
             continue;
-        fflush(stdout); /* what was found comes before what was not */
+        fflush(stdout); /* the results come before the error */
         status = max(status, cli_fail_path(cli, r, "search", where));
     }
     if (f.out && status != CLI_OK)

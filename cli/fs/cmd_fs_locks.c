@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs locks: who holds locks on a file, and who waits for one. */
+/* cv fs locks lists the holders of a file's locks, and the waiters. */
 #include <limits.h>
 
 #include "cli/rpc/connect.h"

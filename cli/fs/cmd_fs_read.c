@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs cat, head, tail: write the content of files to standard output. */
+/* cv fs cat, head and tail write the content of files to standard output. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -14,7 +14,7 @@
 #include "cli/rpc/connect.h"
 
 #define PIECE     (1u << 20)
-#define FOLLOW_MS 500 /* between two looks */
+#define FOLLOW_MS 500 /* between two polls */
 
 static inline void file_closep(struct curvine_file **file)
 {
@@ -22,7 +22,7 @@ static inline void file_closep(struct curvine_file **file)
         curvine_file_close(*file);
 }
 
-/* Errors: -EPIPE nobody reads on. */
+/* Errors: -EPIPE if the reader has gone. */
 static int write_out(const uint8_t *p, size_t n)
 {
     while (n) {
@@ -40,7 +40,7 @@ static int done(struct cli *cli, int r, const char *path)
     return r < 0 && r != -EPIPE ? cli_fail_path(cli, r, "read", path) : CLI_OK;
 }
 
-/* [from, to) of a file, or what there is of it. */
+/* Writes the range [from, to) of a file, as far as it exists. */
 static int copy_out(struct curvine_file *file, uint64_t from, uint64_t to)
 {
     uint8_t *buffer cleanup(freep) = malloc(PIECE);
@@ -88,10 +88,10 @@ int cmd_fs_cat(struct cli *cli, int argc, char **argv)
 struct extract {
     uint64_t lines, bytes;
     bool by_bytes, tail, follow;
-    bool from; /* tail: the lines or bytes from that one on, "+5" */
+    bool from; /* tail: start at that line or byte, as in "+5" */
 };
 
-/* "5", or "+5" of a tail. */
+/* Parses "5", or for tail also "+5". */
 static int parse_count(struct extract *e, const char *value, uint64_t *ret)
 {
     e->from = e->tail && *value == '+';
@@ -112,7 +112,7 @@ static int parse_extract(struct cli *cli, int argc, struct extract *e)
     return e->follow && argc > 1 ? cli_usage(cli, "-f follows one file") : CLI_OK;
 }
 
-/* Where the first `lines` lines end. */
+/* Finds the end of the first `lines` lines. */
 static int find_head(struct curvine_file *file, uint64_t lines, uint64_t *ret)
 {
     uint8_t *buffer cleanup(freep) = malloc(PIECE);
@@ -138,7 +138,8 @@ static int find_head(struct curvine_file *file, uint64_t lines, uint64_t *ret)
     }
 }
 
-/* Where the last `lines` lines begin: backwards; a line feed at the very end ends the last line. */
+/* Finds the start of the last `lines` lines, reading backwards. A line feed at the very end belongs to the last
+ * line. */
 static int find_tail(struct curvine_file *file, uint64_t size, uint64_t lines, uint64_t *ret)
 {
     uint8_t *buffer cleanup(freep) = malloc(PIECE);
@@ -152,7 +153,7 @@ static int find_tail(struct curvine_file *file, uint64_t size, uint64_t lines, u
         for (uint64_t got = from; got < end;) {
             int64_t n = curvine_pread(file, buffer + (got - from), end - got, got);
             if (n <= 0)
-                return n < 0 ? (int)n : -ESTALE; /* shorter by now */
+                return n < 0 ? (int)n : -ESTALE; /* the file has shrunk */
             got += (uint64_t)n;
         }
         for (uint64_t i = end - from; i-- > 0;)
@@ -166,7 +167,7 @@ static int find_tail(struct curvine_file *file, uint64_t size, uint64_t lines, u
     return 0;
 }
 
-/* What is added to the file from now on, until nobody reads it any more. */
+/* Writes the data that is appended to the file, until the reader has gone. */
 static int follow(struct curvine *cv, const char *path, uint64_t at)
 {
     struct curvine_attr attr;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fs watch: the changes that any host makes below a path. It holds leases as a mount does, and looks at what their notices name. Now
- * and then it lists everything again: that prolongs the leases, and finds what changed in a bucket or a shared-hot directory.
+ * cv fs watch prints the changes that any host makes below a path. It holds leases as a mount does, and checks the
+ * names in their notices. It also lists everything periodically, which renews the leases and finds changes in a bucket
+ * or a shared-hot directory.
  */
 #include <errno.h>
 #include <limits.h>
@@ -20,7 +21,7 @@
 #include "client/cache/client_listen.h"
 
 #define AGAIN_MS (LEASE_TERM_MS / 2)
-#define ENOUGH   (-EPIPE) /* like a reader that has left */
+#define ENOUGH   (-EPIPE) /* ends the command like a closed pipe */
 
 struct feed {
     struct watch watch;

@@ -47,7 +47,7 @@ int cmd_fs_rmxattr(struct cli *cli, int argc, char **argv)
     return set_or_remove(cli, argc, argv, false);
 }
 
-/* As it is, or in hexadecimal when it is no text: as getfattr(1) does. */
+/* Formats a value as text, or else in hexadecimal, as getfattr(1) does. */
 static int show_value(struct text value, struct buf *ret)
 {
     int r = buf_append(ret, value.p, value.n);

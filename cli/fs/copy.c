@@ -19,9 +19,9 @@
 #include "cli/progress/interrupt.h"
 #include "client/rpc/client_query.h"
 
-#define HOLE 4096 /* zeros of at least this, aligned, become a hole of a local file */
+#define HOLE 4096 /* an aligned run of this many zeros becomes a hole in a local file */
 
-/* An open end. */
+/* An open source or target. */
 struct side {
     enum copy_place place;
     char *path, *temporary; /* temporary: target only */
@@ -38,11 +38,11 @@ struct file {
     uint32_t mode;
     bool opened; /* set before other threads get it */
     /* Any thread. */
-    _Atomic uint64_t next;    /* part to take */
-    _Atomic unsigned users;   /* threads that are inside, or will come */
-    _Atomic uint64_t counted; /* bytes told to progress */
+    _Atomic uint64_t next;    /* the next part to take */
+    _Atomic unsigned users;   /* threads that work on the file, or will */
+    _Atomic uint64_t counted; /* bytes reported to progress */
     _Atomic int error;
-    char why[400]; /* of the first error: written by who set it */
+    char why[400]; /* of the first error; written by the thread that set it */
 };
 
 struct copier {
@@ -62,7 +62,7 @@ static struct curvine_text last_name(const char *path)
     return (struct curvine_text){name, (uint32_t)strlen(name)};
 }
 
-/* Neighbours share one look-up of their directory. */
+/* Consecutive files share one lookup of their directory. */
 static int find_directory(struct copier *c, struct side *s)
 {
     struct curvine_text name = last_name(s->path);
@@ -88,7 +88,7 @@ static int run_request(struct copier *c, struct curvine_request *q)
     return r;
 }
 
-/* ".NAME.cv-1a2b3c4d" in the same directory; long names are cut. */
+/* Builds ".NAME.cv-1a2b3c4d" in the same directory. Long names are truncated. */
 static int temporary_name(const char *path, char **ret)
 {
     const char *name = last_name(path).p;
@@ -215,7 +215,7 @@ static void count(struct copier *c, struct file *f, uint64_t bytes)
     progress_add(c->progress, 0, bytes);
 }
 
-/* The end of the hole of a local source that begins at offset, at most limit; offset itself when there is data. */
+/* Returns the end of a local source's hole at offset, at most limit. Where there is data, that is offset itself. */
 static uint64_t skip_hole(const struct side *s, uint64_t offset, uint64_t limit)
 {
     if (s->file)
@@ -231,7 +231,7 @@ static bool is_zero(const uint8_t *p, size_t n)
     return n == 0 || (p[0] == 0 && memcmp(p, p + 1, n - 1) == 0);
 }
 
-/* To a new local file: stretches of zeros are left out. */
+/* Writes to a new local file, and skips runs of zeros. */
 static int write_sparse(struct file *f, const uint8_t *p, size_t n, uint64_t offset)
 {
     for (size_t at = 0; at < n;) {
@@ -300,13 +300,13 @@ static int open_file(struct copier *c, struct file *f)
         return fail(f, r, "open", NULL);
     if (f->from.file) /* it may have changed since it was listed */
         f->size = curvine_file_size(f->from.file);
-    if (f->from.fd >= 0) /* a pattern of its own is better than the kernel's guess */
+    if (f->from.fd >= 0) /* the read pattern is known, so the kernel need not guess */
         posix_fadvise(f->from.fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     r = open_target(c, f);
     return r < 0 ? fail(f, r, "make", f->to.path) : 0;
 }
 
-/* Everything is written: size, times, name. */
+/* Sets the size and times of a fully written file, and renames it. */
 static int complete(struct copier *c, struct file *f)
 {
     struct side *to = &f->to;
@@ -365,7 +365,7 @@ static void begin(struct copier *c, struct file *f)
     thread_pool_share(&c->pool, &f->task, others);
 }
 
-/* Copy parts until none is left. */
+/* Copies parts until none is left. */
 static void work_on(struct thread_task *task)
 {
     struct file *f = container_of(task, struct file, task);

@@ -12,7 +12,7 @@
 #include "cli/progress/progress.h"
 #include "client/curvine.h"
 
-/* Into the namespace: each file waits for its names and its content to be in the journal; many share one sync of it. */
+/* Copies into the namespace use more threads. Each file waits for the journal, and many can share one sync. */
 #define COPY_THREADS_IN  32
 #define COPY_THREADS_OUT 8
 #define COPY_PART        (16u << 20) /* of a large file, one thread's share */
@@ -20,7 +20,7 @@
 
 enum copy_place { COPY_HERE, COPY_CLUSTER };
 
-/* Where something is: a path of this host or of the namespace ("/data/x"). */
+/* A source or target: a path of this host or of the namespace ("/data/x"). */
 struct copy_end {
     enum copy_place place;
     const char *path;
@@ -28,18 +28,17 @@ struct copy_end {
 
 struct copier;
 
-/* sync: each file is on disk before it counts as done. Failures go to progress.
- * Errors: -ENOMEM, -EAGAIN no threads. */
+/* With `sync`, each file is on disk before it counts as done. Failures go to progress. Errors: -ENOMEM; -EAGAIN without
+ * threads. */
 int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, bool sync, struct copier **ret);
 
-/* Copy one regular file with its permissions and time; waits while many are under way. Texts are copied. One thread
- * calls it.
- * Errors: -ENOMEM; -ECANCELED interrupted: no more, please. */
+/* Queues the copy of one regular file with its permissions and time, and waits while many are pending. The paths are
+ * copied. Only one thread may call it. Errors: -ENOMEM; -ECANCELED after an interrupt. */
 int copier_file(struct copier *c, struct copy_end from, struct copy_end to, uint64_t size, uint32_t mode,
                 uint64_t mtime_ns);
 
-/* Wait for everything and free. Returns -ECANCELED when it was interrupted. */
+/* Waits for all files, and frees the copier. Returns -ECANCELED after an interrupt. */
 int copier_end(struct copier *c);
 
-/* Everything from a stream into a new file of the namespace. Errors: errno, of writing. */
+/* Copies a stream into a new file of the namespace. Errors: errno; those of writing. */
 int copy_stream(struct curvine *cv, int fd, const char *to, uint32_t mode, bool sync, struct progress *progress);

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* One clause "who op perms" of a symbolic mode (chmod in POSIX), where who and perms are masks. */
+/* Applies one clause "who op perms" of a symbolic mode (chmod in POSIX). */
 static int apply_clause(const char **s, uint32_t mode, uint32_t umask, uint32_t *ret)
 {
     uint32_t who = 0;
@@ -140,7 +140,7 @@ int owner_parse(const char *s, uint32_t *ret_uid, uint32_t *ret_gid, char *why, 
     return 0;
 }
 
-/* Names found lately: a listing asks for the same few, and each look-up reads files or asks a server. */
+/* A cache of names, because a listing needs the same few and each lookup reads files or queries a server. */
 struct known_name {
     uint32_t id;
     char name[60]; /* "": not looked up */

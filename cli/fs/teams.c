@@ -27,7 +27,7 @@ static int by_subtree(const void *first, const void *second)
                                     : text_compare(a->name, b->name);
 }
 
-/* Of the attachments in the team's directory. */
+/* Sums the requests of the attachments in the team's directory. */
 static uint64_t requests_within(const struct teams *t, struct text path)
 {
     uint64_t requests = 0;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A copy of a tree's names that says how it changes. The caller names what may have changed; the watch asks the master and reports the
- * difference. So it reports only what is committed, and a look at the whole tree makes up for anything that was missed.
+ * Keeps a copy of a tree's names, to report how the tree changes. The caller names what may have changed. The watch
+ * then queries the master, and reports the difference. So it reports only committed changes, and a check of the whole
+ * tree makes up for missed ones.
  */
 #pragma once
 
@@ -14,7 +15,8 @@ enum watch_event { WATCH_CREATED, WATCH_MODIFIED, WATCH_ATTRIBUTES, WATCH_DELETE
 struct watch {
     struct curvine *cv;
     bool recursive;
-    /* path: below the root, empty or with a leading '/'. A negative result ends the look. NULL: report nothing yet. */
+    /* path is below the root: empty, or with a leading '/'. A negative result ends the check. While this is NULL,
+     * nothing is reported. */
     int (*report)(struct watch *w, enum watch_event event, const char *path, const struct curvine_attr *attr);
 
     struct watched *root; /* NULL: it was deleted */
@@ -22,7 +24,8 @@ struct watch {
     struct buf path;
 };
 
-/* With the first three fields set. Errors of all: -ENOMEM; those of the library and of report(). */
+/* Set the first three fields before watch_init(). Errors of all functions: -ENOMEM; those of the library and of
+ * report(). */
 int watch_init(struct watch *w, const struct curvine_attr *root);
 void watch_fini(struct watch *w);
 
