@@ -84,7 +84,7 @@ static int drop(struct watch *w, struct watched *e)
     return r;
 }
 
-/* A directory's times change with its names, which have events of their own. */
+/* A directory's times are ignored, because they change with its names, which have their own events. */
 static int update(struct watch *w, struct watched *e, const struct curvine_attr *now)
 {
     const struct curvine_attr was = e->attr;
@@ -97,7 +97,7 @@ static int update(struct watch *w, struct watched *e, const struct curvine_attr 
     return changed ? report(w, WATCH_ATTRIBUTES, e) : 0;
 }
 
-/* The name leads to this inode now. */
+/* Records that the name now leads to this inode. */
 static int take_name(struct watch *w, struct watched *parent, struct text name, const struct curvine_attr *attr,
                      struct watched **ret)
 {
@@ -109,9 +109,9 @@ static int take_name(struct watch *w, struct watched *parent, struct text name, 
     return !*ret ? -ENOMEM : r < 0 ? r : report(w, WATCH_CREATED, *ret);
 }
 
-/* ---- asking ---- */
+/* ---- querying the master ---- */
 
-/* What vanishes or is closed to us while we look has an event of its own. */
+/* A name that vanishes or becomes unreadable during a check gets a separate event. */
 static int unless_gone(int r)
 {
     return r == -ESTALE || r == -ENOENT || r == -EACCES ? 0 : r;
