@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck: check; with --repair, repair and check again, since one repair may lay open the next damage.
+ * cv fsck checks the cluster. With --repair it repairs and checks again, since one repair may expose further damage.
  *
- * A pass lists up to 100,000 findings. It counts an inode's links only after the master has flushed that inode. In a directory with more than
- * 4,096 entries in the master's memory, it misses an entry that the database lacks. It verifies the totals of cv sync status if at most 128
- * files are queued, and never those of cv cluster status.
+ * A pass lists up to 100,000 findings. It counts an inode's links only after the master has flushed that inode. In a
+ * directory with more than 4,096 entries in the master's memory, it misses an entry that the database lacks. It
+ * verifies the totals of cv sync status if at most 128 files are queued, and never those of cv cluster status.
  */
 #include <errno.h>
 
@@ -52,7 +52,7 @@ static int check(struct fsck *k)
     return r < 0 ? r : fsck_stopped(k);
 }
 
-/* A busy cluster always has something harmless: that is worth one round. */
+/* Harmless findings get only one round of repairs, because a busy cluster always has some. */
 static bool has_plan(const struct fsck *k)
 {
     for (size_t i = 0; i < k->pass.found.count; i++) {

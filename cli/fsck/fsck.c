@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the steps of cv fsck share: the findings, and questions to the leader. */
+/* The helpers that the steps of cv fsck share: the findings, and queries of the leader. */
 #include "cli/fsck/fsck.h"
 
 #include <errno.h>
@@ -55,7 +55,7 @@ void fsck_findings_fini(struct fsck_findings *f)
     *f = (struct fsck_findings){0};
 }
 
-/* Of one damage of one inode, those with a name come first. */
+/* Among the findings of one damage and inode, those with a name come first. */
 static int compare_findings(const void *first, const void *second)
 {
     const struct fsck_finding *a = first, *b = second;
@@ -71,7 +71,7 @@ static int compare_findings(const void *first, const void *second)
     return 0;
 }
 
-/* The scan of a table finds again what the walk has found by name. */
+/* Detects a duplicate: the scan of a table finds damage again that the walk has found by name. */
 static bool repeats(const struct fsck_finding *f, const struct fsck_finding *before)
 {
     bool nameless_or_unchecked = !f->row.name.n || !f->row.damage;
@@ -166,7 +166,7 @@ int fsck_get(struct fsck *k, uint64_t inode, struct rec_fsck_row *ret)
     return fsck_scan(k, FSCK_ONE, inode, take_self, ret);
 }
 
-/* ---- small things ------------------------------------------------------------------------------------------------- */
+/* ---- paths ------------------------------------------------------------------------------------------------------- */
 
 char *fsck_join(const char *directory, struct text name)
 {

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck: one pass over a cluster that goes on serving. The leader and the workers judge what they hold, a page or a block at a
- * time. cv drives them, and counts what no single page shows. Such a finding holds only if the inode had the same stamp before and
- * after, and its repair only if it has that stamp still. Memory: see id_counts.h.
+ * cv fsck checks a cluster while it serves. The leader and the workers check their data, a page or a block at a time.
+ * cv drives them, and does the counts that no single page shows. Such a finding holds only if the inode had the same
+ * stamp before and after, and is repaired only if it still has that stamp. Memory: see id_counts.h.
  *
  *      cmd_fsck.c      options, and passes until nothing is left to repair
  *      fsck_report.c   the plan and the result          fsck_repair.c   carrying out the plan
  *      fsck_walk.c     the tree, directory by directory
  *      fsck_links.c    whole tables: links, orphans     fsck_data.c     blocks at workers, on a thread pool
  *      fsck_lost.c     the cluster's list of lost files
- *      fsck.c          findings, and questions to the leader
+ *      fsck.c          findings, and queries of the leader
  *      id_counts.c     how often the walk has met each inode
  */
 #pragma once
@@ -33,7 +33,7 @@ extern const struct fsck_kind {
 } fsck_kinds[DAMAGE_KINDS];
 
 struct fsck_finding {
-    struct rec_fsck_row row; /* as MSG fsck_repair wants it */
+    struct rec_fsck_row row; /* in the form that MSG fsck_repair takes */
     const char *path;        /* ":/a/b"; NULL: not known */
     uint64_t worker;         /* 0: it is in the metadata */
     struct rec_block block;
@@ -61,7 +61,7 @@ struct fsck {
         uint64_t top; /* the inode of path */
         bool whole;   /* it began at the root */
         struct cluster_map map;
-        _Atomic int *worker_errors; /* in the map's order: why it is not asked any more */
+        _Atomic int *worker_errors; /* in the map's order: why the worker was given up */
         struct progress progress;
         struct thread_pool pool;
         struct id_counts seen; /* the inode of each name */
@@ -73,31 +73,31 @@ struct fsck {
         pthread_mutex_t lock; /* guards the rest while the thread pool runs */
         struct fsck_findings found;
         uint64_t left_out;            /* findings above the bound */
-        bool has[FSCK_UNCHECKED + 1]; /* by severity, those too */
+        bool has[FSCK_UNCHECKED + 1]; /* by severity, including the findings left out */
         bool has_saved;               /* a file cannot be read, but its bucket has it */
     } pass;
 };
 
 /* ---- fsck.c; any thread ---- */
 
-/* Keep a copy of a finding. The format gives its detail. */
+/* Stores a copy of a finding. The format gives its detail. */
 void fsck_found(struct fsck *k, struct fsck_finding f, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* The same of the damage that a row shows by itself, if it has any. */
+/* Stores the damage that a row itself shows, if any. */
 void fsck_found_row(struct fsck *k, const struct rec_fsck_row *row, const char *path);
 
 int fsck_findings_add(struct fsck_findings *to, struct fsck_finding f); /* copies it. Errors: -ENOMEM */
-void fsck_findings_sort(struct fsck_findings *f);                       /* into the order of repair, each once */
+void fsck_findings_sort(struct fsck_findings *f); /* into the order of repair, without duplicates */
 void fsck_findings_fini(struct fsck_findings *f);
 
-/* 0, or why the pass ends: -ECANCELED Ctrl-C. */
+/* Returns 0, or the error that ends the pass: -ECANCELED after Ctrl-C. */
 int fsck_stopped(const struct fsck *k);
 
-/* Call each() for every page of a range. Errors: of each(), of client_query(), fsck_stopped(). */
+/* Calls each() for every page of a range. Errors: those of each(), client_query() and fsck_stopped(). */
 int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
               int (*each)(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg), void *arg);
 int fsck_get(struct fsck *k, uint64_t inode, struct rec_fsck_row *ret);
 
-/* ":/a" and "b" as ":/a/b", to be freed. NULL: no memory. */
+/* Joins ":/a" and "b" to ":/a/b". The caller frees the result, which is NULL without memory. */
 char *fsck_join(const char *directory, struct text name);
 
 /* ---- the steps of a pass, in their order. Errors: as fsck_scan() ---- */
@@ -105,12 +105,12 @@ char *fsck_join(const char *directory, struct text name);
 int fsck_walk(struct fsck *k);
 int fsck_links(struct fsck *k);
 int fsck_leftover_blocks(struct fsck *k);
-/* Find the paths of findings that came from tables. */
+/* Finds the paths of findings that came from tables. */
 int fsck_name_findings(struct fsck *k);
 
 /* ---- fsck_data.c ---- */
 
-/* Hand the blocks of the files among these names to the thread pool. */
+/* Queues the blocks of the files among these names for the thread pool. */
 int fsck_data_check(struct fsck *k, const char *directory, const struct wire_list *rows);
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_response *ret);
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret);
@@ -123,12 +123,12 @@ int fsck_lost_update(struct fsck *k);
 
 /* ---- fsck_repair.c, fsck_report.c ---- */
 
-/* What --repair does about a finding; NULL: nothing. */
+/* Returns the repair that --repair makes for a finding, or NULL. */
 const char *fsck_plan_of(const struct fsck *k, const struct fsck_finding *f);
-/* Carry out the plan. Returns how many repairs were made. Errors: -ENOMEM; -CV_DEADLINE. */
+/* Carries out the plan. Returns how many repairs were made. Errors: -ENOMEM; -CV_DEADLINE. */
 int fsck_repair(struct fsck *k);
 
-/* On stderr. Returns whether the plan is to be carried out. */
+/* Prints the plan on stderr. Returns whether to carry it out. */
 bool fsck_confirm(struct fsck *k);
-/* Print the result. Returns the exit status. */
+/* Prints the result. Returns the exit status. */
 int fsck_report(struct fsck *k);

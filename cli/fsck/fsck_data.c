@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck: the data at workers. A written block is checked at the workers that its extent names, a cached one at every worker that has
- * something of the file. Workers read their own disks: no data comes to cv.
+ * cv fsck: checks the data at the workers. A written block is checked at the workers that its extent names, and a
+ * cached one at every worker that has part of the file. Workers read their own disks, so no data reaches cv.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -27,8 +27,8 @@
 struct task {
     struct fsck *k;
     struct fsck_finding at;
-    unsigned worker;        /* in the map; its count: the cluster has no such worker */
-    bool has_spare;         /* what is damaged here may be intact elsewhere */
+    unsigned worker;        /* its index in the map, or the map's count if it is unknown */
+    bool has_spare;         /* another replica may be intact where this one is damaged */
     uint32_t replica_count; /* 0: it has one at most */
     uint64_t replicas[REPLICAS_SEEN];
     struct thread_task task;
@@ -75,7 +75,7 @@ int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, s
     return r < 0 ? r : msg_block_inspect_response_decode(body.p, body.n, ret);
 }
 
-/* A file that was cut, moved or deleted meanwhile misses blocks for a good reason. */
+/* A file that was truncated, moved or deleted meanwhile may lack blocks without being damaged. */
 static bool has_changed(struct fsck *k, const struct rec_fsck_inode *i)
 {
     struct rec_fsck_row now;
@@ -85,7 +85,8 @@ static bool has_changed(struct fsck *k, const struct rec_fsck_inode *i)
     return r < 0 || now.inode.stamp != i->stamp;
 }
 
-/* Each attempt to repair a lost block changes the file's stamp. Does the block still name the same bytes at this worker? */
+/* Returns whether the block still names the same bytes at this worker. The stamp cannot show that, because each attempt
+ * to repair a lost block changes it. */
 static bool is_same_block(const struct task *t)
 {
     const struct rec_block *b = &t->at.block;
@@ -115,7 +116,7 @@ static void found_damage(struct task *t, const struct msg_block_inspect_response
                TEXT_ARG(address));
 }
 
-/* Of a worker that the pass does not know. It may have joined since the pass began. */
+/* Checks a worker that the pass does not know, which may also have joined since the pass began. */
 static bool has_left(const struct task *t)
 {
     struct cluster_map now cleanup(cluster_map_fini) = {0};
@@ -134,7 +135,7 @@ static void found_no_worker(struct task *t)
                    gone ? "has left the cluster" : "is new");
 }
 
-/* Errors: -CV_UNREACHABLE the worker is given up; others, which are among the findings. */
+/* Errors: -CV_UNREACHABLE if the worker is given up. Other errors are also added to the findings. */
 static int inspect(struct task *t, struct msg_block_inspect_response *a)
 {
     struct fsck *k = t->k;
@@ -174,7 +175,7 @@ static bool switch_to(struct task *t, uint32_t replica)
     return t->worker < t->k->pass.map.count;
 }
 
-/* Has this worker written data of the block? */
+/* Returns whether this worker has written data of the block. */
 static bool has_written(struct task *t, uint64_t worker, struct rec_block_state *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -189,7 +190,8 @@ static bool has_written(struct task *t, uint64_t worker, struct rec_block_state 
            (ret->flags & (BLOCK_DIRTY | BLOCK_LOST)) == BLOCK_DIRTY && ret->length;
 }
 
-/* No replica in sync gives any of the block. The one that became stale last has missed the least. */
+/* Offers a stale replica when no current one has any of the block. The one that became stale last has missed the
+ * least. */
 static void offer_stale(struct task *t)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -212,7 +214,7 @@ static void offer_stale(struct task *t)
     }
 }
 
-/* r, a: of inspect(). A worker that is up has its data, also when it does not answer us. */
+/* r and a are the results of inspect(). A worker that is up has its data, even if it does not respond to us. */
 static bool gives_nothing(const struct task *t, int r, const struct msg_block_inspect_response *a)
 {
     if (r == -CV_UNREACHABLE)
@@ -220,7 +222,7 @@ static bool gives_nothing(const struct task *t, int r, const struct msg_block_in
     return a->damage == DAMAGE_DATA_MISSING && a->chunks == bits_touched(0, t->at.block.valid_length, CHUNK_BYTES);
 }
 
-/* Data is lost only where every replica says so. A worker that has left the cluster is the repair's matter. */
+/* Data is lost only where every replica reports damage. A worker that has left the cluster is left to the repair. */
 static void inspect_replicas(struct task *t)
 {
     struct msg_block_inspect_response responses[REPLICAS_SEEN] = {0};
@@ -274,7 +276,7 @@ static void task_run(struct thread_task *task)
         found_damage(t, &a, address);
 }
 
-/* ---- feeding it --------------------------------------------------------------------------------------------------- */
+/* ---- queueing the blocks ----------------------------------------------------------------------------------------- */
 
 static int push(const struct file *f, const struct block_place *b, unsigned w, uint64_t worker)
 {
@@ -291,7 +293,7 @@ static int push(const struct file *f, const struct block_place *b, unsigned w, u
     return fsck_stopped(f->k);
 }
 
-/* A worker may have few blocks of a huge object. If it gives no list, the inspection reports why. */
+/* A worker may have few blocks of a huge object. If it returns no list, the inspection reports why. */
 static bool may_hold(struct file *f, unsigned w, const struct rec_block *b)
 {
     struct rec_block_state state;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck: what only whole tables show. An inode is a suspect when the walk met it more or less often than it says. That proves
- * nothing, since names move during a walk. So cv reads the stamps of all suspects, counts their names in the table of names, and
- * reads the stamps again. Each link, unlink and rename changes the stamp: where it stayed, the count is exact.
+ * cv fsck: checks the link counts, and other damage that only whole tables show. An inode is a suspect when the walk
+ * met it more or less often than its link count says. That proves nothing, since names move during a walk. So cv reads
+ * the stamps of all suspects, counts their names in the table of names, and reads the stamps again. Each link, unlink
+ * and rename changes the stamp, so the count is exact where the stamp is unchanged.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -98,7 +99,7 @@ static int take_names(struct fsck *k, const struct msg_fsck_scan_response *page,
     return 0;
 }
 
-/* 1: its names were counted exactly; 0: it has changed meanwhile. */
+/* Returns 1 if the inode's names were counted exactly, and 0 if it has changed meanwhile. */
 static int is_unchanged(struct fsck *k, const struct suspect *s)
 {
     struct rec_fsck_row now;
@@ -124,7 +125,7 @@ static enum fsck_damage damage_of(const struct suspect *s)
     return s->names > names_due(i) ? DAMAGE_NAME_EXTRA : s->parent != i->parent ? DAMAGE_PARENT_WRONG : DAMAGE_NONE;
 }
 
-static int judge(struct fsck *k, const struct suspect *s)
+static int check_suspect(struct fsck *k, const struct suspect *s)
 {
     struct fsck_finding f = finding_of(s, damage_of(s));
     int r = f.row.damage ? is_unchanged(k, s) : 0;
@@ -141,7 +142,8 @@ static int judge(struct fsck *k, const struct suspect *s)
     return 0;
 }
 
-/* Directories that hold each other have one name each, and the walk reaches none. Without one of the names they are found. */
+/* Finds directories that contain each other. Each has one name, and the walk reaches none of them. Once one of the
+ * names is deleted, they are found as nameless. */
 static int find_loop(struct fsck *k, const struct suspects *all, size_t from)
 {
     struct suspect *s = &all->list[from];
@@ -167,7 +169,7 @@ int fsck_links(struct fsck *k)
     if (r == 0 && (k->pass.whole || s.count))
         r = fsck_scan(k, FSCK_NAMES, 0, take_names, &s);
     for (size_t i = 0; r == 0 && i < s.count; i++) {
-        r = judge(k, &s.list[i]);
+        r = check_suspect(k, &s.list[i]);
         r = r < 0 ? r : find_loop(k, &s, i);
     }
     for (enum fsck_range range = FSCK_EXTENTS; r == 0 && k->pass.whole && range < FSCK_RANGES; range++) {

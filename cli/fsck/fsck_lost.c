@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fsck: the cluster's list of lost files gets what a pass has found, and loses the files that the pass has read whole. */
+/* cv fsck: updates the cluster's list of lost files. It adds those that a pass has found, and removes those that the
+ * pass has read without damage. */
 #include "base/bytes.h"
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/lost.h"
 
 struct listed {
     uint64_t inode, revision;
-    bool whole; /* the pass has met it, and has found nothing */
+    bool whole; /* the pass has checked the file, and found no damage */
 };
 
 static int compare_listed(const void *inode, const void *entry)

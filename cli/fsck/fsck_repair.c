@@ -9,10 +9,11 @@
 #include "cli/rpc/connect.h"
 #include "client/rpc/client_query.h"
 
-#define DROPS_MS 10000 /* workers hear of deleted files with their next heartbeat */
+#define DROPS_MS 10000 /* workers learn of deleted files with their next heartbeat */
 #define POLL_MS  100
 
-/* Below an attachment the bucket may have an older version that is whole: a person decides about that. */
+/* Returns whether a lost file is kept. Below an attachment the bucket may have an intact older version, so the user
+ * must decide. */
 static bool stays(const struct fsck *k, const struct fsck_finding *f)
 {
     if (f->row.damage == DAMAGE_REPLICA_STALE)
@@ -41,7 +42,7 @@ static int repair_one(struct fsck *k, const struct fsck_finding *f)
     return client_query(k->cv, MSG_fsck_repair, msg_fsck_repair_desc(), &request, 0, &body);
 }
 
-/* Otherwise the next pass would find the blocks of what this one has deleted. */
+/* Waits until the worker has deleted the blocks, which the next pass would otherwise find again. */
 static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -52,7 +53,7 @@ static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t
         usleep(POLL_MS * 1000);
 }
 
-/* The worker has told the leader, which has it mended. */
+/* The worker has reported the damage to the leader, which schedules the repair. */
 static void wait_for_mending(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
 {
     struct msg_block_inspect_response a;

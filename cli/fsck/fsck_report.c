@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fsck: the plan that it shows before a repair, and its result. */
+/* cv fsck: prints the plan before a repair, and the result. */
 #include <errno.h>
 #include <poll.h>
 
@@ -58,7 +58,7 @@ static void warn_of_copies(struct fsck *k)
                         "  try first: cv raft transfer, then check again; if that is clean, replace the old leader\n");
 }
 
-/* Ctrl-C only sets a flag, so a read alone would go on waiting. */
+/* Ctrl-C only sets a flag, so a plain read would keep waiting. */
 static bool read_yes(void)
 {
     char response[16];

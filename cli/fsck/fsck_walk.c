@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fsck: the tree, directory by directory. It follows only names that their directory's '..' agrees with, so no loop holds it. */
+/* cv fsck: walks the tree, directory by directory. It enters only directories whose '..' agrees with their name, so it
+ * cannot loop. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/stat.h>
@@ -17,7 +18,7 @@ struct directory {
 struct walk {
     uint64_t top;
     struct buf waiting; /* struct directory */
-    /* Each page of the directory `at`. */
+    /* Called for each page of the directory `at`. */
     int (*each)(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page);
     struct directory at;
     struct counters {
@@ -159,9 +160,9 @@ int fsck_walk(struct fsck *k)
                              : check_one_file(k, top.inode);
 }
 
-/* ---- paths for what the tables showed: a second walk, which spares the first from keeping all paths --------------------- */
+/* ---- paths for the tables' findings: a second walk, so that the first need not keep all paths -------------------- */
 
-/* The directory of its name, or its last one. */
+/* Returns the directory of the finding's name, or the last directory of a nameless inode. */
 static uint64_t inode_to_name(const struct fsck_finding *f)
 {
     return f->row.name.n ? f->row.parent : f->row.damage == DAMAGE_INODE_NAMELESS ? f->row.inode.parent : 0;

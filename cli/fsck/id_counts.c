@@ -88,7 +88,7 @@ static struct id_chunk *chunk_at(const struct id_counts *c, size_t at)
     return (struct id_chunk *)(void *)c->chunks.p + at;
 }
 
-/* *ret_at: where it is, or belongs. */
+/* *ret_at is the chunk's index, or the index where it belongs. */
 static bool chunk_find(const struct id_counts *c, uint64_t high, size_t *ret_at)
 {
     *ret_at = search_first(i, chunk_count(c), chunk_at(c, i)->high >= high);

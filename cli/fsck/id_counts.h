@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How often each inode id was added. Ids are kept in chunks of 65,536, as a sorted list while a chunk has few and as a bitmap after
- * that (Chambi, Lemire, Kaser, Godin: Better bitmap performance with Roaring bitmaps, 2016). So an id takes a bit where ids lie close
- * together, and two to four bytes where they do not. Each repetition takes 8 bytes. All zero is empty.
+ * A compact multiset of inode ids. Ids are kept in chunks of 65,536, as a sorted list while a chunk has few and as a
+ * bitmap after that (Chambi, Lemire, Kaser, Godin: Better bitmap performance with Roaring bitmaps, 2016). So an id
+ * takes a bit where ids lie close together, and two to four bytes where they do not. Each repetition takes 8 bytes. A
+ * zeroed struct is empty.
  */
 #pragma once
 
@@ -18,5 +19,5 @@ void id_counts_close(struct id_counts *c);           /* between the last add and
 size_t id_counts_get(const struct id_counts *c, uint64_t id);
 void id_counts_fini(struct id_counts *c);
 
-/* Sort a list of uint64_t. */
+/* Sorts a list of uint64_t. */
 void ids_sort(struct buf *ids);
