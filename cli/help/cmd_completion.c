@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv completion: scripts for shells, from the command table. */
+/* cv completion generates scripts for shells from the table of commands. */
 #include <errno.h>
 #include <string.h>
 
 #include "cli/cli.h"
 
-/* Each with prefix for its dashes. */
+/* Appends each long option, with prefix in place of its dashes. */
 static int long_options(const struct flag_row *table, const char *prefix, struct buf *out)
 {
     for_each_row (row, table)
@@ -37,7 +37,7 @@ static bool same_family(const struct cli_command *a, const struct cli_command *b
     return first_word(a) == first_word(b) && memcmp(a->name, b->name, first_word(a)) == 0;
 }
 
-/* The command that is only the first word of this one; NULL: there is none. */
+/* Returns the command whose name is just this one's first word, or NULL. */
 static const struct cli_command *first_word_alone(const struct cli_command *family)
 {
     for_each_command(c) if (same_family(c, family) && !c->name[first_word(c)]) return c;
@@ -72,7 +72,8 @@ static int second_words(const struct cli_command *family, struct buf *out)
 
 /* ---- bash and zsh: the first two words that are no options decide what is offered ---- */
 
-/* The branches of a family: each of its commands of two words, then its first word alone, which may be a command too. */
+/* Writes the cases of a family: each of its two-word commands, and then its first word alone, which may be a command
+ * too. */
 static int case_family(const struct cli_command *family, struct buf *out)
 {
     const struct cli_command *alone = first_word_alone(family);
@@ -92,7 +93,8 @@ static int case_family(const struct cli_command *family, struct buf *out)
     return r < 0 ? r : buf_printf(out, "' ;;\n");
 }
 
-/* Lines for both shells. They turn `before`, the words between cv and the current one, into `offers`. bash makes words of '=' and ':'. */
+/* Writes the lines for both shells. They turn `before`, the words between cv and the current one, into `offers`. bash
+ * treats '=' and ':' as words. */
 static int find_offers(struct buf *out)
 {
     int r = buf_printf(out, "    local word value= first= second= offers='");

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv help */
+/* cv help prints the overview, a command's help, or the manual page. */
 #include <stdio.h>
 #include <string.h>
 
 #include "cli/cli.h"
 
-/* The table itself, for completion and documentation. */
+/* Prints the table of commands, for completion and documentation. */
 static int list_commands(struct cli *cli)
 {
     static const struct out_column columns[] = {
