@@ -20,7 +20,7 @@
 
 #define TYPE "fuse.curvine"
 
-/* Undo the kernel's \040 for space, tab, newline and backslash, in place. */
+/* Decodes the kernel's octal escapes, such as \040, in place. */
 static char *unescape(char *s)
 {
     char *to = s;
@@ -36,7 +36,7 @@ static char *unescape(char *s)
     return s;
 }
 
-/* "36 35 0:50 / /mnt/d rw,nosuid shared:7 - fuse.curvine curvine:/data rw,user_id=0" */
+/* Parses a line such as "36 35 0:50 / /mnt/d rw,nosuid shared:7 - fuse.curvine curvine:/data rw,user_id=0". */
 static bool parse(char *line, struct host_mount *m)
 {
     char *tail = strstr(line, " - ");
@@ -107,7 +107,7 @@ int mounts_find(const char *point, struct host_mount *ret)
     return r < 0 ? r : w.found ? 0 : -ENOENT;
 }
 
-/* ---- who serves it ----------------------------------------------------------------------------------------------------- */
+/* ---- the serving process ----------------------------------------------------------------------------------------- */
 
 struct server {
     const char *point;
@@ -136,7 +136,7 @@ static bool names_point(pid_t pid, const char *argument, const char *point)
     return realpath(path, parent) && strlen(parent) == before && memcmp(parent, point, before) == 0;
 }
 
-/* A container may have a mount of its own at the same path. */
+/* A container may have a different mount at the same path. */
 static bool has_another_mount(pid_t pid, const char *point)
 {
     char mountinfo[64];
@@ -169,7 +169,7 @@ static int is_server(pid_t pid, const char *const *argv, void *arg)
         snprintf(s->path, s->size, "%s", path);
     if (s->config)
         snprintf(s->config, s->size, "%s", config);
-    return true; /* there may be a newer one: the older serves what another mount namespace still has */
+    return true; /* keep searching: an older server may serve only another mount namespace */
 }
 
 pid_t mounts_server(const char *point, char *path, char *config, size_t size)
@@ -192,7 +192,7 @@ const char *mounts_helper_said(void)
     return helper_said;
 }
 
-/* What comes from fd until its end; the first line is kept. */
+/* Reads fd to its end, and keeps the first line. */
 static void read_said(int fd)
 {
     char rest[256];
@@ -214,11 +214,11 @@ static bool said_end(const char *said, const char *end)
 
 int mounts_helper_error(const char *said)
 {
-    /* fusermount3 itself; umount, which it calls where /etc/mtab is a file */
+    /* The messages of fusermount3, and of umount, which it calls where /etc/mtab is a file. */
     return said_end(said, ": Device or resource busy") || said_end(said, ": target is busy.") ? -EBUSY : -EIO;
 }
 
-/* The helper of libfuse, for those who are not root. */
+/* Runs libfuse's helper, which users other than root need. */
 static int run_fusermount(const char *point, bool lazy)
 {
     int said[2];
@@ -263,7 +263,7 @@ int mounts_abort(const struct host_mount *m)
     return write(fd, "1", 1) == 1 ? 0 : -errno;
 }
 
-/* ---- who holds it ----------------------------------------------------------------------------------------------------------- */
+/* ---- processes that hold a mount --------------------------------------------------------------------------------- */
 
 static bool link_is_below(int dir_fd, const char *name, const char *point)
 {
@@ -295,7 +295,7 @@ static bool has_mapping(int proc_fd, const char *point)
     return found;
 }
 
-/* Why a process holds the mount, in words; NULL: it does not. */
+/* Returns how a process holds the mount, in words, or NULL. */
 static const char *holds(int proc_fd, const char *point)
 {
     const char *why = NULL;
@@ -381,7 +381,7 @@ int mounts_absolute(const char *path, char *out, size_t size)
         return -ENAMETOOLONG;
     while (n > 1 && whole[n - 1] == '/')
         whole[--n] = '\0';
-    /* As it is written it may be a mount point already; then nothing of it is looked at. */
+    /* If the path is literally a mount point, it is not accessed at all. */
     if (mounts_find(whole, &m) == 0)
         return snprintf(out, size, "%s", whole) < (int)size ? 0 : -ENAMETOOLONG;
     char *slash = strrchr(whole, '/');

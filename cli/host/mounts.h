@@ -21,36 +21,37 @@ struct host_mount {
     bool ours;
 };
 
-/* Call each() for everything mounted here, in the kernel's order (what is mounted over comes later), until it returns
- * non-zero, which is returned. Errors: errno. */
+/* Calls each() for every mount in the kernel's order, in which an upper mount comes later. A non-zero result ends the
+ * loop and is returned. Errors: errno. */
 int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg);
 
-/* The uppermost mount at exactly this path (absolute, without a final '/'). Errors: -ENOENT not a mount point. */
+/* Finds the uppermost mount at exactly this path (absolute, without a final '/'). Errors: -ENOENT if it is not a mount
+ * point. */
 int mounts_find(const char *point, struct host_mount *ret);
 
-/* The cv-fuse that serves a mount point; 0: none. Its namespace path (":/data") and configuration file go to path and
- * config, "" if unknown; both may be NULL. */
+/* Returns the pid of the cv-fuse that serves a mount point, or 0. path gets its namespace path (":/data") and config
+ * its configuration file, or "" if unknown. Both may be NULL. */
 pid_t mounts_server(const char *point, char *path, char *config, size_t size);
 
-/* Unmount. lazy: from view now, for good when nobody uses it. Errors: -EBUSY; -EPERM; -EIO: the helper of libfuse failed, for
- * the reason that mounts_helper_said() has; errno. */
+/* Unmounts. With `lazy`, the mount is hidden now, and ends when it is no longer used. Errors: -EBUSY; -EPERM; -EIO if
+ * libfuse's helper failed, with its message in mounts_helper_said(); errno. */
 int mounts_unmount(const char *point, bool lazy);
 const char *mounts_helper_said(void);
 
-/* What the helper's words mean: -EBUSY or -EIO. The path in them decides nothing. */
+/* Maps the helper's message to -EBUSY or -EIO. The path in the message has no effect. */
 int mounts_helper_error(const char *said);
 
-/* Fail everything that waits for the mount, and all that comes: for one whose server hangs. Errors: -EPERM; errno. */
+/* Fails all waiting and future requests of a mount whose server hangs. Errors: -EPERM; errno. */
 int mounts_abort(const struct host_mount *m);
 
-/* Append a line for each process that holds something below point: "    1234 bash (working directory)". Returns how
- * many; those of other users are seen by root only. */
+/* Appends a line for each process that holds something below point: "    1234 bash (working directory)".
+ * Returns their number. Only root sees the processes of other users. */
 unsigned mounts_holders(const char *point, struct buf *ret);
 
-/* A process that has the mount in a mount namespace of its own (a container, a service), where unmounting here does not
- * reach; 0: none that we may see. m->minor 0: not known, one of ours at the same place. */
+/* Returns a visible process that has the mount in another mount namespace (a container, a service), which an unmount
+ * here does not reach, or 0. If m->minor is 0, any Curvine mount at the same point matches. */
 pid_t mounts_elsewhere(const struct host_mount *m);
 
-/* path made absolute, symbolic links resolved in all components but those below or at a mount of ours (which may hang).
- * Without a final '/'. Errors: -ENOENT, errno. */
+/* Makes path absolute, without a final '/'. Symlinks are resolved, except at or below a Curvine mount, which may hang.
+ * Errors: -ENOENT, errno. */
 int mounts_absolute(const char *path, char *out, size_t size);

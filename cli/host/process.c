@@ -54,11 +54,11 @@ int process_run(const char *const *argv)
         return -ECHILD;
     if (WIFEXITED(status) && WEXITSTATUS(status) == 0)
         return 0;
-    fwrite(output, 1, n, stderr); /* raw: its own words say why, and it has escaped them */
+    fwrite(output, 1, n, stderr); /* raw: the tool has escaped its own message */
     return -ECHILD;
 }
 
-/* What it tells about itself: the protocol of sd_notify(3), on an abstract socket of ours. */
+/* Opens an abstract socket for the child's sd_notify(3) messages. */
 static int notify_open(char name[64])
 {
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -100,7 +100,7 @@ static off_t log_size(const char *log)
     return fd < 0 ? 0 : lseek(fd, 0, SEEK_END);
 }
 
-/* The last lines of a log after from, indented, on stderr. */
+/* Prints the last lines of a log after `from`, indented, on stderr. */
 static void show_log(const char *log, off_t from)
 {
     char text[8192];
@@ -125,7 +125,7 @@ void process_show_log(const char *log)
     show_log(log, 0);
 }
 
-/* Returns 1 ready, 0 not yet, or a negative code: the daemon has ended. */
+/* Returns 1 if the daemon is ready, 0 if not yet, or a negative code if it has ended. */
 static int poll_ready(int notify_fd, pid_t pid)
 {
     char message[1024];
@@ -158,7 +158,7 @@ int process_start(const char *const *argv, const char *log, bool new_session, ui
     return r == 1 ? 0 : r ? r : -CV_DEADLINE;
 }
 
-/* Where a filter refuses pidfd_open(). A zombie has no program. */
+/* The fallback where a filter refuses pidfd_open(). A zombie has no link "exe". */
 static int poll_for_end(pid_t pid, uint64_t deadline_ns)
 {
     char path[64], program[1];
@@ -172,7 +172,7 @@ static int poll_for_end(pid_t pid, uint64_t deadline_ns)
     return 0;
 }
 
-/* One of ours is waited for, so that it does not stay as a zombie; others by pidfd. */
+/* Waits on a pidfd, and reaps a child of ours so that it does not stay a zombie. */
 int process_wait(pid_t pid, uint64_t deadline_ns)
 {
     int fd cleanup(closep) = (int)syscall(SYS_pidfd_open, pid, 0);
@@ -194,7 +194,7 @@ int process_stop(pid_t pid, uint64_t deadline_ns)
     return process_wait(pid, deadline_ns);
 }
 
-/* A number of /proc/PID/stat, or 0. */
+/* Returns a numeric field of /proc/PID/stat, or 0. */
 static uint64_t stat_field(pid_t pid, int number)
 {
     char path[64], text[1024];
