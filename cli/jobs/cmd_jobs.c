@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv jobs: lists, shows and changes the records of jobs. Their drivers notice a change within a second. */
+/* cv jobs lists, shows and changes the records of jobs. Their drivers notice a change within a second. */
 #include "base/error.h"
 #include "cli/fs/modes.h"
 #include "cli/jobs/job_follow.h"
 #include "cli/rpc/connect.h"
 
-#define NOTES_SHOWN 20 /* to people; the other forms have all */
+#define NOTES_SHOWN 20 /* in the table for people; the other forms have all */
 
 /* ---- showing ---------------------------------------------------------------------------------------------------------------------------- */
 
-/* Those from cursor on are only for cv jobs show. */
+/* The columns from "cursor" on are only for cv jobs show. */
 static const struct out_column columns[] = {
     {"id", OUT_NUMBER},         {"kind", OUT_TEXT},
     {"state", OUT_TEXT},        {"progress", OUT_JSON},
@@ -26,7 +26,7 @@ static const struct out_column columns[] = {
 };
 #define LIST_COLUMNS 16
 
-/* Rounded down, and 100 only at the end. */
+/* The percentage is rounded down, and is 100 only at the end. */
 static void add_progress(struct out *o, const struct rec_job *j)
 {
     const bool by_bytes = j->bytes_total && j->kind != JOB_FREE && j->kind != JOB_UNPIN;
@@ -143,7 +143,7 @@ static int show(struct cli *cli, struct curvine *cv, struct job_record *record)
     return status;
 }
 
-/* ---- changing: each returns -EALREADY in a state where it makes no sense ------------------------------------------------------------------ */
+/* ---- changing: each returns -EALREADY in a state where it makes no sense ----------------------------------------- */
 
 static bool is_open(const struct rec_job *job)
 {
@@ -174,7 +174,7 @@ static int limit_job(struct rec_job *job, uint64_t limit)
     return job->state == JOB_DONE ? -EALREADY : 0;
 }
 
-/* From the beginning: what is cached or copied already costs no transfer. */
+/* Restarts the job from its beginning. Data that is already cached or copied costs no transfer. */
 static int retry_job(struct rec_job *j, uint64_t unused)
 {
     if (!job_has_ended(j) || j->state == JOB_DONE)
@@ -195,7 +195,7 @@ static int retry_job(struct rec_job *j, uint64_t unused)
 
 /* ---- commands ------------------------------------------------------------------------------------------------------------------------------- */
 
-/* 0: it is none. */
+/* Returns 0 if text is not an id. */
 static uint64_t id_of(const char *text)
 {
     return text[strspn(text, "0123456789")] ? 0 : strtoull(text, NULL, 10);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The commands that start a job. They differ only in its kind. */
+/* The commands that start a job: cv load, free, pin, unpin, verify, export and copy. They differ only in the job's
+ * kind. */
 #include <sys/stat.h>
 
 #include "attachment/tier.h"
@@ -11,7 +12,7 @@
 #include "cli/rpc/connect.h"
 #include "cli/rpc/volumes.h"
 
-/* Names that a bucket has and the namespace cannot show should be no surprise later. */
+/* Warns of names that a bucket has and the namespace cannot show. */
 static void say_left_out(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -23,7 +24,7 @@ static void say_left_out(struct job_order *o, struct curvine *cv)
         left_out_say(o->cli, &list.attachments, path);
 }
 
-/* Nobody waits for a detached job, so a mistyped argument must be refused before. */
+/* Nobody waits for a detached job, so a mistyped argument must be refused before it starts. */
 static int check_arguments(struct job_order *o, struct curvine *cv)
 {
     char path[JOB_PATH_SIZE] = "";

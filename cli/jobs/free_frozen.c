@@ -23,7 +23,7 @@ static int compare_paths(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Is it one of the order's paths, or below one? */
+/* Returns whether the file is one of the order's paths, or below one. */
 static bool is_listed(const struct check *c, const char *file)
 {
     char path[JOB_PATH_SIZE], *key = path;
@@ -52,7 +52,8 @@ static int refuse_sole(struct frozen_search *s, const struct frozen_copy *files,
     return 0;
 }
 
-/* Walk on from the directory `at` ("": the root), which then has no ".", ".." or symlink in it. *links: how many may still be followed. */
+/* Resolves path from the directory `at` ("" is the root), and leaves the result there without ".", ".." or symlinks.
+ * *links is how many symlinks may still be followed. */
 static void walk(struct curvine *cv, char at[JOB_PATH_SIZE], const char *path, unsigned *links)
 {
     char target[JOB_PATH_SIZE];
@@ -75,7 +76,7 @@ static void walk(struct curvine *cv, char at[JOB_PATH_SIZE], const char *path, u
     }
 }
 
-/* Spell sorted paths as the search does. A job does not follow a symlink at the end of its path. */
+/* Normalizes sorted paths to the form that the search uses. A job does not follow a symlink at the end of its path. */
 static int resolve_paths(struct curvine *cv, char **paths, size_t count)
 {
     char typed[JOB_PATH_SIZE] = "", directory[JOB_PATH_SIZE] = "", path[JOB_PATH_SIZE];
@@ -96,7 +97,7 @@ static int resolve_paths(struct curvine *cv, char **paths, size_t count)
     return 0;
 }
 
-/* A directory above all of them, or the only path. */
+/* Finds a common directory of all paths, or the only path. */
 static void find_top(char *const *paths, size_t count, char ret[JOB_PATH_SIZE])
 {
     snprintf(ret, JOB_PATH_SIZE, "%s", paths[0]);
@@ -130,7 +131,7 @@ static int read_paths(struct check *c, char ret_top[JOB_PATH_SIZE])
     return 0;
 }
 
-/* Returns 1 if the cluster has a set to search. */
+/* Returns 1 if the cluster has a frozen set without versions. */
 static int has_sets(struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};

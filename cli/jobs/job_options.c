@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From the flags of a command that starts a job to the job's record. */
+/* Parses the flags of a command that starts a job into the job's record. */
 #include "base/clock.h"
 #include "cli/jobs/job_order.h"
 #include "attachment/tier.h"
@@ -34,7 +34,7 @@ int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns)
     return CLI_OK;
 }
 
-/* BEGIN-END, BEGIN- or -LAST. */
+/* Parses BEGIN-END, BEGIN- or -LAST. */
 static int take_range(struct job_order *o, const struct flag *f)
 {
     const char *dash = strchr(f->value, '-');

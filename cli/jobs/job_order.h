@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A job as the command line orders it. Each line of this folder calls those below it:
+ * A job as the command line orders it. Each file of this folder calls those below it:
  *
  *      cmd_load.c      load, free, pin, unpin, verify, export, copy       cmd_jobs.c   cv jobs ...
  *      job_follow.c    starts a job and shows it                          load_check.c cv load --check
- *      job_options.c   options                                            job_places.c paths, lists of paths, the ends of a copy
+ *      job_options.c   options                                            job_places.c paths, lists of paths, the ends
+ *                      of a copy
  *      models.c        names of a model hub
  */
 #pragma once
@@ -20,7 +21,7 @@ enum { JOB_FROM, JOB_TO, JOB_BOTH };
 
 struct job_order {
     struct cli *cli;
-    struct rec_job job; /* these two borrow from what follows */
+    struct rec_job job; /* these two borrow from the fields below */
     struct rec_job_spec spec;
     bool detach, check, null, names;
     uint64_t pinned_bytes; /* that the job has met */
@@ -41,27 +42,28 @@ struct job_order {
     } ends[JOB_BOTH + 1];
 };
 
-/* Those that return int return CLI_OK, or report and return the status to exit with. */
+/* The functions that return int report their failures, and return an exit status. */
 
 int job_options_read(struct job_order *o);
 
-/* "100MiB", "100MiB/s", "off". */
+/* Parses "100MiB", "100MiB/s" or "off". */
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret);
 
-/* "12h" ago, "2026-01-31", "2026-01-31T12:00:00Z". */
+/* Parses an age such as "12h", or "2026-01-31" or "2026-01-31T12:00:00Z". */
 int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns);
 
-/* Final slashes are cut off in place. */
+/* Removes final slashes in place. */
 void job_path_trim_slashes(char *path);
 int job_order_add_path(struct job_order *o, char *path);
 
-/* From the arguments and the list: the paths, the ends and the title. */
+/* Sets the paths, the ends and the title from the arguments and the list file. */
 int job_places_read(struct job_order *o);
 
-/* Refuse a copy into itself, also through an attachment. */
+/* Refuses a copy into itself, also through an attachment. */
 int job_places_check(struct job_order *o, struct curvine *cv);
 
-/* cv free --names: may the names below the paths be forgotten? And after the job: forget them. */
+/* For cv free --names. The first checks that the names below the paths may be forgotten, and the second forgets them
+ * after the job. */
 int free_names_check(struct job_order *o, struct curvine *cv);
 int free_names(struct job_order *o, struct curvine *cv);
 

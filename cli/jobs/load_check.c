@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv load --check: how much of each argument is cached. It changes nothing, so it is no job. */
+/* cv load --check shows how much of each argument is cached. It changes nothing, so it is not a job. */
 #include <sys/stat.h>
 
 #include "cli/fs/block_states.h"
@@ -13,8 +13,8 @@ struct check {
     const struct cluster_map *map;
     const struct rec_job_spec *spec;
     size_t top_n;                                       /* of the path of the directory that was named */
-    uint64_t inodes[PRESENCE_MAX], sizes[PRESENCE_MAX]; /* the workers are asked in portions */
-    bool written[PRESENCE_MAX];                         /* it may be: its attachment is not read-only */
+    uint64_t inodes[PRESENCE_MAX], sizes[PRESENCE_MAX]; /* the workers are queried in batches */
+    bool written[PRESENCE_MAX]; /* the file may have written blocks, since its attachment is not read-only */
     unsigned n;
     uint64_t files, bytes, whole, cached;
 };
@@ -50,7 +50,8 @@ static int add_block(const struct block_place *b, void *arg)
     return 0;
 }
 
-/* A block that several workers have counts once. A written file is whole without its holes, and if the master has its content. */
+/* A block that several workers have counts once. A written file is whole without its holes, and also if the master has
+ * its content. */
 static int count_once(const struct check *w, unsigned i, const struct held *sum, uint64_t *ret, bool *ret_whole)
 {
     struct file f = {.cached = sum->most, .is_held = sum->cached > 0};
@@ -119,7 +120,7 @@ static int check_entry(const struct tree_entry *e, void *arg)
     return w->n == PRESENCE_MAX ? check_portion(w) : 0;
 }
 
-/* Rounded down: 100 % is everything. No file is no share. */
+/* The share is rounded down, so 100 % means everything. A path without files has no share. */
 static void add_row(struct out *o, const char *name, const struct check *w)
 {
     char share[16];
@@ -133,7 +134,7 @@ static void add_row(struct out *o, const char *name, const struct check *w)
     out_text(o, w->files ? share : NULL);
 }
 
-/* A row for each argument, or one for the list. */
+/* Prints a row for each argument, or one for a list file. */
 int load_check(struct job_order *order, struct curvine *cv, const struct cluster_map *map)
 {
     static const struct out_column columns[] = {

@@ -61,7 +61,7 @@ static bool is_whole_hub(const struct rec_attachment *a)
     return a->uri.n == strlen(SCHEME) && strncasecmp(a->uri.p, SCHEME, a->uri.n) == 0;
 }
 
-/* 0: it does not have the model. An attachment of this one repository comes before hf://. */
+/* Returns 0 if the attachment does not have the model. An attachment of this one repository ranks above hf://. */
 static int rank_of(const struct rec_attachment *a, const struct model *m)
 {
     struct buf allowed cleanup(buf_fini) = {0};
@@ -76,7 +76,7 @@ static int rank_of(const struct rec_attachment *a, const struct model *m)
                 text_equal(attachment_stored_value(a, ATTACHMENT_COMMIT), revision_of(m)));
 }
 
-/* Once for all arguments. */
+/* Fetches the attachments once for all arguments. */
 static int list_attachments(struct job_order *o)
 {
     if (o->hub.cv)
@@ -103,8 +103,9 @@ static int find_attachment(struct job_order *o, const char *argument, const stru
                      : CLI_OK;
 }
 
-/* Afterwards the folder has that commit. */
-static int look_up(struct job_order *o, const char *folder, struct text revision, char commit[HUB_COMMIT_DIGITS + 1])
+/* Resolves a revision to its commit, and looks that up so that the folder shows it. */
+static int resolve_revision(struct job_order *o, const char *folder, struct text revision,
+                            char commit[HUB_COMMIT_DIGITS + 1])
 {
     struct buf path cleanup(buf_fini) = {0};
     struct curvine_file *ref = NULL;
@@ -176,7 +177,7 @@ int model_add(struct job_order *o, const char *argument)
         ufs_print(&path, "/%s", ufs_string(&folder));
         if (takes_away(o) && !m.revision.n && !m.path.n)
             return job_order_add_path(o, (char *)path.p);
-        if ((status = look_up(o, ufs_string(&path), revision_of(&m), commit)) != CLI_OK)
+        if ((status = resolve_revision(o, ufs_string(&path), revision_of(&m), commit)) != CLI_OK)
             return status;
         ufs_print(&path, "/snapshots/%s", commit);
         if (!o->check && (o->job.kind == JOB_LOAD || o->job.kind == JOB_PIN))
@@ -232,7 +233,7 @@ int model_fill_folder(struct job_order *o, const char *path)
         const enum hub_part part = hub_key_parse(text_of(key)).part;
         ufs_print(&folder, "%.*s", (int)(strchrnul(key, '/') - path), path);
         if ((part == HUB_REPOSITORY || part == HUB_SNAPSHOTS) && !has_commit(o->hub.cv, ufs_string(&folder)))
-            return look_up(o, ufs_string(&folder), TEXT("main"), commit);
+            return resolve_revision(o, ufs_string(&folder), TEXT("main"), commit);
     }
     return CLI_OK;
 }
