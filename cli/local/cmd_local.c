@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv local up, down, status: a cluster on this machine. */
+/* cv local up, down and status manage a cluster on this machine. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +33,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     const uint64_t capacity = cli_number(cli, "capacity", 0);
     const unsigned masters = (unsigned)cli_number(cli, "masters", 0), workers = (unsigned)cli_number(cli, "workers", 0);
     const bool gateway = cli_flag(cli, "gateway");
-    static char dir[4096]; /* cli->dir keeps it */
+    static char dir[4096]; /* cli->dir borrows it */
     int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
@@ -70,10 +70,10 @@ static int unmount_one(const struct host_mount *m, pid_t pid, void *arg)
     l->status = unmount_here(l->cli, m->point, m, l->how);
     if (l->status == CLI_OK)
         print_text(stderr, "%-8s unmounted\n", m->point);
-    return l->status == CLI_OK ? 1 : -EBUSY; /* the list has changed: begin anew */
+    return l->status == CLI_OK ? 1 : -EBUSY; /* the list has changed, so start again */
 }
 
-/* While the cluster runs, so that what was written through them gets there. */
+/* Unmounts while the cluster still runs, so that the mounts' writes reach it. */
 static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
 {
     struct leaving l = {.cli = cli, .how = how};
@@ -105,7 +105,7 @@ static int stop_deleted(struct cli *cli, const char *dir, enum unmount_how how)
 int cmd_local_down(struct cli *cli, int argc, char **argv)
 {
     const enum unmount_how how = cli_flag(cli, "force") ? UNMOUNT_FORCE : UNMOUNT_NORMAL;
-    static char dir[4096]; /* cli->dir keeps it */
+    static char dir[4096]; /* cli->dir borrows it */
     int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
@@ -136,7 +136,7 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
 
 /* ---- status ------------------------------------------------------------------------------------------------------------------ */
 
-/* From /proc: resident bytes and when the process began. */
+/* Reads a process's resident bytes and uptime from /proc. */
 static bool process_facts(pid_t pid, uint64_t *rss, uint64_t *uptime_ms)
 {
     char path[64];
@@ -144,7 +144,7 @@ static bool process_facts(pid_t pid, uint64_t *rss, uint64_t *uptime_ms)
     unsigned long long pages = 0, start = 0;
     snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
     const char *p = file_read_whole(path, 4096, &text) == 0 ? strrchr((const char *)text.p, ')') : NULL;
-    /* Fields behind the name: 3 state ... 22 start, 23 size, 24 resident pages. */
+    /* The fields after the name are: 3 state ... 22 start, 23 size, 24 resident pages. */
     if (!p ||
         sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %*u %*d %*d %*d %*d %*d %*d %llu %*u %llu",
                &start, &pages) != 2)
