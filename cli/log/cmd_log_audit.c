@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv log audit: the latest lines of all masters, oldest first. */
+/* cv log audit prints the latest audit lines of all masters, oldest first. */
 #include <inttypes.h>
 #include <time.h>
 
@@ -17,7 +17,7 @@ static const char *member(const json_t *line, const char *name)
     return json_string_value(json_object_get(line, name));
 }
 
-/* 0 for a line that was cut short. */
+/* Returns 0 for a truncated line. */
 static uint64_t time_of(const json_t *line)
 {
     struct tm tm = {0};

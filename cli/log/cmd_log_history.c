@@ -43,7 +43,8 @@ static struct text next_name(struct text *path)
     return name;
 }
 
-/* Does path lie at or below the wanted one, or with or_above also above it? A name that the leader did not find may be any. */
+/* Returns whether path is at or below the wanted one, or with or_above also above it. A name that the leader did not
+ * find matches any name. */
 static bool concerns(struct text path, struct text wanted, bool or_above)
 {
     if (!path.n)
@@ -58,7 +59,7 @@ static bool concerns(struct text path, struct text wanted, bool or_above)
     }
 }
 
-/* Workers and masters go by host:port. */
+/* Workers and masters are named host:port. */
 static bool is_host(struct text name, const char *host)
 {
     const size_t n = strlen(host);
@@ -130,7 +131,7 @@ static int find_path(struct cli *cli, const char *argument, char *out, size_t si
     return status;
 }
 
-/* Of the streams from first to last. Returns a status. */
+/* Reads the streams from first to last. Returns an exit status. */
 static int history_read(struct cli *cli, struct history *h, int argc, char **argv, enum history_stream first,
                         enum history_stream last)
 {
@@ -187,7 +188,7 @@ static void add_user(struct out *o, uint64_t user)
         out_text(o, NULL);
 }
 
-/* Two cells: the sum, and the hops in ms. People are spared those below a millisecond. */
+/* Adds two cells: the sum, and the hops in ms. The text for people omits hops below a millisecond. */
 static void add_hops(struct out *o, const struct wire_list *hops)
 {
     char shown[256] = "", name[32], time[32];

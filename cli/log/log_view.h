@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the commands of cv log share: they collect entries, and print the latest, oldest first. */
+/* The shared part of the commands of cv log. It collects entries, and prints the latest, oldest first. */
 #pragma once
 
 #include "cli/rpc/connect.h"
@@ -22,8 +22,8 @@ struct log_view {
 struct log_view log_view_of_flags(const struct cli *cli);
 void log_view_fini(struct log_view *v);
 
-/* It takes the entry's line. An entry of another time is left out. */
+/* Takes over the entry's line. An entry outside the time range is dropped. */
 void log_view_add(struct log_view *v, struct log_entry e);
-/* Add the rows to o, and return it. NULL: no memory. */
+/* Adds the rows to o and returns it, or returns NULL without memory. */
 struct out *log_view_table(struct log_view *v, struct out *o,
                            void (*add_row)(struct out *o, const struct log_entry *e));
