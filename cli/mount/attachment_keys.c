@@ -26,7 +26,7 @@ static const char *environment(const char *variable)
     return value && *value ? value : NULL;
 }
 
-/* A pair of keys of one source with the token of another is never what was meant. */
+/* Keys from one source are never combined with the token of another. */
 static bool has_keys(const struct attachment_params *p)
 {
     return has(p, "access_key") || has(p, "secret_key") || has(p, "session_token") || has(p, "credentials");
@@ -52,7 +52,7 @@ static int take_keys_of_profile(struct attachment_params *p, const struct aws_pr
     static const char *const names[] = {"access_key", "secret_key", "session_token"};
     int r = 0;
     if (way == AWS_WAY_KEYS) {
-        attachment_params_drop(p, "profile"); /* it has done its work */
+        attachment_params_drop(p, "profile"); /* the profile is no longer needed */
         if (a->value[AWS_SETTING_ACCESS_KEY + 2] && strlen(a->name) < sizeof(p->temporary_profile))
             snprintf(p->temporary_profile, sizeof(p->temporary_profile), "%s", a->name);
         for (int i = 0; r == 0 && i < 3; i++)
@@ -78,7 +78,7 @@ static int take_keys(struct attachment_params *p, const struct aws_profile *a, b
     return way;
 }
 
-/* a NULL: only the environment counts. */
+/* If `a` is NULL, only the environment counts. */
 static int take_endpoint(struct attachment_params *p, const struct aws_profile *a)
 {
     const char *variable, *endpoint = aws_profile_endpoint(a, AWS_SETTING_S3_ENDPOINT, &variable);
@@ -128,7 +128,7 @@ int attachment_keys_find(struct attachment_params *p, char *why, size_t size)
         snprintf(why, size, "profile and access_key exclude each other: give one of them");
         return -EINVAL;
     }
-    if (named) /* the parameter may go */
+    if (named) /* copied, because the parameter may be dropped */
         named = snprintf(name, sizeof(name), "%s", named) < (int)sizeof(name) ? name : "";
     for (size_t i = 0; r == 0 && i < array_size(places); i++)
         r = take_setting(p, places[i].name, environment(places[i].variable), places[i].variable);

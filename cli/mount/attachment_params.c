@@ -75,7 +75,7 @@ const char *attachment_store_of(const char *scheme)
     return "";
 }
 
-/* Those of "any" apply to every attachment. */
+/* The parameters of the store "any" apply to every attachment. */
 static bool is_for(size_t row, const char *scheme)
 {
     return strcmp(parameter_rows[row].store, attachment_store_of(scheme)) == 0 ||
@@ -122,7 +122,7 @@ static int add(struct attachment_params *p, struct text name, const char *value,
     return 0;
 }
 
-/* --param counts before a file: that is no mistake. */
+/* Only two values from one source count as a mistake, since --param may override a file. */
 static void note_twice(struct attachment_params *p, struct text name, const char *value, const char *from)
 {
     for (uint32_t i = 0; i < p->n; i++)
@@ -147,7 +147,7 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
 {
     const char *equals = strchr(setting, '=');
     if (!equals || equals == setting) {
-        /* It may be a bare secret: not repeated. */
+        /* The setting is not echoed, because it may be a bare secret. */
         snprintf(why, size, "%s: expected NAME=VALUE, such as endpoint=http://127.0.0.1:9000", from);
         return -EINVAL;
     }
@@ -298,7 +298,7 @@ const char *attachment_refusal_outcome(struct text reason)
 
 void attachment_refusal_advise(const struct attachment_params *p, struct text reason)
 {
-    /* As src/ufs says them. The first match counts. */
+    /* The advice as src/ufs words it. The first match counts. */
     static const struct {
         const char *advice, *parameter;
     } mistakes[] = {
@@ -314,7 +314,7 @@ void attachment_refusal_advise(const struct attachment_params *p, struct text re
         {"check the container's name, or create it"},
         {"check endpoint and that the service runs"},
     };
-    if (memmem(reason.p, reason.n, "SSL connect error", strlen("SSL connect error"))) { /* libcurl's words */
+    if (memmem(reason.p, reason.n, "SSL connect error", strlen("SSL connect error"))) { /* libcurl's message */
         print_text(stderr, "  try: if that port speaks no TLS, write the endpoint with http://\n");
         return;
     }

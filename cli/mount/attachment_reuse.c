@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A command asks for an attachment at a path that has one. This file compares the two. If the user would get another store,
- * less than was asked for, or dead keys, the command fails. If the attachment can do more or differs otherwise, the command
- * says so and goes on: many hosts mount what one has attached.
+ * Handles a command that attaches at a path which already has an attachment, by comparing the two. The command fails if
+ * the user would get another store, less than was requested, or invalid keys. If the attachment can do more or differs
+ * otherwise, the command says so and continues, because many hosts mount what one has attached.
  */
 #include <errno.h>
 
@@ -15,7 +15,7 @@
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
-/* With or without a final slash. */
+/* Ignores final slashes. */
 static bool same_uri(struct text a, struct text b)
 {
     while (a.n && a.p[a.n - 1] == '/')
@@ -46,7 +46,7 @@ static int check_store(struct cli *cli, const struct attachment *a, const struct
                 *a->uri ? SHELL(a->uri) : "--mode scratch", a->may_be_there ? ", and cv mount :/OTHER DIR" : "");
         return CLI_FAILED;
     }
-    /* Whoever names the path may move its endpoint by a parameter, and attachment_update() judges the rest. */
+    /* A user who names the path may move its endpoint with a parameter. attachment_update() checks the rest. */
     const char *from = a->may_be_there ? attachment_moved_by(m, &a->params, true) : NULL;
     if (!from)
         return CLI_OK;
@@ -71,8 +71,8 @@ static int check_mode(struct cli *cli, const struct attachment *a, const struct 
     return CLI_OK;
 }
 
-/* The leader tries the stored keys. A caller that may not ask for that gets the leader's last experience. A store that is
- * down does not fail the command, because what is cached can be read. */
+/* The leader tries the stored keys. A caller that may not request that gets the leader's last error instead. A store
+ * that is down does not fail the command, because cached data can still be read. */
 static int check_keys(struct cli *cli, struct curvine *cv, const struct attachment *a, const struct rec_attachment *m)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -96,7 +96,7 @@ static int check_keys(struct cli *cli, struct curvine *cv, const struct attachme
     return CLI_OK;
 }
 
-/* What the attachment is, and the command did not ask for. */
+/* Prints the attachment's properties that the command did not request. */
 static void print_surplus(struct cli *cli, const struct attachment *a, const struct rec_attachment *m)
 {
     static const char *const deleting[] = {"ttl", ATTACHMENT_EVICT};
@@ -124,8 +124,8 @@ static void print_surplus(struct cli *cli, const struct attachment *a, const str
                     TEXT_ARG(attachment_stored_value(m, deleting[i])));
 }
 
-/* Parameters that were given count. Those that were only found count if the path was given, too: a host that mounts what others
- * have attached does not change their keys. */
+/* Given parameters always count. Found ones count only if the path was given too, so that a host which mounts what
+ * others have attached does not change their keys. */
 int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, const struct rec_attachment *m)
 {
     struct attachment_params p = {0};
@@ -138,7 +138,7 @@ int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, 
             attachment_params_borrow(&p, &a->params, i);
     }
     int status = check_store(cli, a, m) ?: check_mode(cli, a, m);
-    if (status == CLI_OK && m->uri.n && p.n == 0) /* else the update tries them */
+    if (status == CLI_OK && m->uri.n && p.n == 0) /* otherwise the update tries the keys */
         status = check_keys(cli, cv, a, m);
     status = status ?: attachment_update(cli, cv, m, &p, a->flags & ATTACHMENT_CHECK, NULL);
     if (ignored && !attachment_params_have_keys(&p) && (status == CLI_OK ? cli->form == OUT_TABLE : p.n > 0))
