@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is attached gets other parameters. The master asks the store with them first; what is cached stays. */
+/* Changes the parameters of an attachment. The master tests them against the store first. Cached data is kept. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -91,14 +91,14 @@ struct text attachment_stored_value(const struct rec_attachment *m, const char *
 int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags)
 {
     for (uint32_t i = 0; i < p->n && !(flags & ATTACHMENT_WRITEBACK); i++)
-        if (strcmp(p->name[i], "attributes") != 0 && /* every attachment can read them */
+        if (strcmp(p->name[i], "attributes") != 0 && /* every attachment can read attributes */
             attachment_writeback_set(&(struct attachment_writeback){0}, text_of(p->name[i]), text_of(p->value[i]),
                                      NULL) > 0)
             return cli_usage(cli, "%s needs an attachment that writes back: --rw or --mode fs", p->name[i]);
     return CLI_OK;
 }
 
-/* These say together who asks: new ones leave nothing of the old. */
+/* These parameters together form the identity at the store, so new credentials replace all of the old ones. */
 static const char *const of_keys[] = {"access_key", "secret_key",        "session_token",    "credentials",
                                       "profile",    "metadata_endpoint", "credentials_json", "account_key",
                                       "sas_token",  "connection_string", "client_secret",    "delegation_token"};
@@ -114,7 +114,7 @@ static bool is_of_keys(struct text name, const struct attachment_params *p)
     return false;
 }
 
-/* The given ones, and empty values for those that they take the place of. */
+/* Lists the given parameters, and empty values for the parameters that they replace. */
 static int changes_of(const struct rec_attachment *m, const struct attachment_params *p, struct buf *texts,
                       struct wire_list *ret)
 {
@@ -192,7 +192,7 @@ static void print_update(const struct rec_attachment *m, const struct attachment
     printf("%s\n", flags & ATTACHMENT_CHECK ? "; nothing was changed" : "; what is cached stays");
 }
 
-/* These shape names when they are listed. Returns one that would change, or NULL. */
+/* These parameters take effect when names are listed. Returns one that would change, or NULL. */
 static const char *needs_listing(const struct rec_attachment *m, const struct attachment_params *p)
 {
     static const char *const names[] = {"uid", "gid", "umask", "file_mode", "dir_mode", "attributes", "times"};
@@ -226,7 +226,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
         r = client_query(cv, MSG_attachment_update, msg_attachment_update_desc(), &q,
                          cli_timeout_ms(cli, ATTACHMENT_REQUEST_MS), &body);
     if (texts.p)
-        explicit_bzero(texts.p, texts.n); /* secrets */
+        explicit_bzero(texts.p, texts.n); /* wipe the secrets */
     if (r == 0 && q.params.count)
         r = msg_attachment_update_response_decode(body.p, body.n, &response);
     if (r == 0 && response.error)
@@ -264,8 +264,9 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
         return CLI_FAILED;
     }
     memcpy(sent.twice, p->twice, sizeof(sent.twice));
+    /* The daemons may need a different address for the store. */
     for (uint32_t i = 0; i < p->n; i++)
-        if (!p->found[i] || strcmp(p->name[i], "endpoint") != 0) /* the daemons may need their own address of it */
+        if (!p->found[i] || strcmp(p->name[i], "endpoint") != 0)
             attachment_params_borrow(&sent, p, i);
     return send_update(cli, cv, m, &sent, flags, ret_changed);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cost: what the cluster has asked of each attachment's store in a month, and what the cache has saved. */
+/* cv cost: the requests that the cluster has sent to each attachment's store in a month, and the cache's savings. */
 #include <limits.h>
 
 #include "base/error.h"

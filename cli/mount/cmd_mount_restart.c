@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv mount restart: asks the supervisor of a mount for a new daemon. */
+/* cv mount restart: makes the supervisor of a mount start a new daemon. */
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
@@ -20,12 +20,12 @@
 
 struct restarting {
     struct cli *cli;
-    const char *program; /* "": as it was started */
+    const char *program; /* "": the program that the mount was started with */
     struct out *out;
     int status;
 };
 
-/* Errors: -ECONNREFUSED it has no supervisor; -CV_DEADLINE; -CV_CLOSED; errno. */
+/* Errors: -ECONNREFUSED the mount has no supervisor; -CV_DEADLINE; -CV_CLOSED; errno. */
 static int request_once(pid_t pid, const char *program, uint64_t until_ms, struct supervisor_message *ret)
 {
     char name[64];
@@ -34,9 +34,9 @@ static int request_once(pid_t pid, const char *program, uint64_t until_ms, struc
     int fd cleanup(closep) = supervisor_connect(name);
     if (fd < 0)
         return fd;
-    if (net_credentials(fd, &peer) < 0 || peer.pid != pid) /* anybody can take such a name */
+    if (net_credentials(fd, &peer) < 0 || peer.pid != pid) /* any process can bind such a name */
         return -ECONNREFUSED;
-    (void)supervisor_send(fd, SUPERVISOR_RESTART, 0, program, NULL, 0); /* it may have refused us already */
+    (void)supervisor_send(fd, SUPERVISOR_RESTART, 0, program, NULL, 0); /* the supervisor may have refused us already */
     uint64_t now_ms = clock_ms();
     if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, (int)(max(until_ms, now_ms) - now_ms)) <= 0)
         return -CV_DEADLINE;
@@ -82,7 +82,7 @@ static int restart(struct restarting *t, const char *point)
     return CLI_OK;
 }
 
-/* Bind mounts of a mount have no cv-fuse of their own, and dead mounts have nothing to restart. */
+/* Bind mounts have no separate cv-fuse, and dead mounts have nothing to restart. */
 static int restart_each(const struct host_mount *m, void *arg)
 {
     struct restarting *t = arg;

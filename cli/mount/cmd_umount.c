@@ -23,12 +23,12 @@
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
-#define SAVES_MAX  5u /* then a program keeps writing */
+#define SAVES_MAX  5u /* more attempts mean that a program keeps writing */
 #define DETACH_MS  60000
 #define UNMOUNT_MS 30000
 #define POLL_MS    2000 /* a cv-fuse that takes longer may be held by a mount elsewhere */
 
-/* ---- here --------------------------------------------------------------------------------------------------------------- */
+/* ---- unmounting on this host ------------------------------------------------------------------------------------- */
 
 static int report_busy(struct cli *cli, const char *point)
 {
@@ -43,8 +43,8 @@ static int report_busy(struct cli *cli, const char *point)
     return CLI_FAILED;
 }
 
-/* A copy of the mount in another mount namespace (made with propagation off: unshare --mount, a container) keeps its super
- * block, so the kernel tells cv-fuse nothing of an unmount here. */
+/* A copy of the mount in another mount namespace (made with propagation off: unshare --mount, a container) keeps the
+ * super block alive, so the kernel does not notify cv-fuse of an unmount here. */
 static int report_elsewhere(struct cli *cli, const char *point, pid_t other, pid_t pid)
 {
     cli_say(cli,
@@ -70,7 +70,7 @@ static void print_leaving(void *arg)
         l->point, (int)l->pid);
 }
 
-/* It is unmounted, and what was written is in the cluster when cv-fuse has ended. */
+/* Waits for cv-fuse to exit after the unmount. All written data is then in the cluster. */
 static int wait_leaving(struct cli *cli, const char *point, const struct host_mount *m, pid_t pid, enum unmount_how how,
                         uint64_t until)
 {
@@ -78,8 +78,8 @@ static int wait_leaving(struct cli *cli, const char *point, const struct host_mo
     pid_t other = r < 0 && how == UNMOUNT_NORMAL ? mounts_elsewhere(m) : 0;
     if (other)
         return report_elsewhere(cli, point, other, pid);
-    /* Nobody has it any more as far as we see, yet the kernel has not told cv-fuse (a namespace on its way out, held by a
-     * descriptor only): it commits what was written and ends when asked, too. */
+    /* No visible process has the mount any more, yet the kernel has not notified cv-fuse. Perhaps only a descriptor
+     * holds a dying namespace. On a signal, cv-fuse also commits the written data before it exits. */
     if (r < 0)
         r = process_stop(pid, until);
     if (r < 0)
@@ -111,7 +111,7 @@ int unmount_here(struct cli *cli, const char *point, const struct host_mount *m,
     if (r == -EBUSY)
         return report_busy(cli, point);
     if (r == -EIO) {
-        struct stat mtab; /* the helper reads it, and only as a link it lists what is mounted */
+        struct stat mtab; /* the helper reads this file, which lists the mounts only if it is a link */
         bool link = lstat("/etc/mtab", &mtab) == 0 && S_ISLNK(mtab.st_mode);
         return cli_fail(cli, r, link ? NULL : "as root: ln -sf ../proc/self/mounts /etc/mtab", "unmount '%s': %s",
                         point, mounts_helper_said());
@@ -135,7 +135,7 @@ int unmount_elsewhere(struct cli *cli, const char *point, pid_t pid, enum unmoun
     return status;
 }
 
-/* What a cv-fuse serves. It may be of another cluster than this command would ask. */
+/* The path that a cv-fuse serves, and its cluster, which may differ from this command's. */
 struct served {
     pid_t pid;
     char path[4096], config[4096], masters[4096];
@@ -167,7 +167,7 @@ static void say_unsaved(const struct cli *cli, const struct served *s)
     config_free(its.config);
 }
 
-/* config: of its cv-fuse, which may be of another cluster than this command; "": not known. */
+/* config is the file of the mount's cv-fuse, whose cluster may differ from this command's. "" means unknown. */
 static void forget_mount(struct cli *cli, const char *point, const char *config)
 {
     char dir[PATH_MAX];
@@ -215,7 +215,7 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
     return status;
 }
 
-/* ---- detach ---------------------------------------------------------------------------------------------------------------- */
+/* ---- detaching --------------------------------------------------------------------------------------------------- */
 
 struct detaching {
     struct cli *cli;
@@ -223,7 +223,7 @@ struct detaching {
     bool prompts;
 };
 
-/* It sees only the mounts of this host. */
+/* Only the mounts of this host are found. */
 static int print_mounted(const struct host_mount *m, void *arg)
 {
     const struct detaching *d = arg;
@@ -249,7 +249,7 @@ static int confirm_with_user(const char *path, struct text uri)
     return cli_reads_yes();
 }
 
-/* The keys are gone with the attachment, so no worker can abort its uploads. */
+/* The keys are deleted with the attachment, so no worker can abort its uploads. */
 static void warn_of_parts(struct cli *cli, struct text uri)
 {
     static const char *const remedies[][2] = {
@@ -301,7 +301,7 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
 }
 
-/* The trash is purged last, when nothing else stands in the way of detaching. */
+/* The trash is purged last, when nothing else prevents detaching. */
 static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment, const char *argument)
 {
     /* No attachment has the id 0, so this only checks the caller's rights. */
@@ -317,7 +317,8 @@ static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attach
     return status == CLI_OK ? sync_flush(cli, argument, FLUSH_OPEN_FILES) : status;
 }
 
-/* More can become unsaved after a flush: the master deletes the copies of removed files when their last readers are gone. */
+/* New unsaved changes can appear after a flush: the master deletes the copies of removed files when their last readers
+ * close them. */
 static int save_and_remove(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment,
                            const char *argument, bool force)
 {

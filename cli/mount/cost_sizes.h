@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cost --sizes: the hit ratio against the size of the cache. Each worker has its curve, and this adds them up. */
+/* cv cost --sizes: the hit ratio as a function of the cache size, summed over the curves of all workers. */
 #pragma once
 
 #include "cli/rpc/connect.h"

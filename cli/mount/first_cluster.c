@@ -10,7 +10,7 @@
 #include "base/printable.h"
 #include "cli/daemons/local.h"
 
-static char dir[PATH_MAX]; /* cli->dir keeps it */
+static char dir[PATH_MAX]; /* cli->dir points here */
 
 static bool names_masters(const struct cli *cli)
 {
@@ -20,7 +20,7 @@ static bool names_masters(const struct cli *cli)
     return cli->masters || getenv("CURVINE_MASTERS");
 }
 
-/* Does the command mean a local cluster, be it there or not? Then dir is its directory. */
+/* Returns whether the command refers to a local cluster, which need not exist. If so, dir is its directory. */
 static bool find_dir(struct cli *cli)
 {
     if (names_masters(cli))

@@ -44,7 +44,7 @@ const char *launch_arguments(const struct buf *launch, const char *argv[LAUNCH_A
     for (size_t at = 0, word = 0; at < launch->n; at += strlen(p + at) + 1, word++) {
         if (n == LAUNCH_ARGUMENTS_MAX - 1)
             return NULL;
-        if (word >= array_size(variables)) /* FORMAT stands for their NULL */
+        if (word >= array_size(variables)) /* FORMAT makes up for the NULL in variables */
             argv[n++] = p + at;
     }
     argv[n] = NULL;

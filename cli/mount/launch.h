@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A launch is all that starts one cv-fuse: the values of the variables that choose its key and masters, then its arguments, each
- * with a final zero. The last argument is the mount point. Two mounts are equal if their launches are.
- * A local cluster keeps the launches of its mounts in DIR/mounts, one file for each mount point, until cv umount.
+ * A launch holds everything needed to start one cv-fuse: the values of the variables that choose its key and masters,
+ * then its arguments, each with a final zero. The last argument is the mount point. Two mounts are equal if their
+ * launches are. A local cluster keeps the launches of its mounts in DIR/mounts, one file for each mount point, until cv
+ * umount.
  */
 #pragma once
 
@@ -12,16 +13,16 @@
 
 #define LAUNCH_ARGUMENTS_MAX 128
 
-/* With the variables of this process. argv ends with NULL. Errors: -ENOMEM. */
+/* Uses the variables of this process. argv ends with NULL. Errors: -ENOMEM. */
 int launch_make(const char *const *argv, struct buf *ret);
-/* Fills argv, which borrows from the launch. Returns the mount point; NULL: it is no launch. */
+/* Fills argv, which borrows from the launch. Returns the mount point, or NULL if the launch is invalid. */
 const char *launch_arguments(const struct buf *launch, const char *argv[LAUNCH_ARGUMENTS_MAX]);
-/* Give this process the variables of a valid launch. Errors: -ENOMEM. */
+/* Sets the variables of a valid launch in this process. Errors: -ENOMEM. */
 int launch_set_variables(const struct buf *launch);
-/* Was that process started so? The launch has the variables of this process. */
+/* Returns whether pid was started with this launch. The launch must have the variables of this process. */
 bool launch_has_started(const struct buf *launch, pid_t pid);
 
-/* dir: of the local cluster. Errors: errno. */
+/* dir is the directory of the local cluster. Errors: errno. */
 int launch_remember(const char *dir, const char *point, const struct buf *launch);
 void launch_forget(const char *dir, const char *point);
 /* Outer mount points come first. Errors: errno. */

@@ -9,7 +9,7 @@
 
 #define PATH_SIZE 8700 /* an attachment's path, a directory's below it, and '/' */
 
-/* The directory of a record, as the namespace has it. */
+/* Builds the namespace path of a record's directory. */
 static void path_of(const struct rec_attachment *m, const struct rec_left_out *l, char *out)
 {
     const char *slash = l->directory.n && m->path.n > 1 ? "/" : "";

@@ -8,10 +8,10 @@
 #include "conf/nearest.h"
 
 enum meaning {
-    KERNEL,  /* cv-fuse gives it to the kernel, or acts on it: fuse.mount_options */
-    IMPLIES, /* the same as others, which argument names; those after it may take them back */
-    NOTHING, /* for mount(8) or systemd, or always so with us */
-    REFUSED, /* cannot be made true; argument says why */
+    KERNEL,  /* cv-fuse passes it to the kernel, or acts on it: fuse.mount_options */
+    IMPLIES, /* stands for the options in argument; later options may override them */
+    NOTHING, /* meant for mount(8) or systemd, or always true */
+    REFUSED, /* cannot be supported; argument gives the reason */
     REMOUNT,
     OVER,
     WAIT,
@@ -26,7 +26,7 @@ enum meaning {
 };
 
 static const struct row {
-    const char *name; /* "x=": has a value; "x-*": all that begin so */
+    const char *name; /* "x=" takes a value; "x-*" matches a prefix */
     enum meaning meaning;
     const char *argument;
 } rows[] = {
@@ -87,7 +87,7 @@ static const struct row {
     {"helper=", NOTHING, NULL},
     {"silent", NOTHING, NULL},
     {"loud", NOTHING, NULL},
-    {"lazytime", NOTHING, NULL}, /* times are the master's: the kernel has none to write */
+    {"lazytime", NOTHING, NULL}, /* the master keeps the times, so the kernel has none to write */
     {"nolazytime", NOTHING, NULL},
     {"iversion", NOTHING, NULL},
     {"noiversion", NOTHING, NULL},
@@ -148,7 +148,7 @@ static int add_set(struct mount_options *o, const char *key, const char *value)
     return asprintf(&o->sets[o->n_sets], "fuse.%s=%s", key, value) < 0 ? -ENOMEM : (o->n_sets++, 0);
 }
 
-/* "1.5": as libfuse writes these times. */
+/* Parses seconds in the form of libfuse, such as "1.5". */
 static int add_seconds(struct mount_options *o, const char *key, const char *value)
 {
     char *end, ms[32];
@@ -156,7 +156,7 @@ static int add_seconds(struct mount_options *o, const char *key, const char *val
     if (end == value || *end || !(seconds >= 0 && seconds <= 1e6))
         return -EINVAL;
     uint64_t whole = (uint64_t)(seconds * 1000);
-    whole += (double)whole < seconds * 1000; /* not shorter than was asked for */
+    whole += (double)whole < seconds * 1000; /* round up */
     snprintf(ms, sizeof(ms), "%llums", (unsigned long long)whole);
     return add_set(o, key, ms);
 }

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What cv says about a mount of this host that has a cv-fuse. */
+/* Probes a mount of this host that has a cv-fuse, and describes its state. */
 #pragma once
 
 #include "cli/cli.h"
 
-/* Does a mount with this configuration file ("": the default one) use the same one as the command? */
+/* Returns whether a mount's configuration file ("" for the default) is the same as the command's. */
 bool mount_shares_config(struct cli *cli, const char *config);
 
 /* How long a mount may take to respond: two seconds, or a shorter --timeout. */
 uint32_t mount_patience_ms(const struct cli *cli);
 
-/* Asks the mount. Any thread. NULL: it works, or this user may not ask. */
+/* Probes the mount, from any thread. Returns NULL if the mount works, or if this user has no access. */
 const char *mount_trouble(const char *point, uint32_t wait_ms);
-/* The same if no cv-fuse is to be seen. It may run outside of this container. */
+/* As mount_trouble(), when no cv-fuse is visible. The daemon may run outside this container. */
 const char *mount_trouble_without_daemon(const char *point, uint32_t wait_ms);

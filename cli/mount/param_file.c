@@ -55,7 +55,8 @@ static int from_utf16(const struct buf *from, size_t start, bool big, struct buf
     return high ? -EILSEQ : r;
 }
 
-/* Its encoding by its first bytes, also without a mark: a name begins with a letter. */
+/* Detects the encoding from the first bytes. This works without a byte order mark, since a name begins with a
+ * letter. */
 static int to_utf8(struct buf *b)
 {
     static const uint8_t utf8[] = {0xef, 0xbb, 0xbf};
@@ -116,7 +117,7 @@ static void trim_blanks(char *start)
     start[n] = '\0';
 }
 
-/* A value without its quotes and what is behind it. NULL: why says what is wrong. */
+/* Strips a value of its quotes and its trailing comment. On an error, returns NULL and sets why. */
 static char *bare_value(char *p, const char **why)
 {
     if (strncmp(p, "\xe2\x80", 2) == 0 && p[2] && strchr("\x98\x99\x9c\x9d\x9e", p[2])) {
@@ -160,7 +161,7 @@ bool param_file_line(char **text, const char **ret, const char **why)
     char *equals = strchr(line, '='), *value;
     *ret = line;
     if (!equals)
-        return true; /* the caller says what it expects */
+        return true; /* the caller reports the expected form */
     value = bare_value(skip_blanks(equals + 1), why);
     *equals = '\0';
     trim_blanks(line);

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files of NAME=VALUE as people save them: by editors that put a byte order mark first or write UTF-16, with blanks around "=", values in
- * quotes as in a shell or .env, comments on lines of their own or behind a value, "export" in front, ends of lines of Windows.
+ * Reads files of NAME=VALUE lines as people save them. It accepts a byte order mark, UTF-16, blanks around "=", quoted
+ * values as in a shell or .env, comments on separate lines or after a value, a leading "export", and Windows line ends.
  */
 #pragma once
 
 #include "base/text.h"
 
-/* The file as UTF-8, ended by a zero. It may hold secrets: ret->p is to be wiped. Errors: errno; -EFBIG; -EILSEQ it is no text; the reason
- * is in why. */
+/* Reads the file as zero-terminated UTF-8. It may hold secrets, so the caller must wipe ret->p. Errors, with the reason
+ * in why: errno; -EFBIG; -EILSEQ the file is not text. */
 int param_file_read(const char *file, struct buf *ret, char *why, size_t size);
 
-/* Take the next line off *text and make it "NAME=VALUE", in place. Returns false at the end. Lines that say nothing are "".
- * On a mistake *ret is NULL and why says which; a value is never repeated there. */
+/* Takes the next line off *text and normalizes it in place to "NAME=VALUE". Returns false at the end. Blank lines and
+ * comments become "". On a syntax error *ret is NULL and why has the reason, which never quotes a value. */
 bool param_file_line(char **text, const char **ret, const char **why);

@@ -9,7 +9,7 @@ static int add_setting(struct attachment_params *p, const struct cli *cli, const
                        char *why, size_t size)
 {
     struct buf named cleanup(buf_fini) = {0};
-    /* Of two --param for one name the first counts, but of two --tier the last. */
+    /* If a name is given twice, the first --param wins, but the last --tier. */
     if (f->row->parameter && buf_printf(&named, "%s=%s", f->row->parameter, cli_value(cli, f->row->name)) < 0) {
         snprintf(why, size, "out of memory");
         return -ENOMEM;

@@ -13,10 +13,10 @@
 
 #define BLANKS " \t\r\n"
 
-/* Names of variables and columns, in any case. No parameter: it says nothing of the store. */
+/* Names of variables and columns, matched without case. A row without a parameter is ignored. */
 static const struct synonym {
     const char *theirs, *parameter;
-    bool is_weak; /* another line for the same parameter counts before it */
+    bool is_weak; /* another line for the same parameter takes precedence */
 } synonyms[] = {
     {"AWS_ACCESS_KEY_ID", "access_key"},
     {"AWS_SECRET_ACCESS_KEY", "secret_key"},
@@ -95,7 +95,7 @@ static int add_value(struct reader *x, struct attachment_params *to, const char 
 
 /* ---- JSON ---- */
 
-/* What "az ad sp create-for-rbac" prints, with or without --json-auth. */
+/* Reads the output of "az ad sp create-for-rbac", with or without --json-auth. */
 static int add_principal(struct attachment_params *p, const json_t *json, const char *file, char *why, size_t size)
 {
     static const char *const names[][3] = {{"tenant_id", "tenant", "tenantId"},
@@ -129,7 +129,7 @@ static int add_json(struct attachment_params *p, const char *scheme, const char 
 
 /* ---- profiles ---- */
 
-/* The one that the parameter names, else the only one, else the usual one. */
+/* Chooses the profile that the parameter names, else the file's only profile, else the default one. */
 static void choose_profile(const struct reader *x, const char *text, struct aws_profile *a)
 {
     const char *named = attachment_params_value(x->params, "profile");
@@ -176,7 +176,7 @@ static int add_profile(struct reader *x, const char *text)
 
 /* ---- CSV ---- */
 
-/* Takes it off the line, without quotes and blanks. */
+/* Takes the next cell off the line, without quotes and blanks. */
 static const char *next_cell(char **line, char separator)
 {
     char *cell = *line + strspn(*line, " "), *to = cell, *from = cell;
@@ -268,7 +268,7 @@ int attachment_params_read(struct attachment_params *p, const char *scheme, cons
     if (r < 0)
         return r;
     char *first = after_comments((char *)text.p);
-    if (ufs_begins(first, "sep=")) /* of a spreadsheet */
+    if (ufs_begins(first, "sep=")) /* spreadsheets write this line */
         first = after_comments(first + strcspn(first, "\r\n"));
     const char separator = first[strcspn(first, ",;\t\r\n")];
     if (*first == '{')

@@ -14,12 +14,12 @@
 
 #define TOKEN_FILE_MAX 4096
 
-/* A way counts if its first variable is set. The parameter gets the variable's value, or a fixed one. */
+/* A way applies if its first variable is set. The parameter gets the variable's value, or a fixed one. */
 struct way {
     struct setting {
         const char *variable, *parameter, *fixed;
     } settings[4];
-    bool of_account; /* it holds only for the account that the environment names */
+    bool of_account; /* applies only to the account that the environment names */
 };
 
 static const struct way azure_accounts[] = {{{{"AZURE_STORAGE_ACCOUNT", "account"}}},
@@ -104,7 +104,7 @@ static int find_for_google(struct attachment_params *p, char *why, size_t size)
     return text ? attachment_params_find(p, "credentials_json", text, p->profile) : -ENOMEM;
 }
 
-/* Where hf auth login keeps it. */
+/* Reads the token from the file that hf auth login writes. */
 static int take_hub_token_file(struct attachment_params *p)
 {
     static const char *const places[][2] = {{"HF_TOKEN_PATH", ""},
@@ -125,7 +125,8 @@ static int take_hub_token_file(struct attachment_params *p)
     return *token ? attachment_params_find(p, "token", token, p->profile) : 0;
 }
 
-/* The user's token is meant for the server that HF_ENDPOINT names. It may open far more than its owner wants to share with a cluster. */
+/* The user's token is meant for the server that HF_ENDPOINT names. It may grant far more access than its owner wants to
+ * share with a cluster. */
 static int find_for_hub(struct attachment_params *p, const char *uri)
 {
     static const struct way endpoint = {{{"HF_ENDPOINT", "endpoint"}}}, token = {{{"HF_TOKEN", "token"}}};

@@ -6,14 +6,14 @@
 #include "cli/host/process.h"
 #include "cli/rpc/connect.h"
 
-/* Only of a local cluster can we know that. */
+/* This can be determined only for a local cluster. */
 static bool daemons_read_our_profiles(struct cli *cli)
 {
     static const char *const variables[] = {"HOME", "AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE", NULL};
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     char dir[LOCAL_DIR_MAX + 1];
     for (const char *const *name = variables; *name; name++)
-        if (*(getenv(*name) ?: "/") != '/') /* they have another working directory */
+        if (*(getenv(*name) ?: "/") != '/') /* the daemons have another working directory */
             return false;
     if (!cli_is_local(cli, dir, sizeof(dir)))
         return false;

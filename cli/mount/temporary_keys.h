@@ -5,8 +5,8 @@
 #include "cli/cli.h"
 #include "cli/mount/attachment_params.h"
 
-/* If they are from a profile that all daemons read from the same files, put credentials=profile in their place. */
+/* If the keys come from a profile that all daemons read from the same files, replaces them with credentials=profile. */
 void temporary_keys_follow(struct cli *cli, struct attachment_params *p);
 
-/* The attachment at this path has got these parameters. Warn if they have such keys. */
+/* Warns if the new parameters of the attachment at path include temporary keys. */
 void temporary_keys_warn(struct cli *cli, const struct attachment_params *p, struct text path);

@@ -6,14 +6,14 @@
 #include "cli/host/mounts.h"
 
 enum unmount_how {
-    UNMOUNT_NORMAL, /* refused while somebody uses it; ends when everything written is in the cluster */
-    UNMOUNT_LAZY,   /* from view now, for good when nobody uses it */
-    UNMOUNT_FORCE,  /* what waits for it fails, its cv-fuse is told to stop: for one that hangs */
+    UNMOUNT_NORMAL, /* fails while the mount is in use; returns when all written data is in the cluster */
+    UNMOUNT_LAZY,   /* hides the mount now, and unmounts it after its last use */
+    UNMOUNT_FORCE,  /* for a hung mount: fails pending requests, and stops cv-fuse */
 };
 
-/* point and m: from mounts_find(). Reports failures, with who uses it. Returns a status. */
+/* point and m come from mounts_find(). Reports failures, with the processes that use the mount. Returns a status. */
 int unmount_here(struct cli *cli, const char *point, const struct host_mount *m, enum unmount_how how);
 
-/* The same of one that is not mounted here (any more), but a cv-fuse, pid, serves it to another mount namespace: refused
- * while there is one, unless forced; then what uses it there gets errors. */
+/* As unmount_here(), for a mount that is gone here while its cv-fuse, pid, serves another mount namespace. It fails
+ * while that namespace exists, unless forced. After a forced unmount, the processes there get errors. */
 int unmount_elsewhere(struct cli *cli, const char *point, pid_t pid, enum unmount_how how);
