@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv node drain, remove and resume: a worker leaves the cluster without the loss of what was written to it. */
+/* cv node drain, remove and resume: take a worker out of the cluster without losing the data written to it. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,8 +31,8 @@ struct node {
     struct cluster_map map;
     const char *name; /* as typed */
     struct rec_worker worker;
-    bool is_former;     /* a restore has removed it */
-    struct buf records; /* such a worker borrows from it */
+    bool is_former;     /* a restore has removed the worker */
+    struct buf records; /* a former worker borrows from this buffer */
     bool dry_run, force;
     uint64_t wait_ms;
     uint32_t lease_ms;
@@ -46,7 +46,7 @@ static void node_fini(struct node *n)
     curvine_close(n->cv);
 }
 
-/* ---- which worker ------------------------------------------------------------------------------------------------------- */
+/* ---- finding the worker ------------------------------------------------------------------------------------------ */
 
 static bool is_id(const char *name)
 {
@@ -61,7 +61,7 @@ static bool has_name(const struct rec_worker *w, const char *name)
            (is_id(name) && strtoull(name, NULL, 16) == w->worker);
 }
 
-/* Its host was reinstalled: another worker answers at its address. */
+/* A worker is replaced if its host was reinstalled, so that another worker responds at its address. */
 static bool is_replaced(const struct cluster_map *map, const struct rec_worker *w)
 {
     for (unsigned i = 0; !w->up && i < map->count; i++)
@@ -78,7 +78,7 @@ static bool is_listed(const struct cluster_map *map, uint64_t worker)
     return false;
 }
 
-/* Does the name mean a worker that a restore has removed? */
+/* Returns whether the name refers to a worker that a restore has removed. */
 static bool find_former(struct node *n, struct rec_worker *ret)
 {
     struct wire_list all = {0};
@@ -168,7 +168,7 @@ static int print(const struct node *n, const char *state)
     return cli_print(n->cli, o);
 }
 
-/* Why a drain cannot succeed, and what to do; NULL: it can. */
+/* Returns why a drain cannot succeed, with a hint, or NULL if it can. */
 static const char *obstacle(const struct node *n, const char **ret_hint)
 {
     uint64_t space = 0;
@@ -178,7 +178,7 @@ static const char *obstacle(const struct node *n, const char **ret_hint)
         *ret_hint = "start it; if its disk is lost for good, cv node remove --force gives up that data";
         return "it is down, and has written data that no other worker has";
     }
-    if (space < min(n->found.bytes, n->worker.dirty) || (!space && n->worker.up)) { /* dirty: without holes */
+    if (space < min(n->found.bytes, n->worker.dirty) || (!space && n->worker.up)) { /* dirty excludes holes */
         *ret_hint = "add a worker first; cv fs df shows the space";
         return "the other workers have no room for its data";
     }
@@ -206,7 +206,8 @@ static int move_frozen(struct node *n)
     return CLI_FAILED;
 }
 
-/* They are no part of `left`: a drained worker keeps its cached copies, and scripts wait for that field to reach 0. */
+/* Frozen files do not count in `left`: a drained worker keeps its cached copies, and scripts wait for that field to
+ * reach 0. */
 static int count_frozen(const struct node *n)
 {
     struct drain_frozen f;
@@ -274,7 +275,7 @@ static int remove_drained(struct node *n)
     return print(n, "removed");
 }
 
-/* The record goes, so a second removal fails as it does for any worker. */
+/* Deletes the record, so that a second removal fails as it does for any worker. */
 static int forget_former(const struct node *n)
 {
     uint8_t key[WORKER_KEY_BYTES];
@@ -306,7 +307,7 @@ static int change(struct node *n, enum worker_duty duty)
     return duty == WORKER_REMOVED ? remove_drained(n) : print(n, "drained");
 }
 
-/* Is there a record of the kind NODE: that of the maintenance, or of a gateway with this name? */
+/* Finds a NODE record: the maintenance record, or that of a gateway with this name. */
 static bool find_record(const struct node *n, bool of_gateway, struct buf *body, struct rec_record *ret)
 {
     struct wire_list all = {0};
@@ -322,7 +323,7 @@ static bool find_record(const struct node *n, bool of_gateway, struct buf *body,
     return false;
 }
 
-/* One that runs comes back by itself. */
+/* A gateway that still runs registers again. */
 static int forget_gateway(struct node *n, const struct rec_record *gateway)
 {
     n->worker = (struct rec_worker){get_be64(gateway->key.p), gateway->value};
@@ -334,7 +335,7 @@ static int forget_gateway(struct node *n, const struct rec_record *gateway)
                  : print(n, n->dry_run ? "unchanged" : "removed");
 }
 
-/* *ret_done: the name does not mean one worker, so no drain is to be undone. */
+/* Sets *ret_done if the name does not refer to exactly one worker, so that there is no drain to undo. */
 static int end_maintenance(const struct node *n, bool *ret_done)
 {
     struct node_set s cleanup(node_set_fini) = {n->cli};

@@ -17,9 +17,9 @@
 #include "cli/rpc/repair.h"
 #include "client/rpc/client_query.h"
 
-#define PAUSE_MS      250ull /* between two looks */
+#define PAUSE_MS      250ull /* between two polls */
 #define STEP_MS       50
-#define RETRY_MS      3000ull   /* a full or dead target leaves the master's choice within seconds */
+#define RETRY_MS      3000ull   /* the master stops choosing a full or dead target within seconds */
 #define STALL_MS      120000ull /* when nothing moves, and the leader knows no reason */
 #define REQUESTED_MAX 100u      /* files */
 #define WAITS_SHOWN   10
@@ -69,7 +69,7 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret)
 
 struct giving_up {
     struct curvine *cv;
-    uint64_t inode; /* the last that was noted */
+    uint64_t inode; /* the last file noted */
     uint64_t saved;
 };
 
@@ -92,14 +92,14 @@ int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved)
     return r;
 }
 
-/* ---- watching the workers do it ------------------------------------------------------------------------------------------ */
+/* ---- following the drain ----------------------------------------------------------------------------------------- */
 
 struct drain {
     struct curvine *cv;
     const struct drain_options *o;
     struct progress progress;
     struct drain_count left, done;
-    struct buf requested; /* packed: the first of the files that are left, and can be read */
+    struct buf requested; /* packed inodes of the first remaining files that can be read */
     uint64_t inode;       /* the last of them */
     unsigned waits_shown;
 };
@@ -154,7 +154,7 @@ static void report_failure(struct drain *d, const struct rec_repair_failure *f, 
 {
     char why[32 + ERROR_TEXT_SIZE]; /* a worker's id, and its error */
     snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(f->why));
-    for (char *c = why; *c; c++) /* a client chooses its own name */
+    for (char *c = why; *c; c++) /* a client can choose any name */
         *c = *c >= ' ' && *c <= '~' ? *c : '?';
     if (is_final)
         fail_block(d, f->inode, f->index, -(int)f->error, why);
@@ -162,8 +162,8 @@ static void report_failure(struct drain *d, const struct rec_repair_failure *f, 
         progress_note(&d->progress, "waiting for inode %" PRIu64 ": %s", f->inode, why);
 }
 
-/* Returns 1 if it is no use to go on. Files behind the ones that were asked about get their turn when these are dealt with. */
-static int judge(struct drain *d, uint64_t idle_ms)
+/* Returns 1 if waiting longer is useless. The files after the requested ones are checked once these have moved. */
+static int should_give_up(struct drain *d, uint64_t idle_ms)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_repair_status_response a;
@@ -182,7 +182,7 @@ static int judge(struct drain *d, uint64_t idle_ms)
     return is_final;
 }
 
-/* Each look reads all extent rows, so it rests twice as long. */
+/* Each poll reads all extent rows, so the pause lasts twice as long as the poll. */
 static int watch(struct drain *d, const struct drain_count *expected)
 {
     for (uint64_t moved_ms = clock_ms();;) {
@@ -191,7 +191,7 @@ static int watch(struct drain *d, const struct drain_count *expected)
         if (r < 0 || !d->requested.n)
             return r;
         moved_ms = r ? clock_ms() : moved_ms;
-        if (!r && (r = judge(d, clock_ms() - moved_ms)) != 0)
+        if (!r && (r = should_give_up(d, clock_ms() - moved_ms)) != 0)
             return r;
         for (uint64_t until_ms = clock_ms() + max(2 * (clock_ms() - began_ms), PAUSE_MS);
              clock_ms() < until_ms && !interrupted();)

@@ -105,7 +105,7 @@ int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, bool dry_
     struct cluster_map map cleanup(cluster_map_fini) = {0};
     struct moving m = {{cv, &map, NULL, is_draining, move_files}, cli, worker, dry_run};
     int r = cluster_map_get(cv, &map);
-    for (unsigned w = 0; r == 0 && w < map.count; w++) /* for the owners that blocks will have without it */
+    for (unsigned w = 0; r == 0 && w < map.count; w++) /* compute the owners that blocks will have after the drain */
         map.members[w].in &= frozen_is_safe_on(&map.workers[w]);
     r = r ?: frozen_search_run(&m.search);
     if (m.shows_progress) {

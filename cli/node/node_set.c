@@ -43,7 +43,7 @@ static void add(struct node_set *s, struct set_node n)
     s->nodes[s->count++] = n;
 }
 
-/* It runs, but some clients cannot count on it. */
+/* The worker runs, but some clients cannot rely on it. */
 static bool is_useless(const struct node_set *s, uint64_t worker)
 {
     rec_for_each (node_info, n, &s->view.leader->response.nodes)
@@ -148,7 +148,7 @@ static bool has_master(const struct node_set *s, const struct set_node *voter, c
 
 uint32_t node_set_choose(struct node_set *s, const char *name)
 {
-    struct text host = {0}; /* as it calls itself: its nodes may have addresses in different networks */
+    struct text host = {0}; /* the host's name for itself, since its nodes may have addresses in different networks */
     uint32_t count = 0;
     char id[17];
     node_set_for_each (n, s)

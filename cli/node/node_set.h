@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The voters, workers and gateways of the cluster, and which of them a command is about. */
+/* The voters, workers and gateways of the cluster, and the subset that a command has selected. */
 #pragma once
 
 #include "cli/rpc/cluster_view.h"
@@ -12,13 +12,13 @@ struct set_node {
     uint64_t id;
     enum node_role role;
     struct text host, address; /* the host may be unknown */
-    bool up;                   /* a voter: it has caught up, too */
+    bool up;                   /* a voter must also have caught up */
     bool absent;               /* in maintenance */
-    bool sick;                 /* it is up, but slow or failing */
-    const char *chosen;        /* by this argument; NULL: it is not */
+    bool sick;                 /* up, but slow or failing */
+    const char *chosen;        /* the argument that selected the node, or NULL */
 };
 
-/* All zero but cli at first. */
+/* Initialize cli, and zero the rest. */
 struct node_set {
     struct cli *cli;
     struct curvine *cv;
@@ -29,20 +29,21 @@ struct node_set {
     uint32_t count;
     struct buf record;
     struct wire_list absences; /* REC absence */
-    uint64_t revision;         /* of their record */
+    uint64_t revision;         /* of the absences' record */
 };
 void node_set_fini(struct node_set *s);
 
 #define node_set_for_each(n, s) for (struct set_node *n = (s)->nodes; n < (s)->nodes + (s)->count; n++)
 
-/* Ask the cluster, also again. Returns a status, and has reported what is wrong. */
+/* Loads or reloads the nodes from the cluster. Reports failures, and returns a status. */
 int node_set_refresh(struct node_set *s);
 
-/* An id or an address means one node, and a host all of its nodes. Returns how many. */
+/* Selects one node by id or address, or all nodes of a host. Returns their number. */
 uint32_t node_set_choose(struct node_set *s, const char *name);
 
-/* The chosen nodes are in maintenance until then; 0: no longer. Errors: -CV_CONFLICT somebody was quicker; of cli_record_put(). */
+/* Puts the chosen nodes in maintenance until until_ns, or ends it with 0. Errors: -CV_CONFLICT the record has changed
+ * meanwhile; of cli_record_put(). */
 int node_set_store(const struct node_set *s, uint64_t until_ns);
 
-/* Print the chosen nodes. Returns a status. */
+/* Prints the chosen nodes. Returns a status. */
 int node_set_print(const struct node_set *s, uint64_t until_ns);
