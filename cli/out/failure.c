@@ -16,7 +16,7 @@
 
 static FILE *plain; /* the real stderr; NULL: JSON was not requested */
 static _Atomic int first_error;
-static char said[4096]; /* the end of what went to stderr, whose lock guards it */
+static char said[4096]; /* the latest output to stderr, guarded by stderr's lock */
 static size_t said_bytes;
 
 static ssize_t keep_and_write(void *cookie, const char *p, size_t size)

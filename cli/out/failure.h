@@ -1,22 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A failure for programs. With CURVINE_ERRORS=json and a status other than 0, the last line on stderr is
+ * Reports failures in a form for programs. With CURVINE_ERRORS=json and a status other than 0, the last line on stderr
+ * is
  *
  *      {"event": "error", "status": 1, "error": "ENOENT", "message": "cv fs stat: ..."}
  *
- * All other output stays as it is. This is no flag, because a new global flag would make released abbreviations
+ * All other output stays as it is. This is not a flag, because a new global flag would make released abbreviations
  * ambiguous.
  */
 #pragma once
 
-/* Call it before any thread starts. The programs that cv starts do not inherit the request. */
+/* Must be called before any thread starts. The programs that cv starts do not inherit CURVINE_ERRORS. */
 void failure_init(void);
 
-/* cv_error_name(), for an error that a message reports. The first one becomes "error". Any thread may call it. */
+/* Returns cv_error_name() of an error that a message reports. The first such error becomes "error". Thread-safe. */
 const char *failure_name(int r);
 
-/* Print the line, if it was requested and status is not 0. Returns status. */
+/* Prints the line, if it was requested and status is not 0. Returns status. */
 int failure_report(int status);
 
-/* Say that --timeout has passed. This is safe in a signal handler. */
+/* Reports that --timeout has passed. This is safe in a signal handler. */
 void failure_report_deadline(void);

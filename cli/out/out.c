@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Tables and records as cells, kept as they were given. A table that flows prints them FLOW_ROWS rows at a time and
- * forgets them.
- */
+/* Stores tables and records as unformatted cells. A flowing table prints and frees them FLOW_ROWS rows at a time. */
 #include "cli/out/out.h"
 
 #include <assert.h>
@@ -11,7 +8,7 @@
 #include "cli/out/out_internal.h"
 #include "conf/json.h"
 
-#define FLOW_ROWS 1000u /* the first of them also say how wide columns are */
+#define FLOW_ROWS 1000u /* the first batch also determines the column widths */
 
 int out_form_parse(const char *name, enum out_form *ret)
 {
@@ -35,7 +32,7 @@ bool out_is_utf8(const char *s)
     return true;
 }
 
-/* ---- making --------------------------------------------------------------------------------------------------------------- */
+/* ---- construction ------------------------------------------------------------------------------------------------ */
 
 struct out *out_table(const struct out_column *columns, uint32_t n)
 {
@@ -132,18 +129,19 @@ bool out_begun(const struct out *o)
 
 /* ---- cells ---------------------------------------------------------------------------------------------------------------- */
 
-/* Is that what the next column holds? Without memory cells were left out, and nobody knows. */
+/* Returns whether the next column has this type. After a failed allocation cells are missing, so any type passes. */
 static bool is_next(const struct out *o, enum out_type type)
 {
     return !o || o->broken || o->columns[o->n % o->n_columns].type == type;
 }
 
-/* The next cell, with a text if there is one; NULL: not taken, since memory ran out. */
+/* Adds a cell, with its text if there is one. Returns NULL without memory. */
 static struct cell *add_cell(struct out *o, enum cell_kind kind, const char *text)
 {
     if (!o || o->broken)
         return NULL;
-    if (o->flows && o->n == FLOW_ROWS * o->n_columns) /* not with the last cell of a row: it may still get a colour */
+    /* A full batch waits for the next cell, since its last cell may still get a colour. */
+    if (o->flows && o->n == FLOW_ROWS * o->n_columns)
         print_rows(o);
     if (o->n == o->capacity) {
         uint32_t capacity = max(o->capacity * 2, 64u);
@@ -178,7 +176,7 @@ void out_json(struct out *o, const char *shown, json_t *value)
     else
         json_decref(value);
     if (o && !value)
-        o->broken = true; /* there was no memory for it */
+        o->broken = true; /* the value could not be allocated */
 }
 
 void out_text_of(struct out *o, struct text value)
@@ -238,7 +236,7 @@ static bool is_broken(const struct out *o)
 int out_print(struct out *o, FILE *to, enum out_form form, bool colour)
 {
     if (is_broken(o)) {
-        if (out_begun(o)) /* what is on the stream already becomes a whole document */
+        if (out_begun(o)) /* complete the document that is already on the stream */
             (void)print_end(o);
         return -ENOMEM;
     }

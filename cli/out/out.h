@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What commands print: one model of tables and records, four forms. A command says what it knows, once:
+ * The output of commands: one model of tables and records, printed in four forms. A command adds its values once:
  *
  *     static const struct out_column columns[] = {
  *         {"name", OUT_TEXT}, {"size", OUT_SIZE}, {"modified", OUT_TIME}, {"inode", OUT_NUMBER, .wide = true},
@@ -9,12 +9,12 @@
  *     for (...) {
  *         out_text(o, name);  out_number(o, size);  out_number(o, mtime_ns);  out_number(o, inode);
  *     }
- *     return cli_print(cli, o);                      prints in the form asked for, frees o
+ *     return cli_print(cli, o);                      prints in the requested form, frees o
  *
- * and people read aligned columns with human sizes and times, scripts read exact values:
+ * People get aligned columns with readable sizes and times, and scripts get exact values:
  *
  *     type          cell is given as        table, wide            json, yaml
- *     OUT_TEXT      text                    text, control          string (bytes that are no UTF-8: U+FFFD)
+ *     OUT_TEXT      text                    text, control          string (bytes that are not UTF-8: U+FFFD)
  *                                           characters as \x1b
  *     OUT_NUMBER    number                  number                 number
  *     OUT_SIZE      bytes                   1.50 MiB               bytes
@@ -23,10 +23,10 @@
  *     OUT_BOOL      0 or 1                  yes, no                true, false
  *     OUT_JSON      text and a json value   text                   the value
  *
- * Memory that runs out in between is remembered and reported by out_print(), so building needs no checks.
+ * A failed allocation is remembered and reported by out_print(), so building needs no checks.
  *
- * A table of unknown length flows: with out_flow() rows are printed while others are added, and memory stays the same however
- * many there are. The first 1000 rows say how wide columns are; what is wider later pushes the rest of its row to the right.
+ * A table of unknown length can flow: after out_flow(), rows are printed while others are added, in constant memory.
+ * The first 1000 rows determine the column widths. A wider cell later pushes the rest of its row to the right.
  */
 #pragma once
 
@@ -54,34 +54,34 @@ enum out_colour { OUT_PLAIN, OUT_GOOD, OUT_WARN, OUT_BAD, OUT_DIM };
 
 struct out;
 
-/* Rows of the same columns; in json an array of objects. columns is borrowed. NULL: out of memory, which all functions
- * take and out_print() reports. */
+/* Creates a table, which is an array of objects in JSON. columns is borrowed. Returns NULL without memory. All
+ * functions accept that NULL, and out_print() reports it. */
 struct out *out_table(const struct out_column *columns, uint32_t n);
 
-/* One thing: its fields one below the other; in json an object. Fill it like one row of a table. */
+/* Creates a record, which prints one field a line, or an object in JSON. It is filled like one row of a table. */
 struct out *out_record(const struct out_column *columns, uint32_t n);
 
 struct out *out_free(struct out *o);
 DEFINE_CLEANUP(struct out *, out_free)
 
-/* Print the rows of the table o, which is empty yet, to a stream as they come. out_print() then prints the end. */
+/* Makes the still empty table o print its rows to a stream as they are added. out_print() then prints the end. */
 void out_flow(struct out *o, FILE *to, enum out_form form, bool colour);
 
-/* Whether it makes no sense to add more: 0, -ENOMEM, or what the stream said (-EPIPE: its reader has seen enough). */
+/* Returns 0, or why adding more is useless: -ENOMEM, or the stream's error (-EPIPE if its reader has quit). */
 int out_error(const struct out *o);
 
-/* Whether rows have been printed. Who fails before that may out_free() and print nothing; after it out_print() makes what is
- * there a whole document. */
+/* Returns whether rows have been printed. Before that, a failing command may call out_free() and print nothing.
+ * Afterwards, out_print() completes the document. */
 bool out_begun(const struct out *o);
 
-/* The next cell, from left to right; after the last column the next row begins. */
-void out_text(struct out *o, const char *value);                /* NULL: nothing known; null in json. For every type. */
-void out_text_of(struct out *o, struct text value);             /* the same of a text; empty: nothing known */
-void out_id(struct out *o, uint64_t id);                        /* 16 hexadecimal digits; 0: nothing known */
-void out_number(struct out *o, uint64_t value);                 /* for all types but OUT_TEXT and OUT_JSON */
+/* These functions add the next cell, from left to right. After the last column the next row begins. */
+void out_text(struct out *o, const char *value);    /* NULL means unknown (null in JSON), in a column of any type */
+void out_text_of(struct out *o, struct text value); /* empty means unknown */
+void out_id(struct out *o, uint64_t id);            /* 16 hexadecimal digits; 0 means unknown */
+void out_number(struct out *o, uint64_t value);     /* for all types but OUT_TEXT and OUT_JSON */
 void out_json(struct out *o, const char *shown, json_t *value); /* takes the reference to value */
 
-/* The number if it is known; else nothing known. */
+/* Adds the number if it is known, else an unknown value. */
 static inline void out_number_if(struct out *o, bool known, uint64_t value)
 {
     if (known)
@@ -90,21 +90,21 @@ static inline void out_number_if(struct out *o, bool known, uint64_t value)
         out_text(o, NULL);
 }
 
-/* Colour the cell added last, on terminals that have colour. */
+/* Colours the last cell, on terminals that have colour. */
 void out_colour(struct out *o, enum out_colour colour);
 
-/* Put child into the record o under a name: a heading and the child below; a member in json. o owns child then. */
+/* Nests child in the record o: below a heading, or as a member in JSON. o takes ownership of child. */
 void out_nest(struct out *o, const char *name, struct out *child);
 
 bool out_is_utf8(const char *s);
 
-/* What a terminal may be sent: control characters, and bytes that are not UTF-8, as \xNN. The caller's to free; NULL: no
- * memory. */
+/* Escapes control characters and invalid UTF-8 as \xNN, for a terminal. The caller frees the result. Returns NULL
+ * without memory. */
 char *out_printable(const char *s);
 
-/* Print; of a table that flows, what has not been printed yet, where and how out_flow() said. Errors: -ENOMEM; -EIO and such
- * when the stream does not take it. */
+/* Prints o. For a flowing table, prints the remainder with the arguments of out_flow(). Errors: -ENOMEM; the stream's
+ * error, such as -EIO. */
 int out_print(struct out *o, FILE *to, enum out_form form, bool colour);
 
-/* "1m30s", "250ms", "3d4h": at most two units. Returns out (32 bytes are enough). */
+/* Formats a duration with at most two units: "1m30s", "250ms", "3d4h". Returns out, for which 32 bytes are enough. */
 char *out_format_duration(uint64_t ms, char *out, size_t size);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside of cli/out/out.h. Each calls those below it:
+ * The internals of cli/out/out.h. Each file calls those below it:
  *
- *      out.c            cells, what is printed whole, what flows
+ *      out.c            cells, whole and flowing output
  *      out_people.c     table and wide        out_scripts.c     json and yaml
- *      out_sheet.c      text on its way to a stream
+ *      out_sheet.c      the output buffer
  */
 #pragma once
 
@@ -12,11 +12,11 @@
 
 enum cell_kind { CELL_NOTHING, CELL_TEXT, CELL_NUMBER, CELL_JSON };
 
-/* A value as it was given; each form writes it in its own way. */
+/* An unformatted value. Each form formats it differently. */
 struct cell {
     uint64_t number;
     json_t *json;
-    uint32_t text; /* where it begins in texts, zero-terminated */
+    uint32_t text; /* offset of a zero-terminated string in texts */
     uint8_t kind, colour;
 };
 
@@ -34,14 +34,14 @@ struct out_sheet {
 struct out {
     const struct out_column *columns;
     uint32_t n_columns;
-    bool record, broken; /* broken: memory ran out; cells are no longer taken, columns would be off */
+    bool record, broken; /* broken: memory ran out; further cells are dropped, or columns would shift */
     struct cell *cells;  /* row by row */
     uint32_t n, capacity;
     struct buf texts;
     struct out_child *children;
     uint32_t n_children;
 
-    /* Of a table that flows. */
+    /* These fields serve a flowing table. */
     bool flows, begun; /* begun: rows have been printed */
     enum out_form form;
     bool colours;
@@ -56,10 +56,10 @@ static inline const char *out_cell_text(const struct out *o, const struct cell *
 
 /* ---- out_people.c ---- */
 
-/* All of it: a table with headings, or a record with what is nested in it. */
+/* Prints a whole table with headings, or a record with its children. */
 void out_people(const struct out *o, struct out_sheet *s, enum out_form form, bool colour);
 
-/* The widths columns want, of headings and of the rows that are there. */
+/* Computes the column widths from the headings and the present rows. */
 void out_people_widths(const struct out *o, int *widths);
 void out_people_headings(const struct out *o, struct out_sheet *s, enum out_form form, bool colour, const int *widths);
 void out_people_rows(const struct out *o, struct out_sheet *s, enum out_form form, bool colour, const int *widths);
@@ -68,7 +68,7 @@ void out_people_rows(const struct out *o, struct out_sheet *s, enum out_form for
 
 void out_scripts(const struct out *o, struct out_sheet *s, enum out_form form);
 
-/* The rows that are there, as elements of an array at the top of the document; begun: there were some before. */
+/* Prints the present rows as elements of the top-level array. begun means that rows were printed before. */
 void out_scripts_rows(const struct out *o, struct out_sheet *s, enum out_form form, bool begun);
 void out_scripts_end(struct out_sheet *s, enum out_form form, bool begun);
 
@@ -78,5 +78,5 @@ void out_put(struct out_sheet *s, const char *p, size_t n);
 void out_no_memory(struct out_sheet *s);
 void out_puts(struct out_sheet *s, const char *text);
 void out_blanks(struct out_sheet *s, int n);
-int out_sheet_flush(struct out_sheet *s); /* the first error, also of before */
+int out_sheet_flush(struct out_sheet *s); /* returns the first error, even of an earlier write */
 void out_sheet_fini(struct out_sheet *s);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tables and records as people read them: aligned, with human sizes and times. */
+/* Prints tables and records for people: aligned, with readable sizes and times. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <time.h>
@@ -18,7 +18,7 @@ static const char *const colours[] = {
 
 /* ---- cells ---------------------------------------------------------------------------------------------------------------- */
 
-/* A cell as it is shown. Most are, or fit into, small; others are made. */
+/* A formatted cell. p points to the cell's text or to small, or else to the allocated string `made`. */
 struct shown {
     const char *p;
     int width; /* columns of a terminal */
@@ -56,7 +56,7 @@ char *out_format_duration(uint64_t ms, char *out, size_t size)
     return out;
 }
 
-/* Columns a terminal uses for s, which is UTF-8. */
+/* Returns the number of terminal columns of s, which is UTF-8. */
 static int width_of(const char *s)
 {
     wchar_t wide[512];
@@ -65,7 +65,7 @@ static int width_of(const char *s)
     return width >= 0 ? width : (int)strlen(s);
 }
 
-/* Its length when all of it is printable ASCII, else -1. */
+/* Returns the length of s if it is all printable ASCII, else -1. */
 static int plain_length(const char *s)
 {
     const char *p = s;
@@ -74,7 +74,7 @@ static int plain_length(const char *s)
     return *p ? -1 : (int)(p - s);
 }
 
-/* Two digits, and what follows them. */
+/* Writes two digits and one more character. */
 static char *two(char *p, int value, char then)
 {
     p[0] = (char)('0' + value / 10 % 10);
@@ -109,7 +109,7 @@ static void show_number(uint64_t value, enum out_type type, char *out, size_t si
     }
 }
 
-/* Free with shown_fini(); p NULL: out of memory. */
+/* The caller frees ret with shown_fini(). ret->p is NULL without memory. */
 static void show(const struct out *o, const struct cell *c, enum out_type type, struct shown *ret)
 {
     *ret = (struct shown){.p = "-", .width = 1};
@@ -129,7 +129,7 @@ static void show(const struct out *o, const struct cell *c, enum out_type type, 
     ret->width = ret->p ? width_of(ret->p) : 0;
 }
 
-/* Padded to width; what is last in its line gets no blanks after it. */
+/* Pads the cell to width. The last cell of a line gets no trailing blanks. */
 static void put_padded(struct out_sheet *s, const struct shown *c, int width, bool right, bool last, const char *colour)
 {
     int pad = width - c->width;
@@ -175,7 +175,7 @@ static bool is_shown(const struct out_column *c, enum out_form form)
     return form == OUT_WIDE || !c->wide;
 }
 
-/* The last column that this form shows. */
+/* Returns the last column that this form shows. */
 static uint32_t last_column(const struct out *o, enum out_form form)
 {
     uint32_t last = 0;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * JSON and YAML: exact values, indented as jansson does. Written from the cells, since a tree of a million rows takes
- * gigabytes; only values that are JSON themselves (OUT_JSON) are trees. YAML texts are in JSON's quotes unless they are
- * plain words.
+ * Prints JSON and YAML with exact values, indented as jansson does. The text is written straight from the cells, since
+ * a tree of a million rows takes gigabytes. Only OUT_JSON values are trees. YAML strings get JSON's quotes unless they
+ * are plain words.
  */
 #include <ctype.h>
 #include <inttypes.h>
@@ -16,7 +16,7 @@
 
 /* ---- scalars -------------------------------------------------------------------------------------------------------------- */
 
-/* One character that cannot stand in a JSON string as it is. */
+/* Escapes one character for a JSON string. */
 static void put_escaped(struct out_sheet *s, unsigned char c)
 {
     static const char letters[] = "\"\"\\\\\bb\ff\nn\rr\tt"; /* character, letter after the backslash */
@@ -43,7 +43,7 @@ static void put_string(struct out_sheet *s, const char *text)
         if (n)
             put_escaped(s, *p);
         else
-            out_puts(s, "\xef\xbf\xbd"); /* U+FFFD: no UTF-8 */
+            out_puts(s, "\xef\xbf\xbd"); /* U+FFFD replaces invalid UTF-8 */
         from = ++p;
     }
     out_put(s, (const char *)from, (size_t)(p - from));
@@ -64,7 +64,7 @@ static void put_time(struct out_sheet *s, uint64_t ns)
 static void put_number(struct out_sheet *s, uint64_t value, enum out_type type)
 {
     char text[32], *p = text + sizeof(text);
-    int64_t number = (int64_t)value; /* what a reader of JSON has */
+    int64_t number = (int64_t)value; /* JSON readers have signed integers */
     if (type == OUT_TIME)
         return put_time(s, value);
     if (type == OUT_BOOL)
@@ -86,7 +86,7 @@ static void new_line(struct out_sheet *s, int depth)
     out_blanks(s, depth * INDENT);
 }
 
-/* A value of its own, with what is in it this deep. */
+/* Writes an OUT_JSON value, with its members indented to depth. */
 static void put_tree(struct out_sheet *s, const json_t *value, int depth)
 {
     char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_INDENT(INDENT));
@@ -122,7 +122,7 @@ static void write_json_key(struct out_sheet *s, const char *name, bool first, in
     out_puts(s, ": ");
 }
 
-/* The row that begins at cell i, and what is nested in a record. */
+/* Writes the row that begins at cell i, and the children of a record. */
 static void write_json_object(const struct out *o, struct out_sheet *s, uint32_t i, int depth)
 {
     uint32_t n = min(o->n_columns, o->n - i), members = 0;
@@ -166,7 +166,7 @@ static void write_json_document(const struct out *o, struct out_sheet *s, int de
 
 /* ---- yaml ----------------------------------------------------------------------------------------------------------------- */
 
-/* Texts that no YAML reader takes for anything but themselves. */
+/* A plain string needs no quotes, because no YAML reader takes it for anything else. */
 static bool is_plain(const char *s)
 {
     static const char *const words[] = {"true", "false", "yes", "no", "on", "off", "null", "y", "n", "nan", "inf"};
@@ -189,7 +189,7 @@ static void write_yaml_key(struct out_sheet *s, const char *name, int depth, boo
     out_puts(s, ":");
 }
 
-/* A value of its own, after "key:" or "-", at this depth. */
+/* Writes an OUT_JSON value after "key:" or "-", at this depth. */
 static void write_yaml_tree(struct out_sheet *s, const json_t *value, int depth, bool after_dash)
 {
     const char *key;
