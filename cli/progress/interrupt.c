@@ -16,7 +16,7 @@
 static _Atomic bool held;
 static volatile sig_atomic_t caught;
 static int wake_fd = -1;
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards what follows; held while something is told */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards the callback, and is held while it runs */
 static void (*interrupt_handler)(void *arg);
 static void *interrupt_arg;
 
@@ -25,7 +25,7 @@ static void on_signal(int signal_number)
     unsigned long long one = 1;
     caught = 1;
     ssize_t n = write(wake_fd, &one, sizeof(one));
-    (void)n; /* it can only be full, and then it is awake */
+    (void)n; /* the write fails only if the eventfd is full, and then the watcher is awake */
 }
 
 static void *watch(void *arg)
@@ -36,7 +36,7 @@ static void *watch(void *arg)
     usleep(PATIENCE_US);
     for (unsigned i = 0; held && i < HELD_TIMES; i++)
         usleep(PATIENCE_US);
-    pthread_mutex_lock(&mutex); /* for good: nobody else says anything any more */
+    pthread_mutex_lock(&mutex); /* never unlocked, so that no other message follows */
     if (interrupt_handler)
         interrupt_handler(interrupt_arg);
     fflush(stdout);
@@ -53,7 +53,7 @@ void interrupt_catch(void (*on_interrupt)(void *arg), void *arg)
         return;
     wake_fd = eventfd(0, EFD_CLOEXEC);
     if (wake_fd < 0 || thread_spawn("interrupt", 0, watch, NULL, NULL) < 0)
-        return; /* then the signals kill */
+        return; /* the signals then keep their default action */
     const struct sigaction a = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND | SA_RESTART};
     sigaction(SIGINT, &a, NULL);
     sigaction(SIGTERM, &a, NULL);

@@ -27,7 +27,7 @@ static unsigned terminal_width(FILE *to)
     return n ? n : 80;
 }
 
-/* Bytes a second over the stored samples; p->mutex is held. */
+/* Returns bytes a second over the stored samples. The caller holds p->mutex. */
 static uint64_t rate_now(struct progress *p, uint64_t now, uint64_t bytes)
 {
     unsigned at = p->samples % PROGRESS_SAMPLES;
@@ -44,7 +44,7 @@ static uint64_t rate_now(struct progress *p, uint64_t now, uint64_t bytes)
 
 static struct progress_view view_of(struct progress *p, uint64_t now)
 {
-    /* done before total, so that it never exceeds it */
+    /* Read the done counts before the totals, so that they never exceed the totals. */
     struct progress_view v = {.verb = p->verb, .files = p->files, .bytes = p->bytes, .failed = p->failed};
     v.counted = p->counted;
     v.files_total = p->files_total;
@@ -136,7 +136,7 @@ static void fail_line(struct progress *p, int r, const char *path, const char *w
 
 void progress_fail(struct progress *p, int r, const char *path, const char *why)
 {
-    if (r == -ECANCELED && interrupted()) /* told once, at the end */
+    if (r == -ECANCELED && interrupted()) /* reported once, at the end */
         return;
     uint64_t before = p->failed++;
     why = why && *why ? why : cv_error_text(r);
@@ -180,11 +180,11 @@ void progress_result(struct progress *p, const char *format, ...)
     va_end(args);
 }
 
-/* Ended before its time: how far it got. */
+/* Prints how far the work got before it was interrupted. */
 static void summary_interrupted(struct progress *p, const struct progress_view *v)
 {
     char bytes[24], total[24], took[32];
-    const char *more = v->counted ? "" : "+"; /* not all was found yet */
+    const char *more = v->counted ? "" : "+"; /* the totals are incomplete */
     if (p->form == PROGRESS_JSON) {
         fprintf(
             p->summary_to,
@@ -229,11 +229,11 @@ static void summary(struct progress *p)
     fputc('\n', p->summary_to);
 }
 
-/* Something does not let the command end by itself. */
+/* Runs after an interrupt if the command is stuck. */
 static void print_interrupted(void *arg)
 {
     struct progress *p = arg;
-    pthread_mutex_lock(&p->mutex); /* for good */
+    pthread_mutex_lock(&p->mutex); /* never unlocked */
     clear_line(p);
     fflush(p->to);
     summary(p);
@@ -257,7 +257,7 @@ void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE 
     p->began_ns = clock_ns();
     pthread_mutex_init(&p->mutex, NULL);
     p->thread = (struct thread){0};
-    (void)thread_start(&p->thread, "progress", ticker, p); /* without it, nothing is shown until the end */
+    (void)thread_start(&p->thread, "progress", ticker, p); /* without the thread, nothing is shown until the end */
     interrupt_catch(print_interrupted, p);
 }
 

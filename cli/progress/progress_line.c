@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One line of progress as text. A live line is made of segments, each with a rank: while the line is too wide, the one of
- * lowest rank goes; the bar takes the remaining width.
+ * Renders one line of progress. A live line is made of segments, each with a rank: while the line is too wide, the
+ * segment of lowest rank is dropped. The bar takes the remaining width.
  *
  *      load  ███████▌░░░░░░░  52%  1.2/2.3 GiB  1204/3000 files  512 MiB/s  ETA 2m5s  2 failed
  */
@@ -14,7 +14,7 @@
 #define BAR_MIN 8
 #define BAR_MAX 32
 
-#define ETA_MS_MAX (60 * 86400e3) /* a longer one only says that the work is stuck */
+#define ETA_MS_MAX (60 * 86400e3) /* a longer ETA only means that the work is stuck */
 
 uint64_t progress_eta_ms(const struct progress_view *v)
 {
@@ -29,13 +29,13 @@ uint64_t progress_eta_ms(const struct progress_view *v)
         return 0;
     if (!done || !v->elapsed_ms)
         return UINT64_MAX;
-    /* What is left at the rate now, when there is one; else at the mean so far. */
+    /* Use the current rate if there is one, else the mean so far. */
     const double ms_each = v->bytes_total && v->rate ? 1000 / (double)v->rate : (double)v->elapsed_ms / (double)done;
     const double ms = (double)(total - done) * ms_each;
     return ms < ETA_MS_MAX ? (uint64_t)(ms + 0.5) : UINT64_MAX;
 }
 
-/* 0 to 100; 100 only when everything is done. */
+/* Returns 100 only when everything is done. */
 static unsigned percent(const struct progress_view *v)
 {
     uint64_t done = v->bytes_total ? v->bytes : v->files, total = v->bytes_total ? v->bytes_total : v->files_total;
@@ -44,7 +44,7 @@ static unsigned percent(const struct progress_view *v)
     return (unsigned)min((double)done * 100 / (double)total, 99.0);
 }
 
-/* "1.20/2.31 GiB"; both sizes with their units when those differ. */
+/* Formats "1.20/2.31 GiB", or both sizes with their units when those differ. */
 static void size_of(char *out, size_t size, uint64_t done, uint64_t total, bool with_total)
 {
     char a[24], b[24];
@@ -61,7 +61,7 @@ static void size_of(char *out, size_t size, uint64_t done, uint64_t total, bool 
 
 enum { SEG_VERB, SEG_BAR, SEG_PERCENT, SEG_BYTES, SEG_FILES, SEG_RATE, SEG_ETA, SEG_FAILED, SEG_COUNT };
 
-/* Lowest goes first. */
+/* The lowest rank is dropped first. */
 static const unsigned char rank[SEG_COUNT] = {
     [SEG_BAR] = 0,  [SEG_ETA] = 2,   [SEG_FILES] = 1,  [SEG_RATE] = 3,
     [SEG_VERB] = 4, [SEG_BYTES] = 5, [SEG_FAILED] = 6, [SEG_PERCENT] = 7,
