@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv quota check: list each tree, and compare its sums with those of the quota. */
+/* cv quota check: walks each tree, and compares its sums with those of the quota. */
 #include <errno.h>
 #include <search.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@ enum verdict { SAME, DIFFERS, IN_USE, REPAIRED };
 
 struct found {
     uint64_t files, bytes;
-    void *linked; /* tsearch(3): the inodes with several names that were met */
+    void *linked; /* tsearch(3) tree of the visited inodes that have several names */
 };
 
 static int by_number(const void *a, const void *b)
@@ -25,7 +25,7 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* 1 or 0. */
+/* Returns 1 or 0, or -ENOMEM. */
 static int met_before(struct found *f, uint64_t inode)
 {
     uint64_t *key = malloc(sizeof(*key));

@@ -44,7 +44,8 @@ static struct directory *find(const struct finder *f, uint64_t inode)
     return l ? container_of(l, struct directory, link) : NULL;
 }
 
-/* Note the directory, and those above it up to the command's. above 0: ask for it. One that is gone ends the chain. */
+/* Records the directory and its ancestors, up to the command's directory. If above is 0, the parent is requested from
+ * the master. A removed directory ends the chain. */
 static int want(struct finder *f, uint64_t inode, uint64_t above)
 {
     for (; inode && !find(f, inode); inode = above, above = 0) {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv quota.
+ * The files of cv quota:
  *
  *      cmd_quota.c    set, get, remove       cmd_quota_list.c    list       cmd_quota_check.c    check
- *      quota.c        what they share
+ *      quota.c        shared helpers
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 #include "cli/rpc/connect.h"
 #include "wire/quota.h"
 
-/* A session, and the directory that the command is about. */
+/* A session, and the directory that the command operates on. */
 struct quota_command {
     struct cli *cli;
     struct curvine *cv;
@@ -20,14 +20,15 @@ struct quota_command {
     uint64_t inode;
 };
 
-/* Those that return a status have reported what is wrong. argument: ":/PATH", or a path below a mount of this host. */
+/* The functions that return a status report their failures. argument is ":/PATH", or a path below a mount of this
+ * host. */
 int quota_open(struct quota_command *c, const char *argument);
 void quota_fini(struct quota_command *c);
 
 int quota_query(const struct quota_command *c, uint64_t directory,
                 struct msg_quota_get_response *ret); /* 0 or an error */
 int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_limit, uint64_t files_limit);
-/* Ask until the tree is counted; with `all`, until all trees are. */
+/* Polls until the tree is counted, or with `all`, until all trees are. */
 int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_response *ret);
 int quota_fail(const struct quota_command *c, int r, const char *what);
 
@@ -43,6 +44,6 @@ struct quota_list {
     } * all;
     size_t count;
 };
-/* quota_open() of the argument after the options, or of the root, and then its list. */
+/* Calls quota_open() on the argument, or on the root if there is none, and lists the quotas there. */
 int quota_list_open(struct quota_command *c, int argc, char **argv, struct quota_list *ret);
 void quota_list_fini(struct quota_list *l);
