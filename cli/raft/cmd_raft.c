@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv raft status, transfer, snapshot, wait-caught-up: which members vote, what state they are in, and what to type when
- * something is wrong.
+ * cv raft status, transfer, snapshot and wait-caught-up. The status shows the members and their state, with advice for
+ * each problem.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,12 +17,12 @@
 #include "cli/rpc/connect.h"
 
 #define POLL_MS     10000
-#define SETTLE_MS   1500 /* a new leader has heard from everybody by then */
+#define SETTLE_MS   1500 /* every member has responded to a new leader by then */
 #define AGAIN_MS    100
 #define CHANGE_MS   30000
 #define CATCH_UP_MS 600000
 
-/* ---- what is wrong, in words, and what to type ---------------------------------------------------------------------------- */
+/* ---- problems and advice ----------------------------------------------------------------------------------------- */
 
 struct findings {
     struct cli *cli;
@@ -43,7 +43,7 @@ static __attribute__((format(printf, 3, 4))) void found(struct findings *f, cons
     f->n++;
 }
 
-/* What to type about a member the leader does not hear, by why. */
+/* Gives advice for a member that does not respond to the leader, depending on the error. */
 static void advise_silent(const struct raft_view_member *m, char *out, size_t size)
 {
     static const struct {
@@ -76,7 +76,7 @@ static void advise_silent(const struct raft_view_member *m, char *out, size_t si
     snprintf(out, size, action, raft_node_text(m->id, node), m->address);
 }
 
-static void judge_silent(struct findings *f, const struct raft_view_member *m)
+static void report_silent(struct findings *f, const struct raft_view_member *m)
 {
     char node[17], action[400], since[60] = "has not answered this leader";
     advise_silent(m, action, sizeof(action));
@@ -87,7 +87,7 @@ static void judge_silent(struct findings *f, const struct raft_view_member *m)
           refuses ? "it answers: " : "", m->reason);
 }
 
-static void judge_member(struct findings *f, const struct raft_view *v, const struct raft_view_member *m)
+static void check_member(struct findings *f, const struct raft_view *v, const struct raft_view_member *m)
 {
     char node[17], action[300];
     raft_node_text(m->id, node);
@@ -98,7 +98,7 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
     if (!m->followed || m->id == v->leader)
         return;
     if (raft_view_silent(v, m)) {
-        judge_silent(f, m);
+        report_silent(f, m);
     } else if (m->snapshot_index) {
         found(f, action, "%s fetches a snapshot of the state at entry %" PRIu64, node, m->snapshot_index);
     } else if (!m->caught_up && m->lag) {
@@ -112,8 +112,8 @@ static void judge_member(struct findings *f, const struct raft_view *v, const st
     }
 }
 
-/* Nobody leads: who is missing, if we know. */
-static void judge_leaderless(struct findings *f, const struct raft_view *v)
+/* There is no leader. Reports which voters are missing, if that is known. */
+static void report_leaderless(struct findings *f, const struct raft_view *v)
 {
     uint32_t voters = raft_view_voters(v, false), there = 0;
     char missing[RAFT_VIEW_MEMBERS * 40] = "", dir[4096];
@@ -144,11 +144,11 @@ static void judge_leaderless(struct findings *f, const struct raft_view *v)
               "there is no leader and no journal answers: see below why");
 }
 
-static void judge(struct findings *f, const struct raft_view *v)
+static void find_problems(struct findings *f, const struct raft_view *v)
 {
     uint32_t voters = raft_view_voters(v, false), full = raft_view_voters(v, true);
     if (!v->leader) {
-        judge_leaderless(f, v);
+        report_leaderless(f, v);
         return;
     }
     if (!v->conf_committed)
@@ -160,7 +160,7 @@ static void judge(struct findings *f, const struct raft_view *v)
     else if (voters > 1 && full < 2)
         found(f, "cv raft add HOST:PORT", "one full voter: if it is lost, the namespace is lost");
     for (uint32_t i = 0; i < v->count; i++)
-        judge_member(f, v, &v->members[i]);
+        check_member(f, v, &v->members[i]);
     if (v->warnings & RAFT_VIEW_HANDOVER)
         found(f, "start a master beside a full voter", "the leader should not lead, and nobody can take over");
     if (v->warnings & RAFT_VIEW_LEFT_BEHIND)
@@ -168,8 +168,8 @@ static void judge(struct findings *f, const struct raft_view *v)
               "the log was cut without waiting for a silent member");
 }
 
-/* What a look finds while a leader is new, and what is over in a moment: nobody leads, a member has not answered it yet, or
- * its end is not found out. */
+/* Detects the transient states around an election: there is no leader, or a member has not yet responded to it, caught
+ * up or reported that it can lead. */
 static bool is_settling(const struct raft_view *v)
 {
     if (!v->leader)
@@ -184,7 +184,7 @@ static bool is_settling(const struct raft_view *v)
     return false;
 }
 
-/* Look until what is seen lasts, for a while. */
+/* Polls until the state is stable, for at most SETTLE_MS. */
 static int poll_until_settled(struct cluster_view *v, uint64_t deadline_ns)
 {
     uint64_t until = min(deadline_ns, clock_ns() + SETTLE_MS * NS_PER_MS);
@@ -196,7 +196,7 @@ static int poll_until_settled(struct cluster_view *v, uint64_t deadline_ns)
     }
 }
 
-/* How many voters more may be lost, as things are. */
+/* Describes how many more voters the cluster can lose. */
 static void survives(const struct raft_view *v, char *out, size_t size)
 {
     uint32_t voters = raft_view_voters(v, false), there = 0;
@@ -268,7 +268,7 @@ int cmd_raft_status(struct cli *cli, int argc, char **argv)
     if (r < 0)
         return cluster_view_fail_voters(cli, &view, r);
     struct findings f = {.cli = cli, .table = out_table(columns, array_size(columns))};
-    judge(&f, v);
+    find_problems(&f, v);
     struct out *o = status_record(v, &f);
     out_nest(o, "members", raft_members_table(v, true));
     if (cli->form != OUT_TABLE || !v->leader)
@@ -305,7 +305,7 @@ int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
     if (!m->voter || m->journal_only)
         return cli_fail(cli, -EPERM, "cv raft status lists the members", "%s cannot lead: it is %s", argv[0],
                         m->voter ? "journal-only" : "a learner");
-    if (raft_view_silent(&c.view.voters, m)) /* the attempt would cost the service a pause, for nothing */
+    if (raft_view_silent(&c.view.voters, m)) /* the attempt would only pause the service */
         return cli_fail(cli, -CV_UNREACHABLE, "see why: cv raft status",
                         "%s cannot lead: it does not answer the leader%s%s", argv[0], *m->reason ? ": " : "",
                         m->reason);
@@ -349,7 +349,7 @@ int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("snapshot")};
     for (uint32_t i = 0; i < c.view.known; i++) {
         const struct master_says *master = &c.view.list[i];
-        int r = master->journal.error; /* of the look just now: who does not answer would take all the time there is */
+        int r = master->journal.error; /* from the last poll: a silent master would use up the whole deadline */
         if (r < 0 && !master->configured)
             continue;
         struct buf text cleanup(buf_fini) = {0};

@@ -19,7 +19,7 @@
 #define CATCH_UP_MS 600000
 #define STARTING_MS 3000
 
-/* What these commands have in common on their command lines. */
+/* The flags that these commands share. */
 struct wanted {
     struct raft_change change;
     bool journal_only, learner, force;
@@ -32,7 +32,7 @@ static void wanted_end(struct wanted *w)
     raft_change_end(&w->change);
 }
 
-/* The command needs count arguments; which: the question if some are missing. */
+/* Reads the flags, and checks for count arguments. `which` is the message if some are missing. */
 static int read_wanted(struct cli *cli, struct wanted *w, int argc, int count, const char *which)
 {
     w->change.dry_run = cli_flag(cli, "dry-run");
@@ -56,7 +56,7 @@ static int check_address(struct cli *cli, const char *address)
     return CLI_OK;
 }
 
-/* Where the master beside that journal serves clients. */
+/* Finds the address where the master beside that journal serves clients. */
 static void clients_of(const struct wanted *w, const char *address, char *out, size_t size)
 {
     if (w->journal_only)
@@ -67,7 +67,7 @@ static void clients_of(const struct wanted *w, const char *address, char *out, s
         snprintf(out, size, "%.*s:%d", (int)(strrchr(address, ':') - address), address, MASTER_PORT);
 }
 
-/* ---- who is at an address: the leader's journal asks there ------------------------------------------------------------------------ */
+/* ---- identifying a journal: the leader's journal contacts its address -------------------------------------------- */
 
 static int identify(struct wanted *w, const char *address, uint64_t *ret)
 {
@@ -86,7 +86,7 @@ static int identify(struct wanted *w, const char *address, uint64_t *ret)
            (r == -ECONNREFUSED || r == -CV_CLOSED) && clock_ns() < until) {
         buf_fini(&text);
         text = (struct buf){0};
-        usleep(100000); /* it may be starting */
+        usleep(100000); /* the journal may be starting */
     }
     if (r < 0) {
         const char *words = text.n > 1 ? (const char *)text.p : "";
@@ -95,7 +95,7 @@ static int identify(struct wanted *w, const char *address, uint64_t *ret)
                        "on that host: cv-journal join --cluster UUID (cv raft status shows it), systemctl start "
                        "cv-journal; is the port open to the leader?",
                        "no journal to add at %s%s%s", address, more ? ": " : "", more ? words : "");
-        return CLI_FAILED; /* the cluster does answer */
+        return CLI_FAILED; /* not CLI_UNREACHABLE, since the cluster responds */
     }
     json_t *said = json_loads((const char *)text.p, 0, NULL);
     const char *node = json_string_value(json_object_get(said, "node"));
@@ -104,7 +104,7 @@ static int identify(struct wanted *w, const char *address, uint64_t *ret)
     return *ret ? CLI_OK : cli_fail(cli, -CV_BAD_MESSAGE, NULL, "ask who is at %s", address);
 }
 
-/* A master that listens on its loopback would lead where nobody on the new host reaches it. */
+/* A master that listens only on loopback could become a leader that the new host cannot reach. */
 static int check_reached(struct cli *cli, const char *address)
 {
     struct cluster_view m cleanup(cluster_view_fini) = {.count = 0};
@@ -124,7 +124,7 @@ static int check_reached(struct cli *cli, const char *address)
     return status;
 }
 
-/* The steps that make whoever is at address a member, and a voter. */
+/* Plans the steps that make the journal at address a member, and then a voter. */
 static int plan_add(struct wanted *w, const char *address)
 {
     struct raft_change *c = &w->change;
@@ -158,15 +158,15 @@ static int plan_add(struct wanted *w, const char *address)
     return CLI_OK;
 }
 
-/* The steps that take a member's vote, or all of it, away. What the leader's journal would refuse is refused before
- * anything is done, the lead handed over for one. */
+/* Plans the steps that demote or remove a member. A change that the leader's journal would refuse is refused here,
+ * before any step such as a leadership transfer. */
 static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind)
 {
     struct raft_change *c = &w->change;
     const struct raft_view_member *m = raft_view_find(&c->view.voters, node);
     uint32_t full = raft_view_voters(&c->view.voters, true);
     const struct raft_view_member *other = c->count ? raft_view_find(&c->view.voters, c->steps[0].node) : NULL;
-    uint32_t added = c->count && !w->journal_only && !w->learner && !(other && other->voter); /* in its place */
+    uint32_t added = c->count && !w->journal_only && !w->learner && !(other && other->voter); /* its replacement */
     if (m && m->voter && !m->journal_only && full + added == 1)
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first",
                         "%s is the last full voter: no other member has the namespace", m->address);
@@ -174,12 +174,12 @@ static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first, or use --force",
                         "%s is one of two full voters: if the other is lost, everything is lost", m->address);
     if (c->view.voters.leader == node && m && full > 1)
-        raft_change_step(c, STEP_HAND_OVER, node); /* first, so that nobody waits for an election */
+        raft_change_step(c, STEP_HAND_OVER, node); /* first, to avoid an election */
     raft_change_step(c, kind, node)->flags = w->force ? LINK_ADMIN_FORCE : 0;
     return CLI_OK;
 }
 
-/* The member an argument names. CLI_OK with *ret 0: it is no member, which is what some want. */
+/* Resolves an argument to a member. With gone_is_fine, a name of no member gives CLI_OK, and *ret may be 0. */
 static int name_member(struct wanted *w, const char *name, bool gone_is_fine, uint64_t *ret)
 {
     const struct raft_view_member *m;
@@ -189,7 +189,8 @@ static int name_member(struct wanted *w, const char *name, bool gone_is_fine, ui
     return raft_view_fail_name(w->change.cli, r, name);
 }
 
-/* A leader's address is what clients are told: said while it is easily mended, not when it leads one day. */
+/* Clients are redirected to the leader's client address. So a wrong one is reported now, while it is easy to correct,
+ * rather than when that member leads. */
 static int run_and_check(struct wanted *w, const struct raft_step *s)
 {
     struct raft_change *c = &w->change;
@@ -226,7 +227,8 @@ int cmd_raft_add(struct cli *cli, int argc, char **argv)
         status = plan_add(&w, address);
     if (status != CLI_OK)
         return status;
-    /* Another id at a member's address: the machine came back empty. Two members at one address help nobody. */
+    /* Another id at a member's address means that the machine came back empty. Two members must not share an
+     * address. */
     for (uint32_t i = 0; i < w.change.view.voters.count; i++) {
         const struct raft_view_member *m = &w.change.view.voters.members[i];
         char old[17], now[17], hint[100];
@@ -254,7 +256,7 @@ int cmd_raft_replace(struct cli *cli, int argc, char **argv)
         status = name_member(&w, names[0], true, &old);
     const struct raft_view_member *m = status == CLI_OK ? raft_view_find(&w.change.view.voters, old) : NULL;
     if (m && m->journal_only)
-        w.journal_only = true; /* its vote is passed on as it was */
+        w.journal_only = true; /* the replacement gets the same kind of vote */
     if (status == CLI_OK)
         status = plan_add(&w, names[1]);
     if (status != CLI_OK)
@@ -267,7 +269,7 @@ int cmd_raft_replace(struct cli *cli, int argc, char **argv)
     return status == CLI_OK ? run_and_check(&w, &w.change.steps[0]) : status;
 }
 
-/* One member, one step. */
+/* Promotes, demotes or removes one member. */
 static int change_one(struct cli *cli, int argc, char **argv, enum raft_step_kind kind)
 {
     struct wanted w cleanup(wanted_end) = {.force = false};

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv raft compare: compares the logs of running journals. Each journal is asked for the digest of a range of its
- * entries (journal/driver/journal_digest.h), piece by piece. Where the responses differ, the first different entry is found
- * by halving. One journal passes all questions on, so journals without a master are asked too.
+ * cv raft compare: compares the logs of running journals. It requests each journal's digest of a range of entries
+ * (journal/driver/journal_digest.h), piece by piece. Where the digests differ, a binary search finds the first
+ * different entry. One journal forwards all requests, so journals without a master are included.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -19,15 +19,15 @@
 #include "cli/rpc/connect.h"
 
 #define COMPARE_MS 600000
-#define ONE_MS     15000 /* one question: a journal gives another one 8 s */
+#define ONE_MS     15000 /* for one request; the forwarding journal waits 8 s */
 #define PIECE      1024  /* entries: DIGEST_ENTRIES_MAX of the journal */
 
 /* One member's log. */
 struct copy {
     const struct raft_view_member *member;
-    char reason[300];     /* why it is not compared (any more); "" */
-    uint64_t first, last; /* entries there that are committed, as far as it knows */
-    bool takes_part;      /* takes part in this piece; then its response: */
+    char reason[300];     /* why the log is not compared, or "" */
+    uint64_t first, last; /* the entries that the member has and knows to be committed */
+    bool takes_part;      /* in this piece; its response follows */
     uint64_t covered, damaged;
     char digest[20], before[20];
 };
@@ -38,13 +38,13 @@ struct compare {
     uint64_t deadline_ns;
     struct copy copies[RAFT_VIEW_MEMBERS];
     uint32_t count;
-    uint64_t from, to;   /* of interest */
-    uint64_t low, high;  /* compared */
+    uint64_t from, to;   /* the requested range */
+    uint64_t low, high;  /* the compared range */
     uint64_t difference; /* the first entry that differs; 0: none found */
-    bool earlier;        /* it lies at or before that entry, where the logs were cut */
+    bool earlier;        /* the difference is at or before that entry, in the truncated part of the logs */
 };
 
-/* ---- questions -------------------------------------------------------------------------------------------------------- */
+/* ---- requests ---------------------------------------------------------------------------------------------------- */
 
 static void copy_text(const json_t *o, const char *key, char *out, size_t size)
 {
@@ -57,7 +57,8 @@ static uint64_t number(const json_t *o, const char *key)
     return (uint64_t)json_integer_value(json_object_get(o, key));
 }
 
-/* What from..to comes to in this log; from 0: where the log stands. -ENOENT: it has been cut meanwhile. */
+/* Requests the digest of from..to in this log. With from 0, requests only the log's bounds. Errors include -ENOENT: the
+ * log was truncated meanwhile. */
 static int request_digest(struct compare *c, struct copy *k, uint64_t from, uint64_t to)
 {
     struct buf text cleanup(buf_fini) = {0};
@@ -87,7 +88,7 @@ static bool has(const struct copy *k, uint64_t index)
     return !*k->reason && k->first <= index && index <= k->last;
 }
 
-/* All that have these entries. Returns how many answered. */
+/* Queries all logs that have these entries. Returns how many responded. */
 static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
 {
     uint32_t n = 0;
@@ -95,7 +96,7 @@ static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
         struct copy *k = &c->copies[i];
         k->takes_part = has(k, from) && has(k, to) && request_digest(c, k, from, to) == 0;
         if (!k->takes_part && *k->reason && k->first > from)
-            k->reason[0] = '\0'; /* cut meanwhile: it continues after that */
+            k->reason[0] = '\0'; /* truncated meanwhile: the log rejoins at a later piece */
         n += k->takes_part;
     }
     return n;
@@ -134,7 +135,7 @@ static bool all_before_same(const struct compare *c)
     return true;
 }
 
-/* from..to are not the same everywhere: which entry is the first? The responses to it alone are left in the copies. */
+/* Finds the first entry in from..to that differs. The copies are left with the responses for that entry alone. */
 static void find_first(struct compare *c, uint64_t from, uint64_t to)
 {
     const uint64_t low = from + search_first(i, to - from, (query_all(c, from, from + i), !all_same(c)));
@@ -142,8 +143,8 @@ static void find_first(struct compare *c, uint64_t from, uint64_t to)
     query_all(c, low, low);
 }
 
-/* The end of the piece that begins at from: as far as all go that have its beginning. 0: fewer than two have it. *ret_next:
- * where to continue. */
+/* Returns the end of the piece that begins at from, which all logs with that entry reach. Returns 0 if fewer than two
+ * logs have it. *ret_next is the start of the next piece. */
 static uint64_t piece(const struct compare *c, uint64_t from, uint64_t *ret_next)
 {
     uint64_t end = min(c->to, from + PIECE - 1), later = UINT64_MAX;
@@ -185,14 +186,14 @@ static void compare_all(struct compare *c)
     }
 }
 
-/* ---- what is said ----------------------------------------------------------------------------------------------------- */
+/* ---- output ------------------------------------------------------------------------------------------------------ */
 
 static bool agrees(const struct compare *c, const struct copy *a, const struct copy *b)
 {
     return c->earlier ? strcmp(a->before, b->before) == 0 : same(a, b);
 }
 
-/* How many of those asked last hold what this one holds; itself too. */
+/* Counts the logs of the last query that agree with this one, including itself. */
 static uint32_t companions(const struct compare *c, const struct copy *k)
 {
     uint32_t n = 0;
@@ -209,7 +210,8 @@ static uint32_t count_participants(const struct compare *c)
     return n;
 }
 
-/* A word for one copy. Those a majority of the compared agree on are right: a minority cannot have committed it. */
+/* Returns the verdict on one copy. The majority of the compared logs is right, since a minority cannot commit an
+ * entry. */
 static const char *verdict(const struct compare *c, const struct copy *k)
 {
     if (*k->reason)
@@ -252,7 +254,8 @@ static struct out *nodes_table(const struct compare *c)
     return o;
 }
 
-/* What to type about a difference: who is wrong is known when a majority of those compared agrees. */
+/* Gives advice on a difference. The wrong log is known only if it is damaged, or if a majority of the compared logs
+ * agrees. */
 static void advise(const struct compare *c, char *out, size_t size)
 {
     const struct copy *odd = NULL;

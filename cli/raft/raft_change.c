@@ -15,9 +15,9 @@
 
 #define PAUSE_MIN_MS   20
 #define PAUSE_MAX_MS   300
-#define NO_MAJORITY_MS 5000 /* a majority that does not answer for so long will not come by waiting */
+#define NO_MAJORITY_MS 5000 /* after this time without a majority, waiting longer is useless */
 #define SAY_MS         1000
-#define NOW_MS         500 /* who was not heard for longer may be gone, whatever it had */
+#define NOW_MS         500 /* a member that is silent for longer may be gone, however current its log was */
 
 struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind kind, uint64_t node)
 {
@@ -26,9 +26,9 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
     return s;
 }
 
-/* ---- where things stand ------------------------------------------------------------------------------------------------- */
+/* ---- the state of a step ----------------------------------------------------------------------------------------- */
 
-/* Who died a moment ago still has every entry, for all the leader knows: only a word from after the question counts. */
+/* To the leader, a member that has just died still has every entry. So only a response after the step began counts. */
 static bool is_in_contact(const struct raft_view *v, const struct raft_step *s, const struct raft_view_member *m)
 {
     uint64_t since_ms = s->begun_ns ? (v->checked_ns - min(s->begun_ns, v->checked_ns)) / NS_PER_MS : NOW_MS;
@@ -79,9 +79,9 @@ static void describe(const struct raft_step *s, char *out, size_t size)
 
 struct attempt {
     uint32_t pause_ms;
-    uint64_t no_majority_ns; /* since when no majority answers; 0: it does */
+    uint64_t no_majority_ns; /* since when no majority responds, or 0 */
     uint64_t said_ns;
-    char last[400]; /* why it is not done yet */
+    char last[400]; /* why the step is not done yet */
 };
 
 static void wait_a_little(struct attempt *a)
@@ -90,7 +90,7 @@ static void wait_a_little(struct attempt *a)
     a->pause_ms = min(a->pause_ms * 2, (uint32_t)PAUSE_MAX_MS);
 }
 
-/* How far a learner is, about once a second. */
+/* Prints a learner's progress about once a second. */
 static void say_progress(struct raft_change *c, const struct raft_step *s, struct attempt *a)
 {
     const struct raft_view_member *m = raft_view_find(&c->view.voters, s->node);
@@ -113,7 +113,7 @@ static void say_progress(struct raft_change *c, const struct raft_step *s, struc
     a->said_ns = now;
 }
 
-/* Ask for it. 0: taken, or not now (look again). Errors: what will not go away. */
+/* Requests the step. Returns 0 if it was accepted or may succeed later, and an error only if that is permanent. */
 static int send_to_journal(struct raft_change *c, const struct raft_step *s, struct attempt *a, struct buf *text)
 {
     struct msg_raft_admin m = {
@@ -139,7 +139,7 @@ static int send_to_journal(struct raft_change *c, const struct raft_step *s, str
     case -CV_NOT_LEADER:
     case -EBUSY:
     case -EAGAIN:
-    case -EEXIST: /* the view was older than it is now */
+    case -EEXIST: /* the view was stale */
     case -ENOENT:
     case -CV_BUSY:
     case -CV_CLOSED:
@@ -161,7 +161,7 @@ static int give_up(struct raft_change *c, const struct raft_step *s, const struc
     return cli_fail(c->cli, r, hint, "%s%s%s", what, more ? ": " : "", more ? a->last : "");
 }
 
-/* Returns CLI_OK when the step is so. changed: it was not before. */
+/* Returns CLI_OK when the step's target is reached. *changed is set if that needed a request. */
 static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
 {
     struct attempt a = {.pause_ms = PAUSE_MIN_MS};
@@ -174,7 +174,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
             return CLI_OK;
         if (!led && clock_ns() < c->deadline_ns)
             snprintf(a.last, sizeof(a.last), "no master has a journal that leads");
-        else if (!led && !*a.last) /* the look was cut short */
+        else if (!led && !*a.last) /* the deadline ended the poll */
             snprintf(a.last, sizeof(a.last), "--timeout ended before it could be checked");
         if (clock_ns() >= c->deadline_ns)
             return give_up(c, s, &a, -CV_DEADLINE);
@@ -191,7 +191,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
     }
 }
 
-/* ---- all of them ------------------------------------------------------------------------------------------------------------ */
+/* ---- all steps --------------------------------------------------------------------------------------------------- */
 
 int raft_change_begin(struct raft_change *c, struct cli *cli, uint64_t timeout_ms)
 {
