@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The schedule of backups, which is a record (wire/operate.h). Errors: of cli/rpc/records.h. */
+/* Accesses the backup schedule, which is a record (wire/operate.h). Errors: of cli/rpc/records.h. */
 #pragma once
 
 #include "cli/rpc/records.h"
 
-/* *ret borrows from *body. Errors: -ENOENT there is none. */
+/* *ret borrows from *body. Errors: -ENOENT there is no schedule. */
 int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan *ret, uint64_t *ret_revision);
-/* The leader seals its secrets first. */
+/* The leader encrypts the plan's secrets first. */
 int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if_revision, uint64_t *ret_revision);
 int backup_plan_delete(struct curvine *cv);
-/* With the newest cluster key. The next backup then follows at once, and needs no older key. */
+/* Encrypts the plan again with the newest cluster key. The next backup then follows at once, and needs no older key. */
 int backup_plan_encrypt(struct curvine *cv);

@@ -12,7 +12,7 @@
 #include "conf/common_options.h"
 #include "rpc/rpc_incarnation.h"
 
-#define ONE_MS    2000 /* for one answer */
+#define ONE_MS    2000 /* for one response */
 #define GLANCE_MS 500
 #define AGAIN_MS  100
 
@@ -37,7 +37,7 @@ bool cluster_view_any_left(const struct cluster_view *m)
     return false;
 }
 
-/* The journal beside it leads, and it is attached to it. */
+/* A master leads if it is attached to the leading journal. */
 static bool says_leads(const struct master_says *m)
 {
     if (m->error < 0 || !m->response.leader)
@@ -48,7 +48,7 @@ static bool says_leads(const struct master_says *m)
     return false;
 }
 
-/* Of two that lead the one of the later incarnation counts, then that of the later term. */
+/* Between two leaders, the later incarnation wins, and then the later term. */
 static bool is_ahead(const struct master_says *a, const struct master_says *b)
 {
     return a->response.incarnation != b->response.incarnation ? a->response.incarnation > b->response.incarnation
@@ -135,7 +135,7 @@ int cluster_view_glance(struct cli *cli, struct cluster_view *v)
     return status;
 }
 
-/* All on this host's unix sockets, as those of cv local: nobody but its owner starts them again. */
+/* All masters use unix sockets of this host, as with cv local. Only their owner would restart them. */
 static bool is_here(const struct cluster_view *m)
 {
     uint32_t n = 0;

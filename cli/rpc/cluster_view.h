@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The cluster as its masters see it. A view asks every master of the configuration, all at once and without a session. So it works
- * when some masters are down, and when there is no leader. It can ask again as often as wanted, over the same connections.
+ * The state of the cluster as its masters report it. A view queries all configured masters in parallel and without a
+ * session. So it works when some masters are down, and when there is no leader. Repeated polls reuse the connections.
  *
- *      cluster_view.c     what each master says of itself and of the cluster (MSG cluster_status)
- *      cluster_voters.c   what the journal beside each master says (MSG raft_admin)
+ *      cluster_view.c     each master's status of itself and of the cluster (MSG cluster_status)
+ *      cluster_voters.c   the status of the journal beside each master (MSG raft_admin)
  */
 #pragma once
 
@@ -14,82 +14,82 @@
 #include "wire/message.h"
 
 #define MASTERS_MAX 32
-/* A daemon that is being restarted is back by then; when nobody listens for longer, waiting is of no use. */
+/* A restarting daemon is back within this time. If no master listens for longer, waiting is useless. */
 #define MASTERS_ABSENT_MS 2000
 
 struct master_says {
     char address[256];
-    bool configured;  /* else a voter has named it */
-    int error;        /* 0, or why it did not answer */
-    char reason[160]; /* the same in words, "" when there is nothing to add */
-    bool absent;      /* nobody listens there */
+    bool configured;  /* if false, a voter has named this master */
+    int error;        /* 0, or why the master did not respond */
+    char reason[160]; /* details of the error, or "" */
+    bool absent;      /* no process listens at the address */
     bool leads;
-    struct msg_cluster_status_response response; /* error 0; borrows from body */
+    struct msg_cluster_status_response response; /* valid if error is 0; borrows from body */
     struct buf body;
     struct journal_says {
-        int error;  /* of the last question: 0, or why nobody answered */
-        bool there; /* the master did, if only to say so of its journal */
+        int error;  /* of the last request, or 0 */
+        bool there; /* the master responded, perhaps with its journal's error */
         uint64_t node;
         char reason[256];
     } journal;
 };
 
-/* All zero before the first look. Free with cluster_view_fini() in every case. */
+/* Zero it before the first poll, and always free it with cluster_view_fini(). */
 struct cluster_view {
     struct master_says list[MASTERS_MAX];
-    uint32_t count, responses;        /* the first so many are asked for their own view */
-    uint32_t known;                   /* with those that only voters have named */
-    uint64_t took_ns;                 /* all answers were given within so long */
-    const struct master_says *leader; /* NULL: nobody says that it leads */
-    /* Leads, too, in an incarnation of the cluster that was given up for the leader's; NULL: nobody does. */
+    uint32_t count, responses;        /* the first `count` masters are polled for their status */
+    uint32_t known;                   /* count, plus the masters that only voters have named */
+    uint64_t took_ns;                 /* the duration of the last poll */
+    const struct master_says *leader; /* NULL: no master claims to lead */
+    /* A second leader, in an incarnation of the cluster that the leader's has superseded; or NULL. */
     const struct master_says *given_up;
     struct raft_view voters;           /* as of the last cluster_view_poll_voters() */
-    struct query_client *query_client; /* NULL: nobody was asked yet */
+    struct query_client *query_client; /* NULL: the view is not open yet */
 };
 
-/* Take the masters from the configuration, unless that is done. Returns CLI_OK, or reports what is wrong. */
+/* Takes the masters from the configuration, on the first call. Returns CLI_OK, or reports the failure. */
 int cluster_view_open(struct cli *cli, struct cluster_view *v);
 
-/* Open, and ask all; while nobody leads, again for up to patience_ms, unless the cluster is stopped. Returns CLI_OK (also when nobody
- * answers), or reports what is wrong with the configuration. */
+/* Opens the view and polls all masters. While there is no leader, it retries for up to patience_ms, unless the cluster
+ * is stopped. Returns CLI_OK even if no master responds. Reports a bad configuration or a refused key. */
 int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view *v);
-/* The same once, leader or not: for half a second at most. */
+/* Opens the view and polls once, for half a second at most. */
 int cluster_view_glance(struct cli *cli, struct cluster_view *v);
-/* Ask all again, and also those that the voters have named. */
+/* Polls again, including the masters that the voters have named. */
 void cluster_view_widen(struct cli *cli, struct cluster_view *v);
 void cluster_view_fini(struct cluster_view *v);
 
-/* Nobody listens at any of the addresses: the cluster is stopped, rather than slow or without a leader. */
+/* True if no process listens at any address: the cluster is stopped, rather than slow or without a leader. */
 bool cluster_view_absent(const struct cluster_view *v);
 
-/* The leader has taken over: its list of workers is complete. */
+/* True if the leader has taken over, so that its list of workers is complete. */
 bool cluster_view_serves(const struct cluster_view *v);
 
-/* Ask the leader something that needs no session, for a second at most. *body gets the response. Errors: -CV_NOT_LEADER nobody leads;
- * those of the message. */
+/* Sends the leader a request that needs no session, and waits a second at most. *body gets the response. Errors:
+ * -CV_NOT_LEADER there is no leader; those of the message. */
 int cluster_view_query(struct cluster_view *v, uint16_t type, const void *message, struct buf *body);
 
-/* Whether one of them belongs to an earlier incarnation of the cluster. */
+/* Returns whether a master belongs to an earlier incarnation of the cluster. */
 bool cluster_view_any_left(const struct cluster_view *v);
 
-/* What it says of itself among its nodes; false: nothing. */
+/* Finds the master's entry for itself among its nodes. Returns false if there is none. */
 bool master_self(const struct master_says *m, struct rec_node_info *ret);
 
-/* Returns its place in the list; MASTERS_MAX: the list is full. */
+/* Returns the address's index in the list, or MASTERS_MAX if the list is full. */
 uint32_t cluster_view_add(struct cluster_view *v, const char *address);
 
-/* ---- voters; the view is open ---- */
+/* ---- voters; these need an open view ----------------------------------------------------------------------------- */
 
-/* Ask all journals for their status, and then those that they name. 0 when any answered. Errors: -CV_UNREACHABLE and such: the first
- * master's. */
+/* Polls all known journals for their status, and then those that they name. Returns 0 if any responded, else the first
+ * master's error, such as -CV_UNREACHABLE. */
 int cluster_view_poll_voters(struct cluster_view *v, uint64_t deadline_ns);
-/* Report that this failed. Returns the status to exit with. */
+/* Reports a failure of cluster_view_poll_voters(). Returns the exit status. */
 int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int r);
 
-/* Ask the journal beside one master. *ret_text: JSON, or the reason in words (zero-terminated). Errors: the journal's
- * (-CV_NOT_LEADER, ...), or why the master could not be asked. */
+/* Sends a request to the journal beside one master. *ret_text gets zero-terminated JSON, or the reason for an error.
+ * Errors: the journal's (-CV_NOT_LEADER, ...), or those of reaching the master. */
 int cluster_view_query_journal(struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
                                uint64_t deadline_ns, struct buf *ret_text);
 
-/* Whose journal is beside the master that serves clients at an address: the node. Errors: why nobody says. */
+/* Finds the node id of the journal beside the master that serves clients at address. Errors: of the request. */
 int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_t deadline_ns, uint64_t *ret_node);

@@ -16,7 +16,7 @@
 #include "cli/rpc/connect.h"
 
 #define ONE_MS    3000 /* for the status of one master */
-#define GRACE_MS  700  /* and for that of others when the leader's is there */
+#define GRACE_MS  700  /* for the other masters, once the leader has responded */
 #define POLL_US   1000
 #define SILENT_MS 3000 /* a pause of the machine is shorter */
 
@@ -26,7 +26,7 @@ char *raft_node_text(uint64_t node, char out[17])
     return out;
 }
 
-/* ---- asking ------------------------------------------------------------------------------------------------------------ */
+/* ---- requests ---------------------------------------------------------------------------------------------------- */
 
 static struct question question_of(const struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
                                    uint64_t deadline_ns)
@@ -38,7 +38,7 @@ static struct question question_of(const struct cluster_view *v, uint32_t master
                              .deadline_ns = deadline_ns};
 }
 
-/* Note what came. *ret_text is the journal's, also when it refuses: with a zero after it. */
+/* Records a response. *ret_text gets the journal's zero-terminated text, also on a refusal. */
 static int take_response(struct cluster_view *v, uint32_t master, struct question *q, struct buf *ret_text)
 {
     struct journal_says *m = &v->list[master].journal;
@@ -56,7 +56,7 @@ static int take_response(struct cluster_view *v, uint32_t master, struct questio
     if (r == 0)
         r = a.error ? -(int)(a.error & INT32_MAX) : appended;
     m->error = r;
-    if (r < 0 && text.n > 1) /* it answers, with why it cannot say more */
+    if (r < 0 && text.n > 1) /* the response carries the reason for the error */
         snprintf(m->reason, sizeof(m->reason), "%s", (const char *)text.p);
     buf_fini(&q->body);
     *ret_text = text;
@@ -85,7 +85,7 @@ int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_
     return r;
 }
 
-/* ---- what they say ------------------------------------------------------------------------------------------------------ */
+/* ---- parsing the responses --------------------------------------------------------------------------------------- */
 
 static uint64_t number(const json_t *o, const char *key)
 {
@@ -175,7 +175,8 @@ static void take_peers(struct raft_view *v, const json_t *status)
         to->snapshot_index = number(p, "snapshot_index");
         to->caught_up = truth(p, "caught_up");
         to->can_lead = truth(p, "can_lead");
-        to->disk_wait_ms = raft_view_silent(v, to) ? 0 : number(p, "disk_wait_ms"); /* unless it answers itself */
+        /* The member's own response overrides this. */
+        to->disk_wait_ms = raft_view_silent(v, to) ? 0 : number(p, "disk_wait_ms");
     }
     json_array_foreach(json_object_get(json_object_get(status, "transport"), "peers"), i, p)
     {
@@ -196,7 +197,7 @@ static void take_leader(struct raft_view *v, const json_t *status)
     v->warnings = (uint32_t)number(status, "warnings");
     take_peers(v, status);
     if (!self)
-        return; /* it is being removed */
+        return; /* the leader is being removed */
     self->followed = self->caught_up = true;
     self->match = v->last;
     self->flushed = number(status, "flushed");
@@ -204,14 +205,14 @@ static void take_leader(struct raft_view *v, const json_t *status)
     self->can_lead = !self->journal_only;
 }
 
-/* An empty log has the number it was given; it speaks for no incarnation. */
+/* An empty log only has the number that it was given, so it represents no incarnation. */
 static uint64_t speaks_for(const json_t *status)
 {
     return number(status, "conf_index") ? number(status, "incarnation") : 0;
 }
 
-/* Whose word counts: that of the latest incarnation; there a leader's, of the latest term; without one, of who has heard of the
- * latest configuration. */
+/* Ranks two statuses. The later incarnation wins, then a leader. Between leaders the later term wins, and between
+ * others the later configuration. */
 static bool counts_more(const json_t *a, const json_t *b)
 {
     if (speaks_for(a) != speaks_for(b))
@@ -273,8 +274,8 @@ static bool is_leader(const json_t *status)
     return role && strcmp(role, "leader") == 0;
 }
 
-/* Ask masters from..to at the same time. What the leader says is enough: who has not answered soon after it is not waited for
- * (a process that is stopped keeps its connections, and says nothing). */
+/* Polls masters from..to in parallel. The leader's response is enough, so the others get only a short grace period
+ * after it. A stopped process keeps its connections open and never responds. */
 static uint32_t query_some(struct cluster_view *v, uint32_t from, uint32_t to, uint64_t deadline_ns, json_t **said)
 {
     struct question questions[MASTERS_MAX];

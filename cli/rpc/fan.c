@@ -30,7 +30,7 @@ static void on_done(struct curvine_request *q)
     struct fan_slot *slot = container_of(q, struct fan_slot, request);
     struct fan *fan = slot->fan;
     unsigned at = atomic_load_explicit(&fan->done_written, memory_order_relaxed);
-    fan->done[at % FAN_WIDTH] = slot; /* the one that writes is the library's one thread */
+    fan->done[at % FAN_WIDTH] = slot; /* the library's single thread is the only writer */
     atomic_store_explicit(&fan->done_written, at + 1, memory_order_release);
     sem_post(&fan->ended);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Many requests at once, for commands that work on trees: up to FAN_WIDTH in flight, the others wait. One thread
- * submits them. Each request and its name live in a slot of the fan.
+ * Runs many requests in parallel, for commands that work on trees. Up to FAN_WIDTH are in flight, and the others wait.
+ * One thread submits them. Each request and its name live in a slot of the fan.
  */
 #pragma once
 
@@ -22,9 +22,9 @@ struct fan_slot {
 struct fan {
     struct curvine *cv;
     struct fan_slot slots[FAN_WIDTH];
-    struct fan_slot *free[FAN_WIDTH]; /* feeder's */
+    struct fan_slot *free[FAN_WIDTH]; /* used by the submitting thread */
     unsigned free_count;
-    struct fan_slot *done[FAN_WIDTH]; /* by the library's thread */
+    struct fan_slot *done[FAN_WIDTH]; /* written by the library's thread */
     _Atomic unsigned done_written;
     unsigned done_read;
     sem_t ended;
@@ -32,15 +32,15 @@ struct fan {
     uint64_t ok, failed;
     int first_error; /* 0: none */
     char first_name[256];
-    bool gone_is_good; /* tree_is_gone() counts as success: somebody else was faster */
+    bool gone_is_good; /* tree_is_gone() counts as success: another client was faster */
 };
 
 void fan_init(struct fan *fan, struct curvine *cv);
-void fan_fini(struct fan *fan); /* nothing in flight */
+void fan_fini(struct fan *fan); /* no request may be in flight */
 
-/* A zeroed request whose name is a copy of name; waits for one to end when all are busy. Then fan_start() it. */
+/* Returns a zeroed request with a copy of name, to pass to fan_start(). Waits for a free slot if all are busy. */
 struct curvine_request *fan_next(struct fan *fan, struct curvine_text name);
 void fan_start(struct fan *fan, struct curvine_request *q);
 
-/* Wait until all ended. Returns the first error. */
+/* Waits until all requests have ended. Returns the first error. */
 int fan_wait(struct fan *fan);

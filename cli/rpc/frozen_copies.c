@@ -84,7 +84,7 @@ static int query_worker(struct frozen_search *s, struct frozen_directory *d, con
     return 0;
 }
 
-/* Unless r is an error already. The directory has no files afterwards. */
+/* Passes the batch to found(), unless r is already an error. The batch is empty afterwards. */
 static int hand_over(struct frozen_search *s, struct frozen_directory *d, int r)
 {
     unsigned held = 0;

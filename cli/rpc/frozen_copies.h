@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What some workers have cached of frozen sets without versions. Once an object has changed in its store, that is the only copy of the
- * file. So commands that take cached data away look here first. A cluster without such a set costs one request.
+ * Finds the files of frozen sets without versions that chosen workers have cached. Once an object has changed in its
+ * store, the cache has the only copy of the file. So commands that drop cached data search here first. A cluster
+ * without such a set costs one request.
  */
 #pragma once
 
@@ -11,9 +12,9 @@
 struct frozen_copy {
     char *path;
     uint64_t inode, size;
-    uint64_t bytes;    /* that the chosen workers have; never 0 */
-    bool is_pinned;    /* on one of them */
-    bool is_elsewhere; /* another worker has all of it, and it is safe there */
+    uint64_t bytes;    /* cached on the chosen workers; never 0 */
+    bool is_pinned;    /* on a chosen worker */
+    bool is_elsewhere; /* another, safe worker has the whole file */
 };
 
 struct frozen_search {
@@ -21,21 +22,22 @@ struct frozen_search {
     const struct cluster_map *map;
     const char *below; /* only files at or below this path; NULL: all */
     bool (*is_chosen)(struct frozen_search *s, uint64_t worker);
-    /* Some files of one directory. An error ends the search. */
+    /* Receives a batch of files of one directory. An error ends the search. */
     int (*found)(struct frozen_search *s, const struct frozen_copy *files, unsigned count);
     bool skips_forbidden; /* directories that the caller may not list */
 
-    unsigned sets;                      /* result: how many were searched */
+    unsigned sets;                      /* result: the number of sets searched */
     struct frozen_directory *directory; /* private */
 };
 
 bool frozen_lacks_versions(const struct rec_attachment *m);
 
-/* Is the worker up, and neither failing nor about to leave? */
+/* Returns whether the worker is up, and neither failing nor about to leave. */
 bool frozen_is_safe_on(const struct rec_worker *w);
 
-/* Errors: of found(); of asking the leader or a worker; -CV_CANCELLED. */
+/* Errors: of found(); of requests to the leader or a worker; -CV_CANCELLED. */
 int frozen_search_run(struct frozen_search *s);
 
-/* Inside found(): may the store lack this file's bytes? The first call for a directory lists it there. */
+/* For use inside found(): returns whether the store may lack this file's bytes. The first call for a directory lists it
+ * in the store. */
 bool frozen_copy_is_sole(struct frozen_search *s, const struct frozen_copy *file);

@@ -3,7 +3,7 @@
 
 #include "base/text.h"
 
-/* Is the path `top` itself, or below it? `top` has no slash at its end. */
+/* Returns whether path is `top` or below it. `top` has no trailing slash. */
 static inline bool path_is_within(struct text path, struct text top)
 {
     return path.n >= top.n && memcmp(path.p, top.p, top.n) == 0 && (path.n == top.n || path.p[top.n] == '/');

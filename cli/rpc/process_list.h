@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every daemon and mount of the cluster as the leader knows it, and the cluster's settings (wire/messages_membership.def). */
+/* Fetches the leader's list of all daemons and mounts, and the cluster's settings (wire/messages_membership.def). */
 #pragma once
 
 #include "cli/rpc/connect.h"
 #include "rpc/rpc_hello.h"
 #include "wire/membership.h"
 
-/* All zero before the first look. */
+/* Zero it before the first fetch. */
 struct process_list {
     struct rec_process *processes; /* by role, host and name */
     uint32_t count;
@@ -21,7 +21,7 @@ void process_list_fini(struct process_list *r);
 /* Errors: -CV_UNKNOWN_MESSAGE the leader is of an earlier release; those of client_query(). */
 int process_list_fetch(struct process_list *r, struct curvine *cv);
 
-/* Look until awaited() (may be NULL) is false for every process that is present, or until deadline_ns. Those that have
+/* Polls until awaited() (may be NULL) is false for every present process, or until deadline_ns. Processes that have
  * just started, or have yet to find a new leader, get a few seconds to check in. */
 int process_list_wait(struct process_list *r, struct curvine *cv, uint64_t deadline_ns,
                       bool (*awaited)(const struct rec_process *p, void *arg), void *arg);
@@ -29,5 +29,5 @@ int process_list_wait(struct process_list *r, struct curvine *cv, uint64_t deadl
 /* "master", "journal", "worker", "mount" */
 const char *process_role_name(uint8_t role);
 
-/* The next cell: the user's name for people, the number for scripts. Of a column OUT_JSON. */
+/* Adds a cell to an OUT_JSON column: the user's name for people, the number for scripts. */
 void out_user(struct out *o, uint32_t uid);

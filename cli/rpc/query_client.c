@@ -19,7 +19,7 @@ struct query_client_line {
 
 struct query_client {
     struct loop *loop;
-    struct list lines; /* the loop's */
+    struct list lines; /* used on the loop's thread */
     struct rdma_budget *rdma;
     sem_t closed;
 };

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however often it
- * is retried. Errors: those in wire/messages_record.def and of client_query(). A master without records counts as one
- * whose feature level is too low: it has none, and a put gets -CV_LEVEL_TOO_LOW.
+ * Access to records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however
+ * often it is retried. Errors: those in wire/messages_record.def and of client_query(). A master that predates records
+ * behaves as if its feature level were too low: it has none, and a put gets -CV_LEVEL_TOO_LOW.
  */
 #pragma once
 
@@ -17,5 +17,5 @@ int cli_record_delete(struct curvine *cv, struct msg_record_delete m);
 int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body,
                    struct rec_record *ret);
 
-/* All records of a kind in the order of their keys, for rec_for_each (record, ...). The list borrows from *body. */
+/* Lists all records of a kind in key order, for rec_for_each (record, ...). The list borrows from *body. */
 int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body, struct wire_list *ret);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader knows of the repair of replicas and of the scrub, for commands. */
+/* Fetches and prints the leader's status of replica repair and of the scrub. */
 #pragma once
 
 #include "cli/rpc/connect.h"
@@ -8,9 +8,10 @@
 /* MSG repair_status. The response borrows from *body. Errors: of client_query(); -CV_UNKNOWN_MESSAGE the leader is too old. */
 int cli_repair_status(struct curvine *cv, struct text inodes, struct buf *body, struct msg_repair_status_response *ret);
 
-/* A note for people, if written data has several replicas or some waits for a copy. */
+/* Prints a note if written data has several replicas, or if some of it waits for a copy. */
 void cli_say_replicas(struct cli *cli, struct curvine *cv);
 
-/* A note, if blocks have too few replicas: of the cluster; of one file. Only administrators get the second. */
+/* These print a note if blocks of the cluster, or of one file, have too few replicas. Only administrators get the
+ * second. */
 void cli_say_short(struct cli *cli, struct curvine *cv);
 void cli_say_short_of(struct cli *cli, struct curvine *cv, uint64_t inode);

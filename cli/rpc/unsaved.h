@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* For commands that stop or unmount: what has not reached its bucket yet. */
+/* Warns of changes that have not reached their bucket, for commands that stop or unmount. */
 #pragma once
 
 #include "cli/cli.h"
 
-/* Say on stderr what the attachments at, below or above path (":/a") have not saved, or that no leader tells. advice: how to wait for it.
- * It takes two seconds at most, and nothing fails by it. */
+/* Prints to stderr the unsaved changes of the attachments at, below or above path (":/a"), or that no leader responds.
+ * advice explains how to wait for them. It takes two seconds at most, and never fails the command. */
 void cli_say_unsaved(struct cli *cli, const char *path, const char *advice);
