@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv scrub start, status and pause. The order is a record; the leader passes it on in its responses to the workers' heartbeats. */
+/* cv scrub start, status and pause. The order is stored as a record, which the leader passes on in its responses to the
+ * workers' heartbeats. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -87,7 +88,7 @@ static int print(const struct scrub *s)
     return cli_print(s->cli, o);
 }
 
-/* A pass that is under way continues. The order's time only has to grow, whatever this host's clock says. */
+/* A paused pass resumes rather than restarts. The order's time must increase, even if this host's clock is behind. */
 static int give_order(struct scrub *s, bool paused)
 {
     struct buf value cleanup(buf_fini) = {0};
