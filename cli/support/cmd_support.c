@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv support: one archive for a bug report. It is made in memory and written at the end, so Ctrl-C leaves no file. */
+/* cv support: builds one archive for a bug report. It is built in memory and written at the end, so Ctrl-C leaves no
+ * file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -17,7 +18,7 @@
 
 struct bundle {
     struct support_part parts[SUPPORT_PARTS_MAX];
-    struct buf archive, notes; /* notes: what the parts said on stderr */
+    struct buf archive, notes; /* notes: the parts' stderr */
     unsigned files, missing;
 };
 
@@ -32,13 +33,13 @@ static int start(struct cli *cli, struct support_part *p, uint32_t timeout_ms)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     dup2(p->out, STDOUT_FILENO);
     dup2(p->err, STDERR_FILENO);
-    cli->timeout_ms = timeout_ms / 3 + 1; /* it is to say who does not answer */
+    cli->timeout_ms = timeout_ms / 3 + 1; /* leave the part time to report which daemon does not respond */
     int status = p->gather(cli, p->source);
     fflush(stdout);
     _exit(status);
 }
 
-/* Does not wait for a process that a disk holds against every signal. */
+/* Does not wait for a killed process, since a disk may block it uninterruptibly. */
 static bool ends_in_time(pid_t pid, uint64_t deadline_ns)
 {
     while (waitpid(pid, NULL, WNOHANG) == 0) {
@@ -51,7 +52,8 @@ static bool ends_in_time(pid_t pid, uint64_t deadline_ns)
     return true;
 }
 
-/* Append the end of a file and close it. A line that is cut goes: it may have lost the word that marks a secret. */
+/* Appends the end of a file, and closes it. A truncated first line is dropped: it may have lost the word that marks a
+ * secret. */
 static int take_output(int file, struct buf *out)
 {
     int fd cleanup(closep) = file;
@@ -89,7 +91,7 @@ static int gather(struct cli *cli, struct bundle *b)
     uint64_t deadline_ns = clock_ns() + timeout_ms * NS_PER_MS;
     unsigned n = support_parts(cli, b->parts);
     int r = 0;
-    alarm(0); /* --timeout is for the parts: what they gave in time is still written */
+    alarm(0); /* --timeout applies to the parts; the archive is still written afterwards */
     for (unsigned i = 0; r == 0 && i < n; i++)
         r = start(cli, &b->parts[i], timeout_ms);
     for (unsigned i = 0; r == 0 && i < n; i++)
@@ -114,7 +116,7 @@ static int save(const char *path, const struct buf *archive)
     return r;
 }
 
-/* Before the user has waited for it. */
+/* Checks the destination before the user has waited for the parts. */
 static int check_place(const char *path)
 {
     char *copy cleanup(freep) = strdup(path);

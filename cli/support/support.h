@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv support. A process of its own gathers each part, all at once, so one that hangs costs only that part. None touches a mount.
+ * cv support. A separate process gathers each part, all in parallel, so a hang costs only one part. No part touches a
+ * mount.
  *
  *      cmd_support.c       runs the parts, and writes the archive
- *      support_parts.c     what the parts are
+ *      support_parts.c     the list of parts
  *      support_secrets.c   removes secrets from a text        support_tar.c   the format of the archive
  */
 #pragma once
@@ -13,24 +14,24 @@
 #include "cli/cli.h"
 
 #define SUPPORT_PARTS_MAX  128
-#define SUPPORT_PART_BYTES (4 << 20) /* of a longer part the end is kept */
+#define SUPPORT_PART_BYTES (4 << 20) /* a longer part keeps only its end */
 #define SUPPORT_NAME_MAX   80
 
 struct support_part {
     char name[SUPPORT_NAME_MAX]; /* in the archive */
-    /* In its own process: write the part to stdout, and complaints to stderr. Returns an exit status. */
+    /* Runs in the part's process. Writes the part to stdout and errors to stderr. Returns an exit status. */
     int (*gather)(struct cli *cli, char *source);
     char source[1024];
     pid_t pid;
     int out, err; /* files in memory */
 };
 
-/* Returns how many. */
+/* Returns the number of parts. */
 unsigned support_parts(struct cli *cli, struct support_part ret[SUPPORT_PARTS_MAX]);
 
-/* Append the text with "***" for keys, tokens, signatures and passwords. Errors: -ENOMEM. */
+/* Appends the text with "***" in place of keys, tokens, signatures and passwords. Errors: -ENOMEM. */
 int support_without_secrets(struct text text, struct buf *out);
 
-/* Append a file, or the end, to a .tar.gz. Errors: -ENOMEM. */
+/* These append a file, or the end marker, to a .tar.gz. Errors: -ENOMEM. */
 int support_tar_add(struct buf *archive, const char *name, struct text content);
 int support_tar_end(struct buf *archive);

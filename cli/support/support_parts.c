@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv support: what goes into the archive. The configuration goes as its values, not as its file: comments may hold anything. */
+/* The parts of the archive of cv support. It gets the configuration's values, not the file, whose comments may hold
+ * anything. */
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -73,21 +74,21 @@ static int copy_out(int fd, const char *what)
     return n < 0 ? complain(what, -errno) : CLI_OK;
 }
 
-/* The daemons' user may write to the folder of the logs: root must not follow a link from there. */
+/* The daemons' user can write to the log directory, so root must not follow a link there. */
 static int from_file(struct cli *cli, char *path)
 {
     struct stat st;
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0 || fstat(fd, &st) < 0)
         return complain(path, -errno);
-    if (st.st_size > SUPPORT_PART_BYTES) /* a byte more shows that it is cut */
+    if (st.st_size > SUPPORT_PART_BYTES) /* one extra byte shows that the file is truncated */
         lseek(fd, -SUPPORT_PART_BYTES - 1, SEEK_END);
     return S_ISREG(st.st_mode) ? copy_out(fd, path) : complain(path, -EINVAL);
 }
 
 #define GET_METRICS "GET /metrics HTTP/1.0\r\n\r\n"
 
-/* It asks a daemon of this host, and sends no secret. So the certificate is not checked. */
+/* The request goes to a daemon of this host and carries no secret, so the certificate is not checked. */
 static int get_by_tls(int fd, const char *address)
 {
     struct auth_tls tls cleanup(auth_tls_fini) = {0};
@@ -120,7 +121,7 @@ static int from_metrics(struct cli *cli, char *section)
     return dprintf(fd, GET_METRICS) < 0 ? complain(address, -errno) : copy_out(fd, address);
 }
 
-/* cv mount would ask the mounts of this host how they are. */
+/* This does not run cv mount, which would probe the mounts of this host. */
 static int from_buckets(struct cli *cli, char *unused)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

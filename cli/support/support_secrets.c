@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Daemons neither log nor tell secrets. This is for what others wrote: a store's error, a URL with a password, a helper's output. It
- * leaves quotes and backslashes in place, so JSON stays JSON.
+ * Removes secrets from a text. Daemons neither log nor return secrets, but foreign text may hold them: a store's error,
+ * a URL with a password, a helper's output. Quotes and backslashes stay in place, so JSON stays valid.
  */
 #include <ctype.h>
 
@@ -38,7 +38,7 @@ static struct text value_after(const char *p, const char *mark)
                            : (struct text){p, (uint32_t)strcspn(p, has_blanks ? "\\\"'\r\n" : "\\\"'\r\n \t&<")};
 }
 
-/* The secret that the text at p is, or announces; empty: none. */
+/* Returns the secret that begins at p or is announced there, or an empty text. */
 static struct text secret_at(const char *p, const struct text *known)
 {
     for (size_t i = 0; i < array_size(variables); i++)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A ustar archive (POSIX, pax(1)) of plain files. Each is a gzip member of its own: readers take them as one stream (RFC 1952). */
+/* Writes a ustar archive (POSIX, pax(1)) of plain files. Each file is a separate gzip member, and readers take the
+ * members as one stream (RFC 1952). */
 #include <assert.h>
 #include <errno.h>
 #include <isa-l/igzip_lib.h>
