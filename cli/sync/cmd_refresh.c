@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv refresh: the differences between an attached store and the namespace. The master lists each directory that was
- * listed before, many at the same time, and says what differs; without --dry-run it takes the differences over.
+ * cv refresh: finds the differences between an attached store and the namespace. The master lists each previously
+ * listed directory again, many in parallel, and reports the differences. Without --dry-run it also applies them.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -25,20 +25,20 @@
 struct refresh {
     struct cli *cli;
     struct curvine *cv;
-    bool take; /* over; else only say */
+    bool take; /* apply the differences; else only report them */
     struct thread_pool pool;
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* guards the fields below */
     struct out *out;
     uint64_t directories, added, changed, gone, unsaved, left_out, unnamed;
     int status;
-    _Atomic bool no_response; /* by the store */
+    _Atomic bool no_response; /* from the store */
 };
 
 /* A directory to be compared. */
 struct task {
     struct refresh *refresh;
     uint64_t inode;
-    bool argument; /* somebody named it: also if it was never listed */
+    bool argument; /* the user named it, so it is compared even if it was never listed */
     struct thread_task task;
     char path[];
 };
@@ -49,7 +49,7 @@ static const char *const says[STORE_CHANGES] = {
     [STORE_LEFT_OUT] = "left out",
 };
 
-/* Under the lock. A store that does not answer for one directory does not for the next. */
+/* The caller holds the lock. A store that fails for one directory will fail for the next. */
 static void say_failed(struct refresh *s, const struct task *t, int r)
 {
     if (s->status != CLI_OK && (r == -CV_UFS_FAILED || r == -EOPNOTSUPP))
@@ -144,7 +144,7 @@ static void summary(const struct refresh *s, uint64_t began_ns)
             s->directories == 1 ? "directory" : "directories", took);
 }
 
-/* Interrupted, and the store still keeps us waiting. */
+/* Runs after an interrupt if the command still waits for the store. */
 static void print_interrupted(void *arg)
 {
     const struct refresh *s = arg;
@@ -158,7 +158,7 @@ static int refresh_all(struct refresh *s, char **arguments)
     struct curvine_attr attr;
     uint64_t began_ns = clock_ns();
     for (char **a = arguments; *a;
-         a++) { /* these names are looked for in the store; below them the walk goes by what is known */
+         a++) { /* the arguments are looked up in the store; below them the walk uses only known names */
         int status = cli_any_path(s->cli, *a, path, sizeof(path));
         int r = status == CLI_OK ? curvine_stat(s->cv, path, 0, &attr) : 0;
         if (r == 0 && status == CLI_OK && !S_ISDIR(attr.mode))

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv sync clean: lists the staging keys that no file owns, asks, and deletes those that it has shown. */
+/* cv sync clean: lists the staging keys that belong to no file, prompts, and deletes the listed keys. */
 #include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
@@ -8,7 +8,7 @@
 #include "cli/sync/sync.h"
 #include "client/rpc/client_query.h"
 
-/* The strays of one attachment: rec_listed_object. A directory follows its segments. */
+/* The orphan keys of one attachment, as rec_listed_object. A directory follows its segments. */
 struct orphan_keys {
     struct rec_writeback_attachment attachment;
     struct buf keys;
@@ -35,7 +35,7 @@ static bool is_directory(const struct rec_listed_object *o)
     return o->key.n && o->key.p[o->key.n - 1] == '/';
 }
 
-/* m may borrow from the earlier answer in body. */
+/* m may borrow from the earlier response in body. */
 static int send_command(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
                         struct msg_writeback_strays_response *ret)
 {
@@ -85,7 +85,7 @@ static int print(const struct clean *c)
     return cli_print(c->view.cli, o);
 }
 
-/* The keys of one request are deleted at once, so directories get requests of their own. */
+/* The keys of one request are deleted in parallel, so directories go in separate requests. */
 static int delete_keys(struct clean *c, const struct orphan_keys *s, bool directories)
 {
     struct buf batch cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv sync status, errors, retry, flush, pause and resume: what is written here and not in the bucket yet. */
+/* cv sync status, errors, retry, flush, pause and resume: show and control the changes that have not reached the
+ * bucket. */
 #include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
@@ -9,9 +10,9 @@
 #include "cli/sync/sync.h"
 
 #define WAITS_SHOWN    5u
-#define WAITS_SEARCHED 20000u /* with more pending, a look at each would slow the status down */
+#define WAITS_SEARCHED 20000u /* with more pending, reading every entry would slow the status down */
 
-/* "pause" of "sync pause". */
+/* Returns "pause" for "sync pause". */
 static const char *verb_of(const struct cli *cli)
 {
     return cli->command->name + strlen("sync ");
@@ -167,7 +168,7 @@ int cmd_sync_status(struct cli *cli, int argc, char **argv)
 
 struct errors {
     struct out *out;
-    const char *hints[8]; /* each once */
+    const char *hints[8]; /* without duplicates */
     unsigned hint_count;
 };
 

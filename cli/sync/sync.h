@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the commands for write-back share: the attachments that are meant, their unsaved objects, and waiting for these. */
+/* Shared by the write-back commands: selects attachments, lists their unsaved objects, and waits for them. */
 #pragma once
 
 #include <limits.h>
@@ -10,16 +10,17 @@
 struct sync_view {
     struct cli *cli;
     struct curvine *cv;
-    char path[PATH_MAX]; /* only what is at or below it, without a final '/' */
+    char path[PATH_MAX]; /* the view covers this path and all below it; no final '/' */
     struct buf list;
     struct wire_list attachments; /* rec_writeback_attachment: those that path touches */
     uint64_t now_ns;              /* the leader's */
-    bool calls_in;                /* mounts send their changes before the leader answers */
-    bool reasons;                 /* also ask what each object waits for */
+    bool calls_in;                /* mounts send their changes before the leader responds */
+    bool reasons;                 /* also request the reason why each object waits */
 };
 void sync_view_fini(struct sync_view *v);
 
-/* argument: ":/PATH", a path in a mount of this host, or NULL for all attachments. Returns CLI_OK, or reports. */
+/* argument is ":/PATH", a path in a mount of this host, or NULL for all attachments. Returns CLI_OK, or reports the
+ * failure. */
 int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument);
 int sync_view_renew(struct sync_view *v);
 
@@ -30,23 +31,24 @@ struct sync_object {
     const char *reason;  /* of its error */
     const char *awaited; /* the path of an older file that has to arrive first, or NULL */
 };
-/* Call each() for the unsaved objects, until it returns something other than 0. Returns that, or an error. */
+/* Calls each() for the unsaved objects, until it returns nonzero. Returns that value, or an error. */
 int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync_object *o), void *arg);
-/* The same for one attachment. kept: as in writeback_list. */
+/* As sync_view_each(), for one attachment. kept is as in writeback_list. */
 int sync_view_each_of(struct sync_view *v, const struct rec_writeback_attachment *m, bool kept,
                       int (*each)(void *arg, const struct sync_object *o), void *arg);
 
-/* Follows the waits of an object, which `reasons` has shown, to the one that waits for no other. Calls each() for that. */
+/* Follows an object's chain of waits, which needs `reasons`, and calls each() for the object at its end. */
 int sync_view_cause(struct sync_view *v, const struct sync_object *o,
                     int (*each)(void *arg, const struct sync_object *o), void *arg);
 bool sync_view_is_whole(const struct sync_view *v, const struct rec_writeback_attachment *m);
 
 int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_command command, uint64_t inode);
-/* What helps against this error of an object. */
+/* Returns advice for an object's error. */
 const char *sync_hint(uint32_t error);
 
 enum flush_flag { FLUSH_OPEN_FILES = 1, FLUSH_FOR_READERS = 2 };
-/* Wait until the store has all that was changed before now, and show the progress. Returns a status. */
+/* Waits until the store has all changes made before now, and shows the progress. Returns a status. */
 int sync_flush(struct cli *cli, const char *argument, unsigned flags);
-/* The end of FLUSH_FOR_READERS: deal with the removed files that a direct reader of the store would still find. Returns a status. */
+/* The last step of FLUSH_FOR_READERS: awaits or reports the removed files that a direct reader of the store would still
+ * find. Returns a status. */
 int sync_await_removed(struct sync_view *v);

@@ -14,14 +14,14 @@
 #include "cli/sync/sync.h"
 
 #define POLL_NS     (100 * NS_PER_MS)
-#define POLL_SHARE  10              /* it pauses so many times as long as a look took */
-#define PAUSE_NS    (2 * NS_PER_S)  /* but no longer than this, or than the look */
-#define WONDER_NS   (5 * NS_PER_S)  /* without progress, it then asks what its objects wait for */
-#define CAUSES_MAX  8u              /* objects whose waits one look follows */
-#define HURRIED_MAX 100u            /* in one look */
-#define CLOSING_NS  (2 * NS_PER_S)  /* a mount tells of a close after close(2) has returned */
+#define POLL_SHARE  10              /* the pause is this multiple of a poll's duration */
+#define PAUSE_NS    (2 * NS_PER_S)  /* the longest pause, unless the poll took longer */
+#define WONDER_NS   (5 * NS_PER_S)  /* after this time without progress, the flush requests the reasons for the waits */
+#define CAUSES_MAX  8u              /* objects whose waits one poll follows */
+#define HURRIED_MAX 100u            /* in one poll */
+#define CLOSING_NS  (2 * NS_PER_S)  /* a mount reports a close after close(2) has returned */
 #define STALL_NS    (90 * NS_PER_S) /* longer than a lease and a fence of the default length */
-#define BEHIND_NS   (15 * NS_PER_S) /* longer than write-back waits between two looks at an inode */
+#define BEHIND_NS   (15 * NS_PER_S) /* longer than write-back waits between two checks of an inode */
 
 struct left {
     uint64_t files, bytes, blocked, open, running;
@@ -34,9 +34,9 @@ struct flush {
     bool open_files, first;
     struct left left, shown;
     uint64_t work;                  /* grows while the attachments save anything */
-    unsigned causes, hurried;       /* in this look */
-    bool runs, is_queued;           /* one of them runs, or waits for a worker */
-    char stuck[2 * PATH_MAX + 600]; /* why another one cannot go on */
+    unsigned causes, hurried;       /* in this poll */
+    bool runs, is_queued;           /* a cause is running, or waits for a worker */
+    char stuck[2 * PATH_MAX + 600]; /* why a cause cannot proceed */
 };
 
 static bool is_skipped(const struct flush *f, const struct sync_object *o)
@@ -94,7 +94,7 @@ static int print_blocked(void *arg, const struct sync_object *o)
     return 0;
 }
 
-/* The work may grow: the files of a renamed directory are queued later. Returns whether anything has changed. */
+/* The work may grow, since the files of a renamed directory are queued later. Returns whether anything has changed. */
 static bool show(struct flush *f)
 {
     const struct left was = f->shown, is = f->left;
@@ -106,7 +106,7 @@ static bool show(struct flush *f)
     return is.files != was.files || is.bytes != was.bytes;
 }
 
-/* A removal waits for the uploads of other jobs, too. Their progress then is that of this flush. */
+/* A removal also waits for the uploads of other jobs. Their progress then counts as progress of this flush. */
 static bool causes_advance(struct flush *f)
 {
     const uint64_t before = f->work;
@@ -118,7 +118,8 @@ static bool causes_advance(struct flush *f)
 
 static int wait_for_all(struct flush *f)
 {
-    /* The end takes two looks in a row: a renamed directory may queue its files behind one look. */
+    /* Finishing takes two empty polls in a row, since a renamed directory may queue its files after one poll has
+     * passed. */
     bool seemed_done = false;
     uint64_t closed_ns = clock_ns() + CLOSING_NS;
     for (uint64_t moved_ns = clock_ns();; f->first = false) {
@@ -149,7 +150,7 @@ static int wait_for_all(struct flush *f)
     }
 }
 
-/* An older master refuses a flush, and a key for reading may not ask for one. Then it only takes longer. */
+/* An older master refuses a flush, and a read-only key may not request one. The wait then only takes longer. */
 static void request_flush(struct sync_view *v, const struct rec_writeback_attachment *m)
 {
     if (sync_view_is_whole(v, m) || sync_control(v, m->attachment, WRITEBACK_FLUSH_PART, 0) == -EINVAL)

@@ -15,10 +15,10 @@
 #define POLL_US     200000
 #define CLOSING_NS  (3 * NS_PER_S)
 #define DELETING_NS (90 * NS_PER_S)
-#define NAMES_MAX   100 /* show whether a directory is a table */
+#define NAMES_MAX   100 /* enough names to show whether a directory is a table */
 
 struct copies {
-    struct buf *first; /* the paths of the first look. Later ones do not count, since others may keep removing files */
+    struct buf *first; /* the paths of the first poll; later ones do not count, since others may keep removing files */
     unsigned checks, count, open;
     char example[2 * PATH_MAX];
 };

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks the leader what is still to be written back (sync.h). */
+/* Queries the leader for the changes that are still to be written back (sync.h). */
 #include <errno.h>
 #include <inttypes.h>
 
@@ -36,7 +36,7 @@ int sync_view_renew(struct sync_view *v)
     return r;
 }
 
-/* Without ".", "..", and doubled or final slashes. */
+/* Removes ".", "..", and doubled or final slashes. */
 static void tidy(char *path, char *out)
 {
     char *end = out;
