@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv stats and cv profile: one mount of this host. Its cv-fuse tells its counters on a unix socket (fuse/daemon/cvfs_report.h);
- * both commands show the difference of two such samples. They touch neither the mount nor the cluster.
+ * cv stats and cv profile, for one mount of this host. Its cv-fuse serves counters on a unix socket
+ * (fuse/daemon/cvfs_report.h), and both commands show the difference of two samples. They touch neither the mount nor
+ * the cluster.
  */
 #include <errno.h>
 #include <limits.h>
@@ -45,7 +46,7 @@ struct watch {
     pid_t pid;
     uint32_t interval_ms;
     uint64_t count, printed;
-    bool total; /* since it was mounted */
+    bool total; /* show the totals since the mount began */
     char samples[2][REPORT_BYTES_MAX];
     struct text before, now;
     struct rows rows;
@@ -62,7 +63,7 @@ static void watch_fini(struct watch *w)
 
 /* ---- samples ---------------------------------------------------------------------------------------------------- */
 
-/* The mount that a path is in. */
+/* Finds the mount that contains a path. */
 static int find_mount(struct watch *w, const char *path)
 {
     static const char hint[] = "cv mount lists the mounts of this host; cv top shows those of all hosts";
@@ -92,7 +93,7 @@ static int receive(const struct watch *w, char *buffer)
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)) < 0 ||
         connect(fd, (struct sockaddr *)&a, (socklen_t)(sizeof(a.sun_family) + (size_t)n)) < 0)
         return -errno;
-    if (net_credentials(fd, &peer) < 0 || peer.pid != w->pid) /* anybody can take such a name */
+    if (net_credentials(fd, &peer) < 0 || peer.pid != w->pid) /* any process can bind such a name */
         return -ECONNREFUSED;
     ssize_t got = TEMP_FAILURE_RETRY(recv(fd, buffer, REPORT_BYTES_MAX, 0));
     return got < 0 ? -errno : got == 0 ? -CV_CLOSED : (int)got;
@@ -125,7 +126,7 @@ static bool is_of(struct row row, const char *layer)
     return row.kind == ROW_OP && text_equal(row_text(row, F_layer), text_of(layer));
 }
 
-/* Between the two samples. An empty name: all operations of the layer. */
+/* Returns the times between the two samples. An empty name selects all operations of the layer. */
 static struct times times_of(const struct watch *w, const char *layer, struct text name)
 {
     struct text samples[2] = {w->now, w->before};
@@ -251,7 +252,7 @@ static int repeat(struct watch *w, int (*print)(struct watch *w))
     dash_run_on();
     for (; r == 0 && (!w->count || w->printed < w->count); w->printed++) {
         due_ns += w->interval_ms * NS_PER_MS;
-        if (due_ns < clock_ns()) /* we were stopped */
+        if (due_ns < clock_ns()) /* the process was suspended */
             due_ns = clock_ns() + w->interval_ms * NS_PER_MS;
         const struct timespec due = ns_to_timespec(due_ns);
         clock_nanosleep(CLOCK_BOOTTIME, TIMER_ABSTIME, &due, NULL);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv top: its options, and where its frames come from. dash.h has the whole picture.
+ * cv top: parses the options, and opens the source of frames. dash.h has the overview.
  *
- * Rates of nodes cover one second, and those of buckets, hot and ops cover five. A file may show as open a second late, or a second too long.
- * Beyond 16,384 clients, the rest share the row "(others)". In a directory with more than 32,768 entries, a written file may show by its
- * inode. A new leader begins without events and graphs, but a running cv top keeps them.
+ * Rates of nodes cover one second, and those of buckets, hot and ops cover five. A file may show as open a second late,
+ * or a second too long. Beyond 16,384 clients, the rest share the row "(others)". In a directory with more than 32,768
+ * entries, a written file may show by its inode. A new leader begins without events and graphs, but a running cv top
+ * keeps them.
  */
 #include <errno.h>
 
@@ -40,7 +41,7 @@ static int read_args(struct dash *d, int argc, char **argv, struct top_args *a)
     return CLI_OK;
 }
 
-/* By its name, its name in JSON, or its heading. NULL: reported. */
+/* Finds a column by its name, JSON name or heading. Reports an unknown name, and returns NULL. */
 static const struct dash_column *find_column(const struct dash *d, const char *name)
 {
     const struct dash_view *view = d->table->view;
@@ -113,7 +114,8 @@ static int open_replay(struct dash *d, const struct top_args *a)
     return CLI_OK;
 }
 
-/* A cluster without a leader is worth watching. One where nobody listens is stopped, or not the one that was meant. */
+/* A cluster without a leader is worth watching. If no master listens, the cluster is stopped or the address is
+ * wrong. */
 static int check_cluster(struct cli *cli, const struct cluster_options *cluster)
 {
     struct cluster_view masters cleanup(cluster_view_fini) = {.count = 0};
@@ -175,6 +177,6 @@ int cmd_top(struct cli *cli, int argc, char **argv)
     dash_run_on();
     if (!a.batch && !a.count && term_start(cli->colour) == 0)
         return dash_screen(&d);
-    /* Without a terminal one frame is printed, so that a script ends; unless it asked for more. */
+    /* Without a terminal only one frame is printed, so that a script ends, unless its flags request more. */
     return dash_batch(&d, a.batch || a.count || a.record || a.replay ? a.count : 1, dash_print_width(cli));
 }

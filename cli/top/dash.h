@@ -6,15 +6,15 @@
  *
  *      cmd_top.c        options                              cmd_stats.c     cv stats and cv profile
  *      dash_screen.c    the interactive loop                 dash_batch.c    --once, --batch
- *      dash_keys.c      what keys do
+ *      dash_keys.c      the key bindings
  *      dash_draw.c      the screen: tabs, table, footer
  *      dash_header.c    the lines about the cluster          dash_page.c     detail, help, output of an action
  *      dash_state.c     which frame and row are shown        dash_json.c     a frame for scripts
  *      dash_live.c      frames of the running cluster        dash_table.c    filter, order and widths
- *      dash_feed.c      the thread that asks the leader      dash_views.c    columns and actions of each view
+ *      dash_feed.c      the thread that polls the leader     dash_views.c    columns and actions of each view
  *      dash_child.c     other commands of cv                 dash_history.c  earlier frames, and recordings
  *      dash_term.c      the terminal: curses                 dash_options.c  options that all three share
- *      dash_canvas.c    a grid of characters                 dash_format.c   cells as words
+ *      dash_canvas.c    a grid of characters                 dash_format.c   formatting of cells
  */
 #pragma once
 
@@ -33,24 +33,24 @@ struct dash {
     bool writable, ascii, quit;
     bool all_views; /* --batch without a view */
 
-    /* Where frames come from. */
+    /* The source of frames. */
     struct dash_live *live; /* NULL: a replay */
     uint32_t interval_ms;   /* of a replay: how long one recorded second takes */
     struct dash_history history;
     int record_fd;
 
-    /* What is shown. */
+    /* The state of the display. */
     struct buf frame;
     uint64_t frame_ms;
     bool frozen;
     struct dash_table tables[VIEWS], *table;
     enum dash_page page, page_before;
-    int scroll, page_lines; /* of a page; lines that the screen has for it, or for rows */
+    int scroll, page_lines; /* the page's offset; the screen lines available for a page or for rows */
     enum dash_prompt prompt;
     char typed[DASH_TYPED_BYTES], search[DASH_TYPED_BYTES];
     char notice[512]; /* in the footer, until the next key */
 
-    /* The row of the detail page, and its past. */
+    /* The row of the detail page, and its history. */
     uint64_t detail_key, graphs_ms;
     uint64_t graphs[DASH_GRAPHS][DASH_POINTS];
 
@@ -62,27 +62,29 @@ static inline struct text dash_frame(const struct dash *d)
     return (struct text){(const char *)d->frame.p, (uint32_t)d->frame.n};
 }
 
-/* Both return an exit status. count 0: without end. */
+/* Both return an exit status. count 0 means no limit. */
 int dash_screen(struct dash *d);
 int dash_batch(struct dash *d, uint64_t count, int width);
 
 void dash_key(struct dash *d, int key);
 
-/* dash_draw.c and below: no I/O. */
+/* dash_draw.c and the files below it do no I/O. */
 void dash_draw(struct dash *d, struct canvas *c);
-int dash_header(const struct dash *d, struct canvas *c, bool compact); /* returns its lines */
+int dash_header(const struct dash *d, struct canvas *c, bool compact); /* returns its number of lines */
 #define DASH_HEADER_LINES 5
-int dash_page(struct dash *d, struct canvas *c, int top, int bottom); /* returns its lines below the screen */
+/* returns how many of its lines are below the screen. */
+int dash_page(struct dash *d, struct canvas *c, int top, int bottom);
 
 /* dash_state.c */
-int dash_show(struct dash *d, uint32_t index); /* a frame of the history. Errors: of dash_history_load() */
-int dash_take(struct dash *d);                 /* the live frame. Errors: of recording it, which then ends */
-void dash_refresh(struct dash *d);             /* the frame, view, order or filter has changed */
+int dash_show(struct dash *d, uint32_t index); /* shows a frame of the history. Errors: of dash_history_load() */
+int dash_take(struct dash *d);     /* takes the live frame. Errors: of recording it, which ends the recording */
+void dash_refresh(struct dash *d); /* call after the frame, view, order or filter has changed */
 void dash_open_detail(struct dash *d);
-bool dash_detail_row(const struct dash *d, struct row *ret); /* false: it is not in this frame */
+bool dash_detail_row(const struct dash *d, struct row *ret); /* false: the row is not in this frame */
 void dash_notice(struct dash *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* dash_json.c. NULL: no memory. */
+/* dash_json.c. These return NULL without memory. */
 json_t *dash_json(struct dash *d, bool all_views);
 json_t *dash_json_row(const struct dash_column *columns, struct row row, bool other_cells);
-int dash_json_print(json_t *object, enum out_form form, FILE *to); /* one line, or one document of YAML; frees it */
+/* prints one line, or one YAML document; frees object. */
+int dash_json_print(json_t *object, enum out_form form, FILE *to);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv top without a screen: frames one below the other, as text, JSON or YAML. */
+/* cv top without a screen: prints successive frames as text, JSON or YAML. */
 #include <errno.h>
 
 #include "auth/auth_rights.h"
@@ -39,7 +39,7 @@ static int print_frame(struct dash *d, int width, bool first)
     return r == 0 && (fflush(stdout) != 0 || ferror(stdout)) ? -errno : r;
 }
 
-/* Returns false at the deadline; 0: there is none. */
+/* Returns false at the deadline. A deadline of 0 means none. */
 static bool wait_for_frame(struct dash_live *l, uint64_t deadline_ms)
 {
     struct pollfd fds[DASH_LIVE_FDS];

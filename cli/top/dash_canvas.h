@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A grid of characters with styles. Everything is drawn here, and then sent to a terminal or printed as lines. What
- * falls outside is cut off. Bytes that a terminal could take for commands appear as \xNN.
+ * A grid of characters with styles. Everything is drawn here, and then sent to a terminal or printed as lines. Drawing
+ * is clipped to the grid. Bytes that a terminal could take for commands appear as \xNN.
  */
 #pragma once
 
@@ -33,11 +33,11 @@ struct canvas {
     } * spots;
 };
 
-/* Give it this size, and make it blank. Errors: -ENOMEM. */
+/* Resizes and clears the canvas. Errors: -ENOMEM. */
 int canvas_reset(struct canvas *c, int width, int height);
 void canvas_fini(struct canvas *c);
 
-/* The first lines, without blanks at their ends. */
+/* Prints the first lines, without trailing blanks. */
 void canvas_print(const struct canvas *c, int lines, bool colour, FILE *to);
 
 int canvas_measure(const struct canvas *c, struct text text);
@@ -56,12 +56,12 @@ static inline struct pen pen_at(struct canvas *c, int y, int x)
 /* Returns the bytes that fitted. */
 uint32_t pen_text(struct pen *p, unsigned style, struct text text);
 void pen_printf(struct pen *p, unsigned style, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* All of it, or nothing. */
+/* Writes the text only if all of it fits. */
 bool pen_try(struct pen *p, unsigned style, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Exactly width columns. A mark shows where it was cut: at its end, or with keep_end at its beginning. */
+/* Fills exactly width columns. A longer text is truncated with a mark at its end, or with keep_end at its beginning. */
 void pen_fit(struct pen *p, unsigned style, struct text text, int width, bool keep_end);
 void pen_sign(struct pen *p, unsigned style, wchar_t sign, char in_ascii, int count);
 void pen_restyle(struct pen p, unsigned style);
 
-/* The last width of n values as bars, scaled to the highest of them, which is returned. */
+/* Draws the last `width` of n values as bars, scaled to the highest of them. Returns that value. */
 uint64_t pen_graph(struct pen *p, unsigned style, const uint64_t *values, int n, int width);
