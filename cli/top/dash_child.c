@@ -67,7 +67,7 @@ struct text dash_command_line(const struct buf *words, struct buf *line)
     return line->n ? (struct text){(const char *)line->p, (uint32_t)line->n} : TEXT("");
 }
 
-/* In a session of its own: it can neither read the terminal nor write to it. */
+/* The child gets a new session, so it can neither read nor write the terminal. */
 static int spawn(char **argv, int out, bool with_stderr, pid_t *ret)
 {
     posix_spawn_file_actions_t files;

@@ -7,7 +7,7 @@
 #define FULL_HEADER_FROM 16 /* lines */
 #define ALL_TABS_FROM    80 /* columns */
 
-/* Old events are no trouble now. */
+/* Past events do not count as trouble. */
 static bool has_trouble(struct text frame, enum row_kind kind)
 {
     for (struct row row; row_next(&frame, &row);)
@@ -51,7 +51,7 @@ static void draw_table(struct dash *d, struct canvas *c, int top)
 {
     struct dash_table *t = d->table;
     uint32_t lines = (uint32_t)d->page_lines;
-    if (d->frozen) /* nothing moves, so each frame gets the widths that suit it */
+    if (d->frozen) /* the screen is still, so each frame gets its best widths */
         memset(t->widest, 0, sizeof(t->widest));
     dash_table_lay_out(t, c, c->width);
     dash_table_draw_heading(t, pen_at(c, top++, 0));

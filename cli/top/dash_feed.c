@@ -23,9 +23,9 @@ struct dash_feed {
     _Atomic uint32_t interval_ms; /* any thread */
     int fd;
 
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* guards the fields below */
     uint64_t responded_ms;
-    struct buf rows; /* empty: taken */
+    struct buf rows; /* empty once they were taken */
     int error;
 };
 
@@ -70,7 +70,7 @@ static void on_tick(struct loop_timer *timer)
     }
 }
 
-/* At once, but not twice in a tick: a leader that stops is found again and again. */
+/* Polls at once, but not twice in a tick, since a stopping leader is found again and again. */
 static void on_found(struct rpc_client *c, void *user)
 {
     struct dash_feed *f = user;
@@ -79,7 +79,7 @@ static void on_found(struct rpc_client *c, void *user)
 
 static void on_lost(int error, void *user)
 {
-    /* the next tick tells it */
+    /* The next tick reports the loss. */
 }
 
 static int start_here(void *arg)

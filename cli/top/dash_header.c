@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lines about the whole cluster. Each line has its most important part first, and ends at the edge of the screen. */
+/* The header lines about the whole cluster. Each has its most important part first, and is clipped at the screen's
+ * edge. */
 #include "cli/top/dash.h"
 
 #define HALVES_FROM 60 /* columns */
@@ -7,7 +8,7 @@
 #define HALF_WORDS  40 /* columns of a half that are not its graph */
 #define GRAPH_MIN   8
 
-/* " label value unit", if the row has the value and it fits the line. */
+/* Draws " label value unit", if the row has the value and it fits the line. */
 static void add_figure(struct pen *p, const char *label, struct row row, enum field field, const char *unit)
 {
     struct words value = dash_format_of(row, field);
@@ -40,7 +41,7 @@ static struct words mode_of(const struct dash *d)
     return w;
 }
 
-/* Returns where it begins. */
+/* Returns the column where the clock begins. */
 static int draw_clock(const struct dash *d, struct canvas *c, struct row viewer)
 {
     const struct words clock = dash_format_of(viewer, F_time), mode = mode_of(d);
@@ -138,7 +139,7 @@ static void draw_short_load(struct pen p, struct row cluster)
     add_figure(&p, " space ", cluster, F_full, "%");
 }
 
-/* The lost leader, or the worst problem. Returns false: there is neither. */
+/* Shows the loss of the leader, or the worst problem. Returns false if there is neither. */
 static bool draw_alarm(const struct dash *d, struct pen p, struct row viewer, struct row cluster)
 {
     struct text rest = dash_frame(d);

@@ -47,7 +47,8 @@ static void forget(struct dash_history *h, uint32_t index)
     memmove(&h->entries[index], &h->entries[index + 1], (--h->count - index) * sizeof(*h->entries));
 }
 
-/* The frame that leaves the smallest gap: a large cluster keeps its ten minutes, in longer steps. */
+/* Returns the frame whose removal leaves the smallest gap. So a large cluster keeps its ten minutes, in longer
+ * steps. */
 static uint32_t least_missed(const struct dash_history *h)
 {
     const struct dash_entry *e = h->entries;
@@ -160,7 +161,8 @@ int dash_history_write(const struct dash_history *h, uint32_t index, int fd)
 
 int dash_history_record(const struct dash_history *h, const char *path)
 {
-    int fd cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600); /* it names files */
+    /* private, since it contains file names. */
+    int fd cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
     int r = write_all(fd, MAGIC, strlen(MAGIC));

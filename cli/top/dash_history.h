@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Frames by time: those of the last ten minutes, compressed in memory, or those of a recording, which stay in their file.
+ * Stores frames by time: those of the last ten minutes, compressed in memory, or those of a recording, which stay in
+ * their file.
  *
  *      recording       "curvine top 1\n", then entries
  *      entry           le64 ms since 1970, le32 bytes, one zstd frame with a checksum
  *
- * A recording that was cut off plays up to its last whole entry.
+ * A truncated recording plays up to its last whole entry.
  */
 #pragma once
 
@@ -28,17 +29,17 @@ struct dash_history {
 
 void dash_history_fini(struct dash_history *h);
 
-/* at_ms grows. Errors: -ENOMEM. */
+/* at_ms must increase. Errors: -ENOMEM. */
 int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame);
 
-/* Errors: -EILSEQ it is no recording; -CV_FORMAT_TOO_NEW; -ENODATA it has no frame; errno. */
+/* Errors: -EILSEQ the file is not a recording; -CV_FORMAT_TOO_NEW; -ENODATA it has no frame; errno. */
 int dash_history_open(struct dash_history *h, const char *path);
 
-/* The last frame that is not later; the first if all are. */
+/* Returns the last frame at or before at_ms, or the first if all are later. */
 uint32_t dash_history_find(const struct dash_history *h, uint64_t at_ms);
-/* Replace *frame. Errors: -CV_BAD_CHECKSUM; -ENOMEM; then it is unchanged. */
+/* Replaces *frame, which is unchanged on an error. Errors: -CV_BAD_CHECKSUM; -ENOMEM. */
 int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *frame);
 
-/* Make a new recording that begins with the frames there are; returns its descriptor. Errors: -EEXIST; errno. */
+/* Creates a recording that begins with the stored frames. Returns its descriptor. Errors: -EEXIST; errno. */
 int dash_history_record(const struct dash_history *h, const char *path);
 int dash_history_write(const struct dash_history *h, uint32_t index, int fd);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What keys do. A prompt gets them first, then the page that is open, then what works everywhere. */
+/* The key bindings. A prompt gets a key first, then the open page, then the global bindings. */
 #include <errno.h>
 #include <fcntl.h>
 #include <time.h>
@@ -44,7 +44,7 @@ static void run_action(struct dash *d)
     }
 }
 
-/* The command is fixed here: what is confirmed is what runs, however the rows move meanwhile. */
+/* The command is built here, so the confirmed command runs even if the rows move meanwhile. */
 static void choose_action(struct dash *d, const struct dash_action *a, struct row row)
 {
     if (!a)
@@ -201,7 +201,7 @@ static void dump(struct dash *d)
         dash_notice(d, "wrote %s", name.s);
 }
 
-/* ---- keys: each function returns whether the key was one of its own ---------------------------------------------- */
+/* ---- keys: each function returns whether it handled the key ------------------------------------------------------ */
 
 static bool move_key(struct dash *d, int key)
 {

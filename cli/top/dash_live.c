@@ -45,7 +45,7 @@ static void take_health(struct dash_live *l)
     json_decref(problems);
 }
 
-/* Changes when a daemon or bucket gets into trouble or out of it; 0 while all is well. */
+/* Returns a hash that changes when a daemon or bucket gets into trouble or out of it. It is 0 while all is well. */
 static uint64_t states_of(struct text rows)
 {
     uint64_t sum = 0;
@@ -85,7 +85,7 @@ void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w)
 {
     for (struct row row; row_next(&rows, &row);) {
         struct text state = row_text(row, F_state);
-        bool past = row.kind == ROW_EVENT || row.kind == ROW_TREND; /* stays true */
+        bool past = row.kind == ROW_EVENT || row.kind == ROW_TREND; /* these rows stay true */
         bool lost = text_equal(state, TEXT("leader")) || text_equal(state, TEXT("LOST"));
         rows_add(w, row.kind);
         if (!past)
@@ -113,7 +113,8 @@ static void add_silence(const struct dash_live *l, struct rows *w)
     rows_text(w, F_text, (struct text){(const char *)why.p, (uint32_t)why.n});
 }
 
-/* A new leader begins without events and graphs, just when what led to its election matters. The last frame has them. */
+/* A new leader begins without events and graphs, just when the cause of its election matters. So keep them from the
+ * last frame. */
 static void keep_the_past(struct dash_live *l, struct row cluster)
 {
     /* A leader of 0.4 gives only its term. */
@@ -144,7 +145,7 @@ static unsigned trend_seconds(struct text rows)
     return count;
 }
 
-/* The last seconds of earlier leaders, as many as this one lacks. */
+/* Fills the seconds that this leader's trend lacks with the last seconds of earlier leaders. */
 static void add_earlier_trend(const struct dash_live *l, struct text rows, struct rows *w)
 {
     struct text rest = rows_bytes(&l->earlier_trend);

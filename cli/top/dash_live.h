@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Frames of the running cluster: the leader's rows, and the health. The health is what `cv health` says, so both always
- * agree. That command runs when the leader's rows show a change of state, and every half minute.
+ * Builds frames of the running cluster from the leader's rows and the health. The health comes from running `cv
+ * health`, so both always agree. That command runs when the leader's rows show a change of state, and every half
+ * minute.
  */
 #pragma once
 
@@ -17,14 +18,14 @@ struct dash_live {
     struct dash_feed *feed;
     struct dash_news news;
     struct rows frame;
-    uint64_t frame_ms;  /* since 1970, but it never goes back */
+    uint64_t frame_ms;  /* since 1970, but monotonic */
     uint64_t origin_ms; /* frame_ms - clock_ms() */
 
     struct dash_child check;
     uint64_t checked_ms, checked_states;
-    bool checked;       /* once at least */
-    bool recheck;       /* an action may have changed it */
-    const char *health; /* "OK", "DEGRADED", "DOWN"; "": not known */
+    bool checked;       /* at least once */
+    bool recheck;       /* an action may have changed the health */
+    const char *health; /* "OK", "DEGRADED", "DOWN"; "": unknown */
     struct rows problems;
 
     uint64_t leadership, earlier_ms;
@@ -32,14 +33,14 @@ struct dash_live {
     struct rows earlier_trend;
 };
 
-/* l is zeroed. Errors: those of dash_feed_start(). Stop it in every case. */
+/* l must be zeroed, and must be stopped even after an error. Errors: those of dash_feed_start(). */
 int dash_live_start(struct dash_live *l, const struct cli *cli, const struct cluster_options *cluster,
                     uint32_t interval_ms);
 void dash_live_stop(struct dash_live *l);
 
 void dash_live_fds(const struct dash_live *l, struct pollfd fds[DASH_LIVE_FDS]);
-/* After poll(). Returns true when there is a new frame. */
+/* Call it after poll(). Returns true when there is a new frame. */
 bool dash_live_step(struct dash_live *l);
 
-/* Append rows as they are to be shown after a silence of the leader: older, and without load. */
+/* Appends rows as they appear while the leader is silent: aged, and without load figures. */
 void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w);

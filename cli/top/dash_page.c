@@ -17,7 +17,7 @@ static struct pen next_line(struct sheet *s)
     return pen_at(s->canvas, y >= s->top && y < s->bottom ? y : -1, 1);
 }
 
-/* From the pen on, and below it; breaks at blanks where there are some. */
+/* Draws text from the pen's position onwards, and wraps it at blanks where possible. */
 static void add_wrapped(struct sheet *s, struct pen p, unsigned style, struct text text)
 {
     for (int indent = min(p.x, s->canvas->width / 2);; p = next_line(s), p.x = indent) {
@@ -59,7 +59,7 @@ static const enum field in_order[] = {
 #undef CELL
 };
 
-/* Short ones share a line. */
+/* Short texts share a line. */
 static void add_texts(struct sheet *s, struct row row)
 {
     struct pen p = next_line(s);

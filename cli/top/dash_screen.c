@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The interactive loop. It sleeps in one place: until a key, a frame, or output of an action. */
+/* The interactive loop. It sleeps in one place, until a key, a frame or an action's output arrives. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -8,7 +8,7 @@
 
 enum { FD_TERMINAL, FD_ACTION, FD_LIVE, FDS = FD_LIVE + DASH_LIVE_FDS };
 
-/* Show a replay's next frame if it is due. Returns the ms to wait; -1: for a key. */
+/* Shows a replay's next frame if it is due. Returns the ms to wait, or -1 to wait for a key. */
 static int64_t play(struct dash *d, uint64_t *shown_at_ms)
 {
     for (;;) {

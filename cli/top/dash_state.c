@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which frame is shown, and the past of the row on the detail page. */
+/* Tracks the displayed frame, and the history of the row on the detail page. */
 #include <stdarg.h>
 
 #include "cli/top/dash.h"

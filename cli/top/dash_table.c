@@ -5,8 +5,8 @@
 #include "base/clock.h"
 #include "base/hash.h"
 
-#define TEXT_WIDTH  15 /* a text is cut to this before a column is dropped for it */
-#define STORY_WIDTH 28 /* the same for the text that a view is about */
+#define TEXT_WIDTH  15 /* a text is truncated to this before a column is dropped for it */
+#define STORY_WIDTH 28 /* the same for the view's main text */
 #define SLOW_NS     (10 * NS_PER_MS)
 #define SLOWER_NS   (100 * NS_PER_MS)
 #define COLD_SHARE  900
@@ -22,7 +22,7 @@ void dash_table_fini(struct dash_table *t)
     free(take(t->lines));
 }
 
-/* ---- which rows, in which order --------------------------------------------------------------------------------- */
+/* ---- filtering and sorting --------------------------------------------------------------------------------------- */
 
 uint64_t dash_row_key(struct row row)
 {
@@ -43,7 +43,7 @@ static bool contains(struct text text, struct text word)
     return false;
 }
 
-/* An identifier counts only as a whole: its digits would match by chance. */
+/* An identifier matches only as a whole, since its digits would match by chance. */
 static bool has_word(struct row row, struct text word)
 {
     for (struct cell c; cell_next(&row.cells, &c);) {
@@ -90,7 +90,7 @@ static int compare_lines(const void *left, const void *right, void *table)
     order = order ? order : higher_first(a->by.number, b->by.number);
     if (order)
         return t->reversed ? -order : order;
-    if (is_problem(a) || is_problem(b)) /* they lead the frame, the worst first */
+    if (is_problem(a) || is_problem(b)) /* problems come first in the frame, ordered by severity */
         return (a->row.cells.p > b->row.cells.p) - (a->row.cells.p < b->row.cells.p);
     order = higher_first(a->ops, b->ops);
     order = order ? order : text_compare(a->name, b->name);
@@ -173,7 +173,7 @@ static int least_width(const struct dash_table *t, int i, int width)
     return unit_is_text(field_descs[f].unit) ? min(t->widest[i], min(enough, width * 2 / 5 + 1)) : t->widest[i];
 }
 
-/* One more for each column that still wants some, in turn. Returns what is left. */
+/* Distributes the spare width round-robin among the columns that need more. Returns the remainder. */
 static int widen(struct dash_table *t, int left)
 {
     for (int before = 0; left > 0 && left != before;) {

@@ -13,8 +13,8 @@ struct dash_table {
     struct dash_column columns[DASH_COLUMNS_MAX + 1];
     bool chosen; /* by --columns */
     enum field sort;
-    bool sorted_by_user, reversed; /* else texts go up and numbers down */
-    bool unmarked;                 /* no sign at the sorted column: scripts read the headings */
+    bool sorted_by_user, reversed; /* unless reversed, texts ascend and numbers descend */
+    bool unmarked;                 /* no mark at the sorted column, since scripts read the headings */
     char filter[DASH_TYPED_BYTES];
 
     struct dash_line {
@@ -25,10 +25,10 @@ struct dash_table {
     } * lines;
     uint32_t count, unfiltered, capacity;
 
-    uint32_t cursor, first;       /* lines: selected, and at the top of the screen */
-    uint64_t selected;            /* the key that the cursor follows; 0: it stays at the top */
-    int widest[DASH_COLUMNS_MAX]; /* so far: columns do not jump back and forth */
-    int widths[DASH_COLUMNS_MAX]; /* 0: it does not fit */
+    uint32_t cursor, first;       /* the selected line, and the line at the top of the screen */
+    uint64_t selected;            /* the key that the cursor follows; 0: the cursor stays at the top */
+    int widest[DASH_COLUMNS_MAX]; /* so far, so that columns do not jump back and forth */
+    int widths[DASH_COLUMNS_MAX]; /* 0: the column does not fit */
     int gap;
 };
 
@@ -36,18 +36,19 @@ void dash_table_init(struct dash_table *t, const struct dash_view *view);
 void dash_table_fini(struct dash_table *t);
 
 void dash_table_fill(struct dash_table *t, struct text frame);
-void dash_table_select(struct dash_table *t, int64_t line); /* the nearest that exists */
+void dash_table_select(struct dash_table *t, int64_t line); /* clamps line to the table */
 
 /* Returns the width that is used. */
 int dash_table_lay_out(struct dash_table *t, const struct canvas *c, int width);
 void dash_table_draw_heading(const struct dash_table *t, struct pen p);
 void dash_table_draw_row(const struct dash_table *t, struct row row, struct pen p);
-/* Heading and all rows, as lines on stdout. Errors: -ENOMEM. */
+/* Prints the heading and all rows on stdout. Errors: -ENOMEM. */
 int dash_table_print(struct dash_table *t, struct canvas *c, int width, bool colour);
 
-/* The same for the same thing in every frame. */
+/* Returns a key that identifies the row's subject across frames. */
 uint64_t dash_row_key(struct row row);
-/* Each word of the pattern is in some text or identifier of the row, in any case; a word after '!' is in none. */
+/* A row matches if each word of the pattern occurs in one of its texts or identifiers, ignoring case. A word after '!'
+ * must not occur. */
 bool dash_row_matches(struct row row, const char *pattern);
 
 unsigned dash_level_style(uint64_t level);

@@ -18,7 +18,7 @@ static SCREEN *screen;
 static bool coloured;
 static sigset_t mask_before;
 static volatile sig_atomic_t quitting, active;
-/* Prepared for a signal handler, which must not call curses. */
+/* These are prepared for a signal handler, which must not call curses. */
 static struct termios modes_before;
 static char undo[256];
 static struct sigaction handlers_before[NSIG];
@@ -62,7 +62,7 @@ static bool kills(int s)
 
 static void catch_signals(void)
 {
-    static char stack[STACK_BYTES]; /* for when the ordinary one has overflowed */
+    static char stack[STACK_BYTES]; /* for a stack overflow */
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof(stack)}, NULL);
     for (int s = 1; s < NSIG; s++) {
         bool polite = s == SIGINT || s == SIGTERM;
@@ -83,7 +83,7 @@ int term_start(bool colour)
 {
     if (!isatty(STDOUT_FILENO) || tcgetattr(STDIN_FILENO, &modes_before) < 0)
         return -ENOTTY;
-    unsetenv("LINES"); /* curses would keep to them after a resize */
+    unsetenv("LINES"); /* curses would keep using them after a resize */
     unsetenv("COLUMNS");
     if (!(screen = newterm(NULL, stdout, stdin)))
         return -ENOTTY;

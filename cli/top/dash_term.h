@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The terminal. It is restored on every way out that a process can notice: term_stop(), exit(), Ctrl-Z, and each signal
- * that kills, crashes included. One per process, of the main thread.
+ * The terminal, through curses. It is restored on every exit that a process can notice: term_stop(), exit(), Ctrl-Z,
+ * and each fatal signal, crashes included. There is one per process, for the main thread only.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 
 #include "cli/top/dash_canvas.h"
 
-/* Beside bytes. */
+/* Keys other than plain bytes. */
 enum term_key {
     TERM_NONE = -1,
     TERM_ESCAPE = 27,
@@ -34,7 +34,7 @@ void term_stop(void);
 void term_size(int *ret_width, int *ret_height);
 void term_show(const struct canvas *c);
 
-/* Wait for a key, a new size, or fds[1] and the following; fds[0] is ours. timeout_ms < 0: none. Returns false when the
- * program is to end: Ctrl-C, SIGTERM, or the terminal is gone. */
+/* Waits for a key, a resize, or an event on fds[1] and later. It fills in fds[0] itself. A negative timeout_ms means
+ * none. Returns false when the program must end: on Ctrl-C, SIGTERM, or the loss of the terminal. */
 bool term_wait(struct pollfd *fds, unsigned n, int64_t timeout_ms);
 int term_key(void); /* does not wait */

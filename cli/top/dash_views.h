@@ -12,7 +12,7 @@ enum { VIEW_MOUNTS, VIEW_WORKERS, VIEW_MASTERS, VIEW_JOBS, VIEW_BUCKETS, VIEW_HO
 
 struct dash_column {
     enum field field;    /* F_NONE ends a list */
-    int rank;            /* on a narrow screen the highest go first */
+    int rank;            /* a narrow screen drops the highest ranks first */
     const char *heading; /* NULL: the field's */
 };
 
@@ -32,7 +32,7 @@ extern const struct dash_view {
     struct dash_action actions[DASH_ACTIONS_MAX + 1];
 } dash_views[VIEWS];
 
-/* The n-th of the actions that are valid for this row; NULL: there are fewer. */
+/* Returns the n-th action that is valid for this row, or NULL. */
 const struct dash_action *dash_view_action(const struct dash_view *view, struct row row, int n);
 
 const char *dash_column_heading(const struct dash_column *column);
