@@ -46,7 +46,7 @@ int cmd_trash_list(struct cli *cli, int argc, char **argv)
 
 /* ---- purge ---- */
 
-/* Some of those from *at on; *at moves past them. */
+/* Purges one page of the entries from *at on, and advances *at past them. */
 static int purge_page(struct trash *t, uint32_t attachment, const struct trash_entries *l, size_t *at,
                       struct progress *p)
 {

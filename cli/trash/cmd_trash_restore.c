@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv trash restore: gives the newest entry of each path its name again. Directories go first, one by one; a thread pool does
- * the files. It replaces nothing, so after an interruption the same command does the rest.
+ * cv trash restore: restores the newest entry of each path. Directories go first, one by one, and a thread pool
+ * restores the files. Nothing is overwritten, so after an interruption the same command does the rest.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -23,9 +23,9 @@ struct restore {
     char to[PATH_MAX];
     struct progress progress;
     struct thread_pool pool;
-    struct buf directory; /* the last that was looked up, and its inode */
+    struct buf directory; /* the last directory looked up, and its inode */
     uint64_t directory_inode;
-    _Atomic uint64_t taken; /* entries whose name something else has */
+    _Atomic uint64_t taken; /* entries whose name is taken */
 };
 
 struct task {
@@ -33,7 +33,7 @@ struct task {
     const struct trash_entry *entry;
     struct msg_trash_restore message;
     struct thread_task task;
-    char path[]; /* where it goes */
+    char path[]; /* the destination */
 };
 
 static int by_path_newest_first(const void *pa, const void *pb)
@@ -43,7 +43,8 @@ static int by_path_newest_first(const void *pa, const void *pb)
     return order ? order : (a->removed_ns < b->removed_ns) - (a->removed_ns > b->removed_ns);
 }
 
-/* Keep the newest of each path that is meant, and the removed directories above them. False: none is meant. */
+/* Keeps the newest entry of each selected path, and the removed directories above them. Returns false if none is
+ * selected. */
 static bool choose(const struct trash *t, struct trash_entries *l)
 {
     size_t chosen = 0;
@@ -65,7 +66,7 @@ static bool choose(const struct trash *t, struct trash_entries *l)
     return any;
 }
 
-/* Follows no symlink: whoever put one in a directory's place must not get the files of others. */
+/* Follows no symlink: a user who put one in a directory's place must not receive the files of others. */
 static int find_directory(struct restore *x, struct text path, uint64_t *ret)
 {
     const struct text last = {(const char *)x->directory.p, (uint32_t)x->directory.n};

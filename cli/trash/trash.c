@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the commands of cv trash share: options, paths and the session. */
+/* Shared by the commands of cv trash: options, paths and the session. */
 #include "cli/trash/trash.h"
 
 #include <errno.h>
@@ -34,7 +34,7 @@ int trash_read_flags(struct trash *t)
     return CLI_OK;
 }
 
-/* Without ".", ".." and empty names. False: too long. */
+/* Appends names, resolving ".", ".." and empty names. Returns false if the path is too long. */
 static bool append_names(char out[PATH_MAX], const char *names)
 {
     for (size_t n; *names; names += n + (names[n] == '/')) {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv trash. The master knows an entry by its directory's inode and its name; paths are made here.
+ * cv trash. The master identifies an entry by its directory's inode and its name, so the command builds the paths.
  *
  *      cmd_trash.c          list, purge, keep        cmd_trash_restore.c  restore
  *      trash_entries.c      the entries of an attachment, with their paths
- *      trash.c              options, paths that are gone, the session
+ *      trash.c              options, paths of removed files, the session
  */
 #pragma once
 
@@ -24,7 +24,7 @@ struct trash {
     struct buf attachments_body;
     struct msg_attachment_list_response attachments;
 
-    /* Which entries are meant: those at this path or below it, removed within these times. */
+    /* The selection: entries at or below this path that were removed within these times. */
     char path[PATH_MAX]; /* the root is "" */
     uint64_t first_ns, last_ns;
     const char *to;
@@ -37,16 +37,16 @@ struct trash_entry {
     uint32_t mode, removed_by;
 };
 
-/* Of one attachment, oldest first. */
+/* The entries of one attachment, oldest first. */
 struct trash_entries {
     struct trash_entry *all;
     size_t count, capacity;
 };
 
-/* cmd_trash.c: purge all of a path without a word, before its attachment is detached. Returns the status. */
+/* cmd_trash.c: silently purges all entries of a path, before its attachment is detached. Returns the status. */
 int trash_empty(struct cli *cli, const char *argument);
 
-/* Says so if the trash of this attachment keeps no saved files. */
+/* Prints a notice if the trash of this attachment keeps no saved files. */
 void trash_print_limit(struct cli *cli, const struct rec_attachment *m);
 void trash_print_limit_at(struct cli *cli, struct curvine *cv, const char *path);
 
@@ -60,15 +60,15 @@ bool trash_is_meant(const struct trash *t, const struct trash_entry *e);
 struct out *trash_table(struct trash *t);
 void trash_row(struct out *o, const struct trash_entry *e);
 
-/* ---- trash.c. Those that return a status have reported what is wrong. ---- */
+/* ---- trash.c; the functions that return a status report their failures ------------------------------------------- */
 
 int trash_read_flags(struct trash *t);
-/* ":/PATH", or a path below a mount of this host. It need not exist. */
+/* argument is ":/PATH", or a path below a mount of this host. It need not exist. */
 int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX]);
 int trash_open(struct trash *t, const char *argument);
 void trash_fini(struct trash *t);
 
-/* Can this attachment have entries at the path or below it? */
+/* Returns whether this attachment can have entries at or below the path. */
 bool trash_concerns(const struct trash *t, const struct rec_attachment *m);
-/* The attachment that the path lies in. */
+/* Finds the attachment that contains the path. */
 int trash_attachment(struct trash *t, struct rec_attachment *ret);

@@ -12,7 +12,7 @@
 #include "cli/trash/trash.h"
 #include "client/rpc/client_query.h"
 
-#define DEPTH_MAX 2048 /* renames while we look could lead in a circle */
+#define DEPTH_MAX 2048 /* concurrent renames could form a cycle */
 
 struct directory {
     struct link link; /* key: inode */
@@ -52,7 +52,7 @@ static int remember(struct finder *f, uint64_t inode, uint64_t parent, struct te
     return 0;
 }
 
-/* Remember all directories in this one; with ret_parent, only ask where it is. */
+/* Remembers all subdirectories of this directory. With ret_parent, only finds its parent. */
 static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -76,7 +76,7 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
     return 0;
 }
 
-/* A key for a subtree lists no directory above it. The path that was asked for has their names. */
+/* A key for a subtree cannot list the directories above it. The requested path supplies their names. */
 static int remember_way(struct finder *f)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -110,7 +110,7 @@ static int find_directory(struct finder *f, uint64_t inode)
     return remember(f, inode, f->attachment->inode, text_of(lost));
 }
 
-/* e->path is its name so far. */
+/* On entry, e->path holds only the name. */
 static int complete_path(struct finder *f, struct trash_entry *e)
 {
     struct buf path cleanup(buf_fini) = {0};
@@ -152,7 +152,7 @@ static int add_entry(struct finder *f, struct trash_entries *l, const struct rec
     return S_ISDIR(e->attr.mode) ? remember(f, e->attr.inode, e->parent, e->name) : 0;
 }
 
-/* A directory is removed after all that was in it, so no path needs an entry before first_ns. */
+/* A directory is removed after all its contents, so no path needs an entry before first_ns. */
 int trash_entries_load(struct trash *t, const struct rec_attachment *attachment, struct trash_entries *ret)
 {
     struct finder f cleanup(finder_fini) = {.t = t, .attachment = attachment};
