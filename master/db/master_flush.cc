@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// See master_flush.h. RocksDB's C handles are structs whose first member is the pointer to the C++ object; that is all
-// this file relies on, and it checks it by asking the database for its name.
+// Implements master_flush.h. A C handle of RocksDB is a struct whose first member points to the C++ object. This file
+// relies on nothing else, and checks that layout by reading the name of the database.
 #include "master/db/master_flush.h"
 
 #include <cstring>
