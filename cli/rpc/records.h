@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however often it
- * is retried. Errors: those in wire/messages_record.def and of client_query().
+ * Access to records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however
+ * often it is retried. Errors: those in wire/messages_record.def and of client_query().
  */
 #pragma once
 
@@ -16,5 +16,5 @@ int cli_record_delete(struct curvine *cv, struct msg_record_delete m);
 int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body,
                    struct rec_record *ret);
 
-/* All records of a kind in the order of their keys, for rec_for_each (record, ...). The list borrows from *body. */
+/* Lists all records of a kind in key order, for rec_for_each (record, ...). The list borrows from *body. */
 int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body, struct wire_list *ret);

@@ -77,6 +77,8 @@ drains() {
         run ! c $command
         has "$ADVICE"
     done
+    CURVINE_ERRORS=json run ! c --json node list # as the chart's hook does
+    has '"CV_DAEMON_TOO_OLD"'
     if [ -z "$(no_fuse)" ]; then
         mkdir mnt
         run ! cv-fuse -c curvine.yaml :/ "$PWD/mnt"
