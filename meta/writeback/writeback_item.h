@@ -112,6 +112,7 @@ enum ledger_flag {
     LEDGER_XATTRS_STAY = 4096,       /* the user has accepted that the store lacks some of its extended attributes */
     LEDGER_TEMP_PREFIX =
         8192, /* a directory whose writeback_name is that of its temporary prefix: ledger_temp_prefix.c */
+    LEDGER_DOUBTFUL = 16384, /* a round before level 13 has found it a doubtful marker. Until it is recorded */
 };
 
 #define LEDGER_NEVER_FINALIZED 1u /* in place of a seal's time: content that was never sealed */

@@ -72,8 +72,9 @@ level() { c cluster status --json | jq -ne input.feature_level; }
 
 # The ledgers have taken over the old queues. Only renamed directories may still wait for a worker: converting 1.
 is_migrated() {
+    local cluster
     rm -rf copy
-    [ "$(level)" -ge 13 ] && c backup "$PWD/copy" &&
-        "$CV_TOOLS/cv-rows" "$(dirname "$(find copy -name CURRENT)")" $CLUSTER >rows.txt &&
+    [ "$(level)" -ge 13 ] && cluster=$(c backup --json "$PWD/copy" | jq -er .cluster) &&
+        "$CV_TOOLS/cv-rows" "$(dirname "$(find copy -name CURRENT)")" "$cluster" >rows.txt &&
         ! grep -E ' converting ([2-9]|1[0-9])' rows.txt
 }

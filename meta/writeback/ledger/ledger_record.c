@@ -255,6 +255,8 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
             leave_key(l, t, keys[n]);
     if (!writeback_obsolete_is_original(t)) /* otherwise its next upload still inherits from that object */
         writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+    if (row->round_doubtful)
+        t->inode.ledger_flags |= LEDGER_DOUBTFUL;
     row->late_until_ns = row->blocker_ns = row->round_stage = 0;
 }
 
@@ -363,6 +365,12 @@ static void reopen_log(struct ledger *l, struct ledger_entry *old)
         old->row.generation = l->counters.generation;
 }
 
+/* Is the marker's scope its own directory, and is there one above that? */
+static bool may_widen_scope(const struct ledger_entry *marker)
+{
+    return ledger_parent(marker->row.key).n && marker->row.scope_bytes == ledger_parent(marker->row.key).n + 1;
+}
+
 static void add_write(struct ledger *l, struct writeback_item *t, struct scratch *s)
 {
     const struct meta_inode *i = &t->inode;
@@ -381,6 +389,8 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     }
     if (e->row.kind == KIND_MARKER && old && old->row.kind == KIND_UNMARK && old->row.flags & ENTRY_REMOVED)
         note_succession(l, t, e, old->row.version_ns);
+    if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_DOUBTFUL && may_widen_scope(e))
+        e->row.scope_bytes--; /* see doubt_marker() */
     e->row.flags |= (t->path.n ? 0 : ENTRY_TOO_LONG) | (t->guard ? ENTRY_GUARDED : 0);
     if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
@@ -424,7 +434,7 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
         return;
     struct ledger_entry *marker = ledger_entry(l, id);
     if (!marker || marker->row.order_ns <= removed->row.order_ns || marker->row.changed_ns > removed_ns ||
-        marker->row.scope_bytes != ledger_parent(marker->row.key).n + 1 ||
+        !may_widen_scope(marker) ||
         !ledger_key_peek(l, marker->row.key, false, &k) || k.row.has_object)
         return;
     marker->row.scope_bytes--;
@@ -484,7 +494,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         i->writeback_bytes = 0;
     l->counters.newest_ns = max(l->counters.newest_ns, i->changed_ns);
     i->unrecorded_ns = 0;
-    i->ledger_flags &= ~(uint32_t)(LEDGER_MOVED | LEDGER_NAME_TAKEN);
+    i->ledger_flags &= ~(uint32_t)(LEDGER_MOVED | LEDGER_NAME_TAKEN | LEDGER_DOUBTFUL);
     ledger_item_put(l, t, due_after_change(l, t, moved));
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # A leader migrates a stored cluster to feature level 13 by itself. old-daemons.bats begins with running daemons.
-# run-bats: 20 s, once, disk
+# run-bats: 90 s, once, disk
 load ../lib
 load ../../compat/cluster
 

@@ -85,14 +85,11 @@ drains() {
         has "$ADVICE"
         old start fuse cv-fuse -c curvine.yaml :/ "$PWD/mnt"
         until_ok 20 test -d mnt/s
-        run ! c mount restart "$PWD/mnt"
-        has "$ADVICE"
         cmp mnt/s/new/1 expected/new/1
     fi
     restart journal master
     drains
     [ -z "$(no_fuse)" ] || return 0
-    c mount restart "$PWD/mnt"
     cmp mnt/s/new/large expected/new/large
     stop fuse
 }

@@ -112,7 +112,7 @@ has_rotated() {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     FUSE_PORT=$(free_port) "$COMPAT/interface" "$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)/c" >today.txt 3>&-
     run -0 env LC_ALL=C comm -23 "$COMPAT/0.6-interface.txt" today.txt
-    [ -z "$output" ]
+    [ "$output" = "op fuse curvine_fuse_op_seconds notify_reply" ] # the kernel no longer gets the question
     run -0 env LC_ALL=C comm -23 "$COMPAT/0.5-interface.txt" today.txt
     [ -z "$output" ]
     run -0 env LC_ALL=C comm -23 "$COMPAT/0.4-interface.txt" today.txt

@@ -450,7 +450,9 @@ static void step_across_failover(struct world *w)
     worker_take(w, 1);
     EXPECT(w, w->tasks->phase == GIVEN, "no upload");
     user_save(w, "later", 1);
-    fail_over(w);
+    rig_commit(&w->rig);
+    rig_crash(&w->rig, w->rig.committed);
+    meta_allow_purge(w->rig.m);
     worker_take(w, TASKS);
     EXPECT(w, row_of(w, w->tasks->report.inode).task_id == w->tasks->report.task_id, "the step runs twice");
 }
