@@ -16,7 +16,6 @@ struct worker_audit {
     uint64_t losses, missing; /* losses_of() when the audit began; missing blocks that it has found */
 };
 
-/* A master that takes no such report has no replicas either. */
 static int report(struct worker_audit *a, enum replica_cause cause, const struct rec_lost_block *blocks, uint32_t count)
 {
     struct buf list cleanup(buf_fini) = {0};
@@ -99,7 +98,6 @@ static int audit_page(struct worker_audit *a)
     uint32_t n = 0;
     int r = copy_thread_call(&a->thread, MSG_replica_list,
                              &(struct msg_replica_list){a->core->worker, a->at.inode, a->at.index}, &response);
-    a->running = true;
     if (r < 0 || (r = msg_replica_list_response_decode(response.p, response.n, &page)) < 0)
         return r;
     rec_for_each (block, b, &page.blocks) {

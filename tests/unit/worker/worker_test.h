@@ -174,6 +174,10 @@ static inline void master_request(struct rpc_request *q, void *user)
         break;
     }
     case MSG_blocks_check: master_blocks(m, q); break;
+    case MSG_replica_report: rpc_respond(q, 0, 0, NULL, NULL); break;
+    case MSG_replica_list:
+        rpc_respond(q, 0, 0, msg_replica_list_response_desc(), &(struct msg_replica_list_response){0});
+        break;
     default: rpc_respond(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
     }
 }
