@@ -68,7 +68,7 @@ bool writeback_record_is_unsaved(const struct meta_inode *i);
 bool writeback_is_paused(const struct run *u, uint32_t attachment);
 
 /* An upload may be reading the file (writeback_hold.c). Call these before a change of content, also in the dry run. They may change *i,
- * which the caller puts with its change. Errors: -CV_STORE_WORKS ask again; those of read_*. */
+ * which the caller puts with its change. Errors: -CV_STORE_WORKS means retry; those of read_*. */
 int writeback_admit_truncation(struct run *u, struct meta_inode *i, uint64_t size);
 int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg);
 /* patient: the client waits while there is progress. Returns 1 if the change spoils an upload. */
@@ -77,10 +77,10 @@ void writeback_hold_drop(struct meta_inode *i); /* for any other change of conte
 /* The caller has emptied the file through this handle, or by path (NULL). Call it after writeback_written(). */
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier);
 
-/* A *seal* says that a file's content is a finished version (writeback_finalize.c). Call these after writeback_written(). */
+/* To *finalize* a file marks its content as a finished version (writeback_finalize.c). Call these after writeback_written(). */
 enum finalizer {
     FINALIZER_HANDLE,  /* COMMIT_FINALIZES */
-    FINALIZER_RELEASE, /* the last close of a client that does not seal */
+    FINALIZER_RELEASE, /* the last close of a client that does not finalize */
     FINALIZER_PATH,    /* a change without a handle */
     FINALIZER_PUBLISH, /* a draft gets its name */
     FINALIZER_HURRY,   /* a close or fsync waits for the store */
@@ -93,11 +93,11 @@ bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle); /* CO
 /* The caller has changed the content through this handle. replaces: also bytes that the file had. */
 void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces);
 
-/* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back asks for the purge again. */
+/* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back requests the purge again. */
 int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
 /* May this session open a removed file that nobody has open? Only a worker may, while the store is still to get the file. */
 bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i);
-/* Is a cut about to happen? Then no mount may claim a directory. */
+/* Is a cutoff about to happen? Then no mount may claim a directory. */
 bool writeback_is_at_cutoff(const struct run *u, uint32_t attachment);
 /* The prefix of the rows that a detached attachment has left, to be purged with this orphan. 0: there are none. */
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX]);
@@ -124,7 +124,7 @@ bool writeback_has_fences(const struct run *u, uint32_t attachment); /* a reques
 /* May removed files have staging keys that a new leader has yet to delete? They do not count as pending. */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment);
 
-/* Listings of the store, asked for at requested_ns, may be behind us. May such a listing replace or remove this inode, or change the names
+/* Listings of the store, requested at requested_ns, may be behind us. May such a listing replace or remove this inode, or change the names
  * of this directory? */
 bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t requested_ns);
 /* Has the store had all of the attachment since then? */
@@ -134,4 +134,4 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
                     uint64_t requested_ns);
 /* May a file of this cluster use this staging key, or segment of one? 1 or 0. */
 int writeback_owns_staging(struct run *u, struct text key);
-int writeback_list_kept(struct run *u); /* answers writeback_list */
+int writeback_list_kept(struct run *u); /* handles writeback_list */

@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which content is finished. A client seals a file when its program closes it (client/core/client_finalize.h). Until then the
+ * Which content is finished. A client finalizes a file when its program closes it (client/core/client_finalize.h). Until then the
  * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
- * The store then keeps its object until the next seal.
+ * The store then keeps its object until the file is finalized again.
  *
- * A ledger also records the sealed version (writeback_inbox.h). With --rw, appends leave no mark, since any beginning of a
+ * A ledger also records the finalized version (writeback_inbox.h). With --rw, appends leave no mark, since any beginning of a
  * log is a good one.
  *
- * - S1. A file is sealed when the program that opened it closes it. A change without a handle seals it too. The leader seals an open file for
- *   --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close seals a file with its last
- *   release.
- * - S2. A crash or the end of a session does not seal a file, and makes no entry. The file is reported, and nothing waits for its unsealed
- *   bytes. An earlier entry stays (S4). max_dirty_age seals the file, unless it has replaced sealed bytes or a write() has failed. Writes that
- *   are lost with a mount's daemon count as failed, unless their handle has O_APPEND or the file has the name of a log.
- * - S3. A failed write() prevents seals until the program repeats it or truncates the file. If the file has no intact version, its close makes
- *   a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
+ * - S1. A file is finalized when the program that opened it closes it. A change without a handle finalizes it too. The leader finalizes an
+ *   open file for --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close finalizes a file
+ *   with its last release.
+ * - S2. A crash or the end of a session does not finalize a file, and makes no entry. The file is reported, and nothing waits for its
+ *   unfinalized bytes. An earlier entry stays (S4). max_dirty_age finalizes the file, unless it has replaced finalized bytes or a write()
+ *   has failed. Writes that are lost with a mount's daemon count as failed, unless their handle has O_APPEND or the file has the name of a
+ *   log.
+ * - S3. A failed write() prevents finalization until the program repeats it or truncates the file. If the file has no intact version, its
+ *   close makes a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
  *
  * To create a memmap, NumPy sets the file's size, maps it, and closes one descriptor while the array is still empty.
- * That close does not seal the file, unless the mount cannot tell who closes it. But open_memmap first writes a header
+ * That close does not finalize the file, unless the mount does not know who closes it. But open_memmap first writes a header
  * and closes the file. That is an ordinary close, so with --rw the object holds only the header until the array is
  * finished.
  */
@@ -81,7 +82,7 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
         i->writeback_flags |= MARK_UNFINALIZED;
 }
 
-/* A shard only grows, too. So without O_APPEND, only the name tells a log from the data of a marker. */
+/* A shard only grows, too. So without O_APPEND, only the name distinguishes a log from the data of a marker. */
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     return has_append_flag(u, handle) || special_name_is(SPECIAL_LOG, i->writeback_name);
@@ -101,7 +102,7 @@ static bool failure_holds_back(const struct run *u, const struct meta_inode *i, 
     return !writes_log(u, i, handle) && (i->ledger_flags & LEDGER_NEW || writeback_version_is_broken(i));
 }
 
-/* For FINALIZER_HURRY the planner seals, when the upload begins. For FINALIZER_USER the caller puts an item. */
+/* For FINALIZER_HURRY the planner finalizes, when the upload begins. For FINALIZER_USER the caller puts an item. */
 static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
     const bool release_finalizes = i->ledger_flags & LEDGER_OLD_WRITER;

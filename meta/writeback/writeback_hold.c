@@ -2,20 +2,20 @@
 /*
  * An upload sends one state of its file, or nothing.
  *
- *      1. It begins only while no writer can change a block without asking: writers have yielded, and their grants have ended. It waits
- *         for a silent writer until that has lost its turn or its session.
- *      2. A later change *spoils* it. The worker asks after each read, and gives a spoiled upload up.
- *      3. If somebody needs the state, the upload *holds* it instead. A grant or cut of a held block then waits until the worker has a
- *         copy (worker/writeback/writeback_cow.h). If the worker has no room for one, the change waits for the end of the upload.
+ *      1. It begins only while no writer can change a block without a request: writers have yielded, and their grants have ended. It waits
+ *         for a silent writer until that has lost its write lease or its session.
+ *      2. A later change *spoils* it. The worker checks after each read, and gives a spoiled upload up.
+ *      3. If somebody needs the state, the upload *holds* it instead. A grant or truncation of a held block then waits until the worker has
+ *         a copy (worker/writeback/writeback_cow.h). If the worker has no space for one, the change waits for the end of the upload.
  *      4. A change that cannot wait, or that waits for a worker without progress, drops the hold.
  *      5. A file that was emptied is *being rewritten* until that handle closes, and no upload begins. If an upload has waited for
  *         that, the next truncation waits for the upload to begin. Otherwise a loop of cp would never let it.
  *
  * MARK_HELD says that all changes since the start of the upload have obeyed rule 3. What the worker has copied is only in the leader's
- * memory: a new leader asks again.
+ * memory: a new leader requests the copies again.
  *
- * Rule 4 applies after 10 s without progress, during cv sync pause, and after 10 s if several clients write. The truncation of rule 5 waits up
- * to 3 s. After a failover, a rewritten file waits for all programs that had it open for writing, and max_dirty_age begins again.
+ * Rule 4 applies after 10 s without progress, during cv sync pause, and after 10 s if several clients write. The truncation of rule 5 waits
+ * up to 3 s. After a failover, a rewritten file waits for all programs that had it open for writing, and max_dirty_age begins again.
  *
  * Somebody needs the state (rule 3) in three cases: with --rw, if the file has been unsaved for max_dirty_age, or if a
  * marker, a flush or anything else waits for it.
@@ -31,7 +31,7 @@
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/writeback_item.h"
 
-#define SILENCE_NS  (3000 * WRITEBACK_MS)  /* a worker or a client that has not asked for so long is gone */
+#define SILENCE_NS  (3000 * WRITEBACK_MS)  /* a worker or a client that has sent no request for this long is gone */
 #define PATIENCE_NS (10000 * WRITEBACK_MS) /* well below a client's default deadline */
 #define IDLE_NS     (5000 * WRITEBACK_MS)  /* a program that has not written for so long is not in the middle of a cp */
 
@@ -204,7 +204,7 @@ enum writeback_writers writeback_writers_read(const struct writeback_item *t)
         return WRITERS_STILL;
     if (notice_inheriting(u) || active_writer(u, i->id, REACHABLE_NO_MORE))
         return WRITERS_SILENT;
-    /* A writer that spills cannot yield before its write has found room. It has given up its grants instead. */
+    /* A writer that spills cannot yield before its write has found space. It has given up its grants instead. */
     const bool repeats = i->writeback_flags & MARK_SPILLS && t->row.step && writeback_is_staging_key(t->row.key);
     bool spills = (i->writeback_flags & MARK_FULL || repeats) && !handle_others_granted(&u->m->sessions, i->id, 0);
     return spills || !active_writer(u, i->id, REACHABLE_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
@@ -274,7 +274,7 @@ static int reading_upload_read(struct run *u, const struct meta_inode *i, struct
 int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient)
 {
     struct meta_writeback_row row;
-    /* The held state has no blocks after the end, or the cut that removed them has waited for their copy. */
+    /* The held state has no blocks after the end, or the truncation that removed them has waited for their copy. */
     blocks.end = min(blocks.end, i->size ? ((i->size - 1) >> block_shift_of(i)) + 1 : 0);
     int r = blocks.first < blocks.end ? reading_upload_read(u, i, &row) : 0;
     if (r <= 0 || u->dry)
@@ -321,7 +321,7 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
     rec_for_each (written_length, w, &msg->lengths)
         if (w.epoch < row.hold_epoch)
             writeback_hold_drop(i);
-    /* A smaller file without blocks went with the task, or a cut has waited for its copy. */
+    /* A smaller file without blocks went with the task, or a truncation has waited for its copy. */
     if (msg->valid & COMMIT_INLINE && !writeback_fits_task(i))
         writeback_hold_drop(i);
     return 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What other operations tell write-back and ask of it (writeback.h). */
+/* The hooks through which other operations notify and query write-back (writeback.h). */
 #include <fcntl.h>
 
 #include "meta/writeback/writeback_inbox.h"
@@ -9,7 +9,7 @@
 #define UPLOADING_NS    (10000 * WRITEBACK_MS) /* since a worker last reported progress */
 #define READER_WAITS_NS (3000 * WRITEBACK_MS)
 #define FIRST_SCAN_NS   (600000 * WRITEBACK_MS) /* a later scan of the orphans has another cause */
-#define BACKLOG_MAX     128u                    /* inodes that are looked at */
+#define BACKLOG_MAX     128u                    /* inodes that are examined */
 
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {
@@ -52,7 +52,7 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     writeback_account(u, &before, i);
 }
 
-/* New data leaves at once, so the workers hear of it. */
+/* New data leaves at once, so the workers are notified. */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders)
 {
     const struct meta_inode before = *i;
@@ -110,7 +110,8 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
     if (writeback_has_ledger(u, i->attachment))
-        i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
+        i->writeback_since_ns =
+            u->now_ns; /* a draft may have been queued at a cutoff, when another file had this name */
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
         writeback_notify_ledger(u, i, true);
@@ -129,7 +130,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
-    if (is_cached(u, i->attachment)) /* no program has been told that this write has failed */
+    if (is_cached(u, i->attachment)) /* no program has got the error of this write */
         i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
@@ -160,7 +161,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
     writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
         writeback_bring_forward(u, i, u->now_ns);
-    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* or they go with the next seal */
+    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* otherwise they go when the file is next finalized */
         writeback_notify_ledger(u, i, false);
 }
 
@@ -216,7 +217,7 @@ static void note_departure(struct run *u, struct meta_inode *i)
     i->writeback_flags &= ~(uint32_t)MARK_CARRIED;
 }
 
-/* The key is not deleted until the writer of `i` seals it. And whoever waits for `other` at that key now waits for `i` (G3). */
+/* The key is not deleted until the writer of `i` finalizes it. And whoever waits for `other` at that key now waits for `i` (G3). */
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other)
 {
     if (i->ledger_flags & LEDGER_NEW)
@@ -231,7 +232,7 @@ void writeback_name_taken(struct meta_inode *i)
         i->ledger_flags |= LEDGER_NAME_TAKEN;
 }
 
-/* It has lost its seal if it has left the queue. Then its old object would count as its last version. */
+/* A file that has left the queue has lost its finalized version. Then its old object would count as its last version. */
 void writeback_restored(struct run *u, struct meta_inode *i)
 {
     writeback_written(u, i);
@@ -300,7 +301,7 @@ bool writeback_is_implied(const struct run *u, const struct meta_inode *dir)
     return has_no_object(dir) || (as_listed && !dir->ufs_etag.n && !writeback_keeps_parents(u, dir->attachment));
 }
 
-/* Azure's URIs do not tell whether the account has a hierarchical namespace. */
+/* Azure's URIs do not show whether the account has a hierarchical namespace. */
 bool writeback_keeps_parents(const struct run *u, uint32_t attachment)
 {
     static const char *const azure[] = {"az:", "abfs", "wasb"};
@@ -378,7 +379,7 @@ bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
            !writeback_keeps_name(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
 }
 
-/* An inode that has waited for long is looked at rarely, and a writer may need the room of its blocks. Returns 1. */
+/* An inode that has waited for long is visited rarely, and a writer may need the space of its blocks. Returns 1. */
 static int recheck_soon(struct run *u, struct meta_inode *i)
 {
     const struct meta_inode before = *i;
@@ -457,7 +458,7 @@ bool writeback_has_fences(const struct run *u, uint32_t attachment)
     return !u->dry && u->now_ns < writeback_counters(u, attachment).fence_until_ns;
 }
 
-/* They stay for the sessions that have not told what they have open. After that, the first scan of the orphans finds them. */
+/* They stay for the sessions that have not reported their open files. After that, the first scan of the orphans finds them. */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment)
 {
     const struct meta *m = u->m;

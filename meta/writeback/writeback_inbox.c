@@ -20,7 +20,7 @@ void writeback_finalize_now(struct run *u, struct meta_inode *i)
     i->ledger_flags &= ~(uint32_t)(LEDGER_UNFINALIZED | LEDGER_NEW | LEDGER_AWAITS_FINALIZATION);
 }
 
-/* Its program may have closed an open file already, and nothing has recorded that. So the last release seals it. */
+/* Its program may have closed an open file already, and nothing has recorded that. So the last release finalizes it. */
 static void convert_file(struct run *u, struct meta_inode *i)
 {
     const uint32_t marks = i->writeback_flags;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What operations tell the ledger (ledger/ledger.h). They only change the inode: a seal, a new name or new attributes put it into the
- * *inbox*. So they read no row of the ledger, and own directories and provisional changes work as without one. The leader turns the
- * inbox into entries when a worker asks for work.
+ * How operations notify the ledger (ledger/ledger.h). They only change the inode: a finalization, a new name or new attributes put it into
+ * the *inbox*. So they read no row of the ledger, and delegated directories and provisional changes work as without one. The leader turns
+ * the inbox into entries when a worker polls for tasks.
  *
  * These functions put no row. writeback_account() keeps KEYSPACE_INBOX.
  */
@@ -19,7 +19,7 @@ enum writeback_old_mark {
         OLD_MARK_UNFINALIZED | OLD_MARK_REOPENED | MARK_IN_THE_WAY | MARK_TWIN | MARK_CONFLICT_REPORTED | 3 << 28,
 };
 
-/* Call it before any other change of the ledger's fields. An inode that was queued below level 13 gets its seal, and enters the inbox. */
+/* Call it before any other change of the ledger's fields. An inode that was queued below level 13 is finalized, and enters the inbox. */
 void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
 /* reorders: its key or version is new, so it goes after all earlier changes. */
 void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders);
@@ -27,7 +27,7 @@ void writeback_finalize_now(struct run *u, struct meta_inode *i);
 /* By its name, or because a writer has it open with O_APPEND. Any beginning of a log is a good version. */
 bool writeback_is_log(const struct run *u, const struct meta_inode *i);
 
-/* Can the last seal be read from the file? Without a seal of its own, a file's version is its object. */
+/* Can the last finalized version be read from the file? If the file was never finalized, its version is its object. */
 static inline bool writeback_version_is_intact(const struct meta_inode *i)
 {
     return !(i->ledger_flags & LEDGER_UNFINALIZED) || (i->finalized_ns && i->finalized_overwrites == i->overwrites);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What write-back can tell from the row of an inode. */
+/* The properties that write-back derives from the row of an inode. */
 #include "meta/writeback/writeback_item.h"
 
 struct rec_writeback_object writeback_object_of(const struct meta_inode *i)

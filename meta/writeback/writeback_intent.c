@@ -68,7 +68,7 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
     put_inode_without_notice(t->u, partner);
 }
 
-/* The copy for its readers becomes the spare. */
+/* The copy for its readers becomes the obsolete object. */
 static void leave_staging(struct writeback_item *t)
 {
     const struct rec_writeback_object copy = t->at;

@@ -236,7 +236,7 @@ struct rec_writeback_object writeback_item_object_at(const struct writeback_item
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o)
 {
     t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
-    if (t->row.predecessor == t->inode.id) /* it was to inherit from the former spare */
+    if (t->row.predecessor == t->inode.id) /* it was to inherit from the former obsolete object */
         t->row.predecessor = 0;
     t->row.obsolete_key = o.key;
     t->row.obsolete_etag = o.etag;

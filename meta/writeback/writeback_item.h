@@ -6,23 +6,23 @@
  *    in task/:
  *      writeback_pass.c     the queue without a ledger  writeback_outcome.c its reports
  *      writeback_first.c    changes of names that go to the store first                 writeback_space.c    writers in a full cache
- *      writeback_offer.c    the response to a worker      writeback_commands.c     users' questions
+ *      writeback_offer.c    the response to a worker    writeback_commands.c users' commands
  *      writeback_step.c     a step and its report       writeback_early.c   uploads that begin before the close
- *      writeback_spread.c   renamed directories         writeback_tree.c    looks below a directory with an intent
+ *      writeback_spread.c   renamed directories         writeback_tree.c    checks below a directory with an intent
  *      writeback_content.c  what a task reads; written blocks become clean
  *    here, below meta/step:
  *      writeback_intent.c   begins and ends intents
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
- *      writeback_finalize.c     which content is finished
+ *      writeback_finalize.c which content is finished
  *      writeback_names.c    refuses names that the store cannot hold
  *      writeback_hold.c     an upload sends one state of its file
- *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
- *      writeback_inbox.c    what operations tell the ledger
+ *      writeback_hooks.c    writeback.h                 writeback_fsck.c    the checks of cv fsck
+ *      writeback_inbox.c    operations notify the ledger
  *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
  *      writeback_claims.c   who has a key               writeback_staging.c who owns a staging key
- *      writeback_inode.c    what an inode row tells
- *      writeback_keyspaces.c    rows
+ *      writeback_inode.c    properties of an inode row
+ *      writeback_keyspaces.c  rows
  */
 #pragma once
 
@@ -31,7 +31,7 @@
 #define WRITEBACK_MS        1000000ull
 #define WRITEBACK_DELAY_NS  (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
 #define WRITEBACK_EARLY_NS  (100 * WRITEBACK_MS)  /* the same for the files of writeback_early.c */
-#define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request looks at */
+#define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request examines */
 #define WRITEBACK_SCAN_PAGE 1024u                 /* the base still has the rows that were removed lately */
 
 /* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. */
@@ -87,7 +87,7 @@ enum writeback_mark {
     MARK_UNFINALIZED = 1 << 30,     /* its content has changed since it was last finalized: writeback_finalize.c */
     /* In all modes. */
     MARK_SAME = 2048,            /* its step writes nothing that its object lacks */
-    MARK_TWIN = 4096,            /* its spare equals its object, unless a failed delete has taken effect */
+    MARK_TWIN = 4096,            /* its obsolete object equals its object, unless a failed delete has taken effect */
     MARK_EMPTIED = 16384,        /* a directory that a bucket may show only because of keys that go now */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
@@ -98,11 +98,11 @@ enum writeback_mark {
 /* ledger_flags of an inode row */
 enum ledger_flag {
     LEDGER_KNOWN = 1,                /* the ledger's fields are valid */
-    LEDGER_UNFINALIZED = 2,          /* its content has changed since the last seal */
-    LEDGER_NEW = 4,                  /* it was never sealed */
+    LEDGER_UNFINALIZED = 2,          /* its content has changed since it was last finalized */
+    LEDGER_NEW = 4,                  /* it was never finalized */
     LEDGER_REPLACED = 8,             /* it no longer begins with the bytes of its object */
     LEDGER_AWAITS_FINALIZATION = 16, /* others must wait for it, although it has no version to send */
-    LEDGER_OLD_WRITER = 32,          /* its last writer sends no seal */
+    LEDGER_OLD_WRITER = 32,          /* its last writer is a client that does not finalize */
     LEDGER_HAS_ENTRY = 64,           /* a write */
     LEDGER_MOVED = 128,              /* since it was last recorded */
     LEDGER_CLAIMS = 256,             /* its object, until it is recorded */
@@ -115,7 +115,7 @@ enum ledger_flag {
     LEDGER_DOUBTFUL = 16384, /* a round before level 13 has found it a doubtful marker. Until it is recorded */
 };
 
-#define LEDGER_NEVER_FINALIZED 1u /* in place of a seal's time: content that was never sealed */
+#define LEDGER_NEVER_FINALIZED 1u /* in place of the time of a finalization: content that was never finalized */
 
 /* What the store has to do before the inode's name changes here. */
 enum writeback_intent {
@@ -155,7 +155,7 @@ int writeback_row_read(struct run *u, const struct meta_inode *i,
 /* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
 int writeback_item_reserve(struct run *u, uint32_t rows);
 int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes);
-/* Put inode and row, to be looked at again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
+/* Put inode and row, to be visited again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
 void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news);
 /* Put it at the head of the queue without its error, but never past a lease or a fence. */
 void writeback_item_hurry(struct writeback_item *t);
@@ -163,7 +163,7 @@ void writeback_item_forget_errors(struct writeback_item *t);
 /* The due time of the head of the queue. */
 uint64_t writeback_item_front(const struct writeback_item *t);
 struct text writeback_item_staging(struct writeback_item *t);
-/* Its object or its spare, whichever has this key. */
+/* Its object or its obsolete object, whichever has this key. */
 struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key);
 struct rec_writeback_object writeback_item_obsolete(const struct writeback_item *t);
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o);
@@ -173,13 +173,13 @@ void writeback_item_put_blocker(struct writeback_item *t);
 bool writeback_is_fenced(const struct writeback_item *t);
 /* For how long the worker of its running step has not renewed its lease. */
 uint64_t writeback_silence_ns(const struct writeback_item *t);
-/* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
+/* Has it reached max_dirty_age, or has `cv sync flush --open` requested it? Then writers no longer hold it back. */
 bool writeback_is_overdue(const struct writeback_item *t);
 bool writeback_handles_unknown(const struct writeback_item *t);
 bool writeback_is_read(const struct run *u, const struct meta_inode *i);
 bool writeback_may_be_read(const struct run *u, const struct meta_inode *i); /* also by a session that is silent */
 bool writeback_is_staged(struct writeback_item *t);
-/* Can it be uploaded to its staging key now? Its object would become its spare. */
+/* Can it be uploaded to its staging key now? Its object would become its obsolete object. */
 bool writeback_may_stage(struct writeback_item *t);
 
 /* Does its content go to the worker within the task? */
@@ -298,7 +298,7 @@ uint64_t writeback_changed_ns(const struct meta_inode *i);
 
 /* --- writeback_keyspaces.c --- */
 bool writeback_has_ledger(const struct run *u, uint32_t attachment); /* it writes back in mode fs */
-/* Where a scan by time begins. Requests that overtake each other still ask for the same rows. */
+/* Where a scan by time begins. Requests that overtake each other still request the same rows. */
 static inline uint64_t writeback_scan_start(uint64_t ns)
 {
     return ns >> 24 << 24;
@@ -368,7 +368,7 @@ int writeback_key_row_read(struct run *u, uint32_t attachment, struct text key, 
                            struct meta_ledger_key *ret);
 
 /* --- writeback_hooks.c --- */
-/* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is looked at: the rest counts as coming. */
+/* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is examined: the rest counts as coming. */
 struct writeback_backlog {
     uint64_t coming;     /* will be cache soon */
     uint64_t open;       /* wait for their writers */
@@ -385,13 +385,13 @@ bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 /* In a ledger, after writeback_mark(): the inode enters the inbox. */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders);
-/* Before put_inode(): a queued inode without a step is due by then, and the workers hear of it. */
+/* Before put_inode(): a queued inode without a step is due by then, and the workers are notified. */
 void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_ns);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
 /* --- writeback_finalize.c --- */
-/* Has it unsealed changes, and no writer that could seal them? */
+/* Has it unfinalized changes, and no writer that could finalize them? */
 bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i);
 /* That, or a write has failed: the store must not get this content. */
 bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i);
@@ -400,14 +400,14 @@ bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i);
 enum writeback_writers {
     WRITERS_STILL,  /* an upload may begin */
     WRITERS_ACTIVE, /* they have to be paused first */
-    WRITERS_SILENT, /* one may be writing, and does not answer */
+    WRITERS_SILENT, /* one may be writing, and does not respond */
 };
 enum writeback_writers writeback_writers_read(const struct writeback_item *t);
 /* Is an upload that begins now worth holding? Otherwise the next change spoils it, which costs the writer nothing. */
 bool writeback_state_is_needed(const struct writeback_item *t);
 /* An attempt to upload a regular file begins. Puts no row. */
 void writeback_hold_begin(struct writeback_item *t, bool needed);
-/* Take from the worker's report what it has copied, and answer with what changes wait for. */
+/* Take the copied blocks from the worker's report, and respond with the blocks that changes wait for. */
 void writeback_hold_report(const struct writeback_item *t);
 /* Is the file as it was when its step began? */
 bool writeback_upload_is_current(const struct writeback_item *t);
@@ -421,13 +421,13 @@ bool writeback_waits_for_close(const struct writeback_item *t);
 void writeback_await_rewrite(const struct writeback_item *t);
 /* Has the handle a share in the content, or is another one still rewriting the file? */
 bool writeback_may_finalize(const struct run *u, const struct meta_inode *i, uint64_t handle);
-/* A close or fsync asks for the upload. Does it get the file as it is now? */
+/* A close or fsync requests the upload. Does it get the file as it is now? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
-/* Has the store done all that its intent asks for? This does not look below a directory. These two put nothing. */
+/* Has the store done all that its intent requires? This does not check below a directory. These two put nothing. */
 bool writeback_intent_is_met(struct writeback_item *t);
 bool writeback_intent_needs_staging(struct writeback_item *t);

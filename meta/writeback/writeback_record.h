@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * In mode fs, a gateway answers before the store has the record (wire/objects.h). If the content changes meanwhile, the record lapses,
+ * In mode fs, a gateway responds before the store has the record (wire/objects.h). If the content changes meanwhile, the record lapses,
  * but the upload still *owes* its headers to the store. Once the store has them, later uploads inherit from the object, since other
- * programs may change that. The writeback row tells these two cases apart.
+ * programs may change that. The writeback row distinguishes these two cases.
  */
 #pragma once
 

@@ -44,7 +44,7 @@ int writeback_orphans_read(struct run *u, uint64_t from, uint32_t most, struct w
     return r < 0 && r != -ENODATA ? r : (int)n;
 }
 
-/* Returns 1 or 0. A staging key does not tell the name of its file, so anybody may know it. */
+/* Returns 1 or 0. A staging key does not reveal the name of its file, so anybody may know it. */
 static int list_if_kept(struct run *u, uint64_t inode)
 {
     struct meta_inode i;

@@ -248,7 +248,7 @@ static int move_to_end(struct changes *c, struct text name, struct buf *names)
 }
 
 /* A store or an older master may have left the inode above the limit. Its values can still shrink, and be set to what 0.3 uploaded,
- * as long as a task has room for all that wait. */
+ * as long as a task has space for all that wait. */
 static bool has_space(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
                       const struct text *value)
 {

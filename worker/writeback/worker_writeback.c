@@ -26,7 +26,7 @@ struct worker_writeback {
     bool stopping;
 };
 
-/* Asks for the tasks of one attachment. Each attachment has its own, so that a store that hangs holds up no other. */
+/* Polls the leader for the tasks of one attachment. Each attachment has its own taker, so that a store that hangs holds up no other. */
 struct taker {
     struct list link;
     struct worker_writeback *writeback;
@@ -60,7 +60,7 @@ static int rebase(struct worker_volumes *v, void *arg)
     return r;
 }
 
-/* A block that fails here only loses its place in the cache: the leader tells all workers of it, too. */
+/* A block that fails here only loses its place in the cache: the leader notifies all workers, too. */
 static int clean_work(void *arg)
 {
     struct taker *k = arg;
@@ -99,7 +99,7 @@ static void take_saved(struct taker *k, const struct wire_list *blocks)
     }
 }
 
-/* ---- asking -------------------------------------------------------------------------------------------------------- */
+/* ---- polling ------------------------------------------------------------------------------------------------------- */
 
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker's part of write-back. For each attachment that writes back it asks the leader for steps and carries them out. It decides
+ * The worker's part of write-back. For each attachment that writes back it polls the leader for steps and carries them out. It decides
  * nothing and stores nothing. Owner: the background loop. Each line calls those below it:
  *
- *      worker_writeback.c   asks for tasks
+ *      worker_writeback.c   polls for tasks
  *      writeback_task.c     the requests of one task to the store
  *      writeback_sweep.c    aborts the uploads that it leaves open
  *      writeback_lease.c    its lease, its reads, its report

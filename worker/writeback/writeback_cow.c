@@ -100,7 +100,7 @@ static void copy_failed(struct writeback_cow *s, int error)
     log_warn(error, "cannot copy blocks of inode %" PRIu64 " for its upload, so changes of that file wait", s->inode);
 }
 
-/* The leader hears of the neighbours, too, so that their changes need not ask. */
+/* The report includes the neighbouring blocks, so that their changes need no request. */
 static void report_copied(struct writeback_cow *s)
 {
     const uint64_t count = block_count(s);
@@ -139,7 +139,7 @@ static void copy_next(struct writeback_cow *s)
                   .op = CURVINE_READ, .file = s->live, .offset = s->at, .length = n, .buffer = s->chunk});
 }
 
-/* Of a chunk of zeros only the last byte is written: holes take no room. */
+/* Of a chunk of zeros only the last byte is written: holes take no space. */
 static void write_chunk(struct writeback_cow *s, uint32_t n)
 {
     const uint32_t skip = !s->chunk[0] && memcmp(s->chunk, s->chunk + 1, n - 1) == 0 ? n - 1 : 0;

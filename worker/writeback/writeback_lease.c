@@ -429,7 +429,7 @@ static void unpaced_read(struct ufs_source *source, struct ufs_read *rd)
         writeback_cow_read(&x->task->cow, &x->read);
 }
 
-/* Only the start of a request waits for its turn: a store closes a connection that pauses. */
+/* Only the start of a request waits for the bandwidth limit: a store closes a connection that pauses. */
 static void source_read(struct ufs_source *source, struct ufs_read *rd)
 {
     struct task *t = container_of(source, struct task, source);
@@ -470,7 +470,7 @@ static bool is_awaited(struct ufs_watch *watch)
 
 void task_lease_start(struct task *t, uint64_t requested_ns)
 {
-    t->awaited = true; /* until the first renewal tells */
+    t->awaited = true; /* until the first renewal says otherwise */
     t->store_watch.is_awaited = is_awaited;
     loop_timer_init(&t->watch_timer, watch);
     loop_timer_init(&t->renew_timer, renew_fired);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A task and the leader. The task renews its lease while it runs, and cancels its requests when the lease ends. After each read it
- * asks whether a change has spoiled the upload. While it holds a state, it also asks which blocks writers wait for.
- * An early attempt asks whether the file is closed.
+ * checks whether a change has spoiled the upload. While it holds a state, it also queries which blocks writers wait for.
+ * An early attempt checks whether the file is closed.
  * Owner: the background loop.
  */
 #pragma once

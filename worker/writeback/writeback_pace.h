@@ -22,5 +22,5 @@ struct writeback_waiter {
 };
 
 void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options);
-/* turn->go runs exactly once, inside this call or later. The caller may set at_once while it waits. */
+/* The waiter's callback runs exactly once, inside this call or later. The caller may set at_once while it waits. */
 void writeback_pace_wait(struct writeback_pace *p, struct writeback_waiter *waiter);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be *strays*:
- * a worker died before it told the id, or the response with the id was lost.
+ * a worker died before it reported the id, or the response with the id was lost.
  *
  * A bucket does not say who began an upload, and other programs have some, too. So a stray is only an upload to the step's own key
  * that began between the step and its last attempt. The step ends after the sweep, so a new leader or worker repeats it.
@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "worker/writeback/writeback_lease.h"
 
-#define SKEW_NS (2 * NS_PER_S) /* the store has its own clock, and tells whole seconds */
+#define SKEW_NS (2 * NS_PER_S) /* the store has its own clock, and reports whole seconds */
 
 static void go_on(struct task *t);
 

@@ -2,7 +2,7 @@
 /*
  * One step of write-back:
  *
- *      look at the key --> look at the base --> open the file --> write --> abort the upload --> close --> report
+ *      check the key ----> check the base ----> open the file --> write --> abort the upload --> close --> report
  *      (if need be)    |   (if there is one)    (if need be)                (if not done)
  *                      +-> rename --> set attributes --> report             (the content is the same, and the store can rename)
  */
@@ -113,7 +113,7 @@ static void written(struct task *t, int r, const char *message)
     if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) ||
         (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED || r == -CV_NO_CONDITIONS)
         return give_up(t, r, message);
-    if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t)) /* ufs_write() has looked for our tag */
+    if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t)) /* ufs_write() has checked for our tag */
         return give_up(t, -CV_CONFLICT, "");
     if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
         return t->checked ? conflict(t) : task_with_store(t, stat_key);
@@ -579,7 +579,8 @@ static int take_record(struct task *t)
     return r;
 }
 
-/* Few stores judge the condition of a copy. So a small file is sent again. A large one is copied in parts, and the store judges their completion. */
+/* Few stores evaluate the condition of a copy. So a small file is sent again. A large one is copied in parts, and the store
+ * evaluates the condition at their completion. */
 static void guard_copy(struct task *t, const struct ufs *u)
 {
     const struct rec_writeback_task *w = &t->what;
@@ -627,7 +628,7 @@ static void begin_segments(struct task *t, struct ufs *u)
     w->flags &WRITEBACK_CHECK ? task_end(t, WRITEBACK_NOT_DONE) : proceed(t);
 }
 
-/* A bucket refuses even to look at an impossible key, so such a step would never end. */
+/* A bucket refuses even to look up an impossible key, so such a step would never end. */
 static void begin(struct task *t, struct ufs *u)
 {
     bool bucket = !(ufs_abilities(u) & UFS_CAN_RENAME), deletes = t->what.step == WRITEBACK_DELETE;

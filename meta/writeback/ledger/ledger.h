@@ -2,7 +2,7 @@
 /*
  * The planner of mode fs. docs/internals/ledger.md explains it, and says where to find its rules, which comments here name: S4, K3, W5, G1.
  *
- * These functions answer the messages of write-back for an attachment with a ledger. Inside: ledger_rows.h.
+ * These functions handle the messages of write-back for an attachment with a ledger. Inside: ledger_rows.h.
  */
 #pragma once
 

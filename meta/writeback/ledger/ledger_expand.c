@@ -4,7 +4,7 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 
 #define LISTING_NS (10000 * WRITEBACK_MS) /* a rename whose listing brings no name for so long lets others pass */
-#define LISTED_MS  10u                    /* between looks at a directory that is being listed */
+#define LISTED_MS  10u                    /* between checks of a directory that is being listed */
 #define NAMES_MAX  256u                   /* that one request puts into the inbox, about */
 
 static int entry_again(struct ledger *l, struct ledger_entry *e, uint64_t due_ns)

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A cut closes the open generation, so that a busy job cannot replace its entries for ever (G1). If they cannot end, G2 reopens them.
+ * A *cutoff* closes the open generation, so that a busy job cannot replace its entries for ever (G1). If they cannot end, G2 reopens them.
  * Nothing replaces a closed entry, and its file stays in the cache even if a program removes it.
  *
- * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants to when an unsent file
- *   is removed that is large or older than a second. It closes the generation only if no entry is outdated, each rename has ended or failed,
- *   and it is quiet (W6). After 5 s, it no longer waits for a pause in removals. So the cache holds at most one earlier state. Up to 16
- *   generations can be closed. A closed log keeps its delay. Its next append moves it to the open generation, unless a closed marker has it in
- *   its scope.
+ * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants to when an unsent
+ *   file is removed that is large or older than a second. It closes the generation only if no entry is outdated, each rename has ended or
+ *   failed, and it is quiet (W6). After 5 s, it no longer waits for a pause in removals. So the cache holds at most one earlier state. Up
+ *   to 16 generations can be closed. A closed log keeps its delay. Its next append moves it to the open generation, unless a closed marker
+ *   has it in its scope.
  * - G2. Closed generations can get stuck: each closed write has failed, is waiting or is sparse. If a closed entry is then outdated or a
- *   rename, the leader *reopens* all generations. It also does so when 16 are stuck. It drops all outdated entries, because dropping only the
- *   failed one would release its marker. The closed deletion of a marker also waits for this if the marker is back in the same directory.
- * - G3. A flush recalls the own directories. It ends the delays that save requests, except those of logs outside its path. Each entry has the
- *   time of the oldest change that its key lacks, and passes that time on when it is replaced or dropped. The flush waits until no entry is
- *   older than its start, except for those that wait for a writer. A file that it waits for may be removed before its generation is closed.
+ *   rename, the leader *reopens* all generations. It also does so when 16 are stuck. It drops all outdated entries, because dropping only
+ *   the failed one would release its marker. The closed deletion of a marker also waits for this if the marker is back in the same
+ *   directory.
+ * - G3. A flush recalls the delegated directories. It ends the delays that save requests, except those of logs outside its path. Each entry
+ *   has the time of the oldest change that its key lacks, and passes that time on when it is replaced or dropped. The flush waits until no
+ *   entry is older than its start, except for those that wait for a writer. A file that it waits for may be removed before its generation
+ *   is closed.
  *   That deletion then stays, although the key has no object. So by W5, the flush waits for the file's successor.
  *
  * So if a job writes faster than its files are uploaded, the bucket skips some checkpoints, but keeps getting newer
@@ -21,8 +23,8 @@
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define PATIENCE_NS (5000 * WRITEBACK_MS) /* a cut waits so long for quiet */
-#define REST_SHARE  10                    /* the next cut waits so many times as long as a reopening took */
+#define PATIENCE_NS (5000 * WRITEBACK_MS) /* a cutoff waits this long for a pause in changes */
+#define REST_SHARE  10                    /* the next cutoff waits this many times as long as a reopening took */
 
 static uint32_t closed_count(const struct ledger *l)
 {
@@ -40,7 +42,7 @@ static bool may_end_generation(const struct ledger *l)
     return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= counters->cutoff_wanted_ns + PATIENCE_NS);
 }
 
-/* A waiter counts as idle until its next turn. So all must have had a turn since a closed entry last ended. */
+/* A waiting entry counts as idle until its next visit. So all must have been visited since a closed entry last ended. */
 static bool must_reopen(const struct ledger *l)
 {
     const uint32_t closed = closed_count(l);

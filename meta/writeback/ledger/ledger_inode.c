@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The turn of a queued inode. Its unfinished step comes first, then a spill, then its writes. After those it can leave the queue. */
+/* Visits a queued inode. Its unfinished step comes first, then a spill, then its writes. After those it can leave the queue. */
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/lease/meta_pause.h"
@@ -9,7 +9,7 @@
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_xattr.h"
 
-#define GIVE_BACK_NS (50 * WRITEBACK_MS) /* between looks at an inode that a mount still has as its own */
+#define GIVE_BACK_NS (50 * WRITEBACK_MS) /* between checks of an inode that is still delegated to a mount */
 
 static int recheck(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
 {
@@ -110,7 +110,7 @@ static int linger(struct ledger *l, struct writeback_item *t)
     return recheck(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
 }
 
-/* Its written blocks become cache. The worker that hears of it keeps them. */
+/* The file's written blocks become cache. The worker that is notified keeps them. */
 static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
 {
     struct buf blocks cleanup(buf_fini) = {0};
@@ -172,7 +172,7 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     if (writeback_is_staging_key(t->at.key) && !writeback_may_be_read(u, i))
         ledger_forget_object(l, t);
     l->news = true;
-    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
+    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close requests a purge. */
     if (ledger_reserve(l, 0, 0) && !i->nlink && (i->trashed_ns || !is_open))
         purge_wanted(u->m, i->id);
     return recheck(l, t, 0);
@@ -213,9 +213,9 @@ static int finish(struct ledger *l, struct writeback_item *t)
     return named ? finish_named(l, t, next.id) : finish_removed(l, t, next.id);
 }
 
-/* --- the turn ------------------------------------------------------------------------------------------------------- */
+/* --- the visit ------------------------------------------------------------------------------------------------------ */
 
-/* A mount keeps its own directory for a second, unless a large file there can begin its upload. Returns when to look again, or 0. */
+/* A mount keeps a delegation for a second, unless a large file there can begin its upload. Returns when to check again, or 0. */
 static uint64_t delegated_until(struct ledger *l, const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
@@ -231,13 +231,14 @@ int ledger_advance_inode(struct ledger *l, uint64_t inode)
 {
     struct writeback_item *t = ledger_item(l, inode);
     if (!t || !t->inode.writeback_due_ns || t->inode.writeback_due_ns > l->u->now_ns)
-        return l->error; /* another turn has dealt with it */
+        return l->error; /* another visit has dealt with it */
     struct ledger_entry *e = ledger_item_entry(l, t);
     const struct meta_writeback_row *row = &t->row;
     const uint64_t delegated_ns = row->step ? 0 : delegated_until(l, t);
     if (delegated_ns)
         return recheck(l, t, delegated_ns);
-    if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts)) /* the turn shows whether that still holds */
+    if (row->error &&
+        (row->error == CV_WRITE_FAILED || !row->attempts)) /* this visit shows whether the error remains */
         writeback_item_forget_errors(t);
     if (t->inode.unrecorded_ns && t->inode.unrecorded_ns < l->horizon_ns && !row->running && !l->u->dry) {
         t->inode.unrecorded_ns = 0; /* a damaged row has cost it its place in the inbox */

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What markers ask of the entries in their scope, beyond their rank: S5, W7 and W8. Nothing here changes a row.
+ * What markers require of the entries in their scope, beyond their rank: S5, W7 and W8. Nothing here changes a row.
  *
- * - S5. An entry whose version is no longer intact ends 2 s after its file was emptied. It stays if a marker was written between the lost seal
- *   and the truncation. A large version that was not an append ends only once a later marker exists, because it may be a checkpoint that is
- *   being saved again. Neither exception applies to a file with the name of a log. The entry also stays if its key holds another file's
- *   object. A program may empty a file, close it after at most 4 KiB, and open it again to fill it. That entry ends at once, so that a header
- *   does not replace the object. It is sent only for a log, or while a marker has it in its scope.
+ * - S5. An entry whose version is no longer intact ends 2 s after its file was emptied. It stays if a marker was written between the lost
+ *   version and the truncation. A large version that was not an append ends only once a later marker exists, because it may be a checkpoint
+ *   that is being saved again. Neither exception applies to a file with the name of a log. The entry also stays if its key holds another
+ *   file's object. A program may empty a file, close it after at most 4 KiB, and open it again to fill it. That entry ends at once, so that
+ *   a header does not replace the object. It is sent only for a log, or while a marker has it in its scope.
  * - W7. A marker that the user has removed or renamed away leaves the store before a write that would make it untrue. For _SUCCESS, that is
  *   any write in its scope. For a marker of its own directory, such as .metadata, it is an overwrite. Any other marker stays, unless its
- *   directory was replaced by another of the same name. If a new marker has replaced the deletion's entry, the write itself sends the request
- *   to delete. Before that, the write waits for the markers that would give the store another whole checkpoint: the old one under its new
- *   name, and those in the directories beside it. It follows their waits, to avoid a circle.
+ *   directory was replaced by another of the same name. If a new marker has replaced the deletion's entry, the write itself sends the
+ *   request to delete. Before that, the write waits for the markers that would give the store another whole checkpoint: the old one under
+ *   its new name, and those in the directories beside it. It follows their waits, to avoid a circle.
  * - W8. _SUCCESS is written after the deletions in its scope. So is a marker whose directory has taken the name of another.
  * As in K5, the deletions that W7 and W8 need wait for no write.
  */
@@ -23,7 +23,7 @@
 
 /* --- S5: a version that its program has emptied --------------------------------------------------------------------- */
 
-/* A marker may name the lost version if it was written between that version's seal and the truncation. A later marker shows that
+/* A marker may name the lost version if it was written between that version's finalization and the truncation. A later marker shows that
  * the job goes on without this file. Without one, a large file may be a checkpoint that is being saved again. */
 static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t emptied_ns)
 {

@@ -2,26 +2,29 @@
 /*
  * The next request of an entry: S4 and K1 to K8.
  *
- * An entry that cannot go on is looked at again after an eighth of its age, so no lost wake-up can hang it. It also leaves its name with
+ * An entry that cannot go on is checked again after an eighth of its age, so no lost wake-up can hang it. It also leaves its name with
  * the entry that it waits for, which wakes the last such waiter when it ends.
  *
- * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is blocked, and a deletion ends.
+ * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is blocked, and a deletion
+ *   ends.
  * - K2. An attempt in doubt may still reach the store. So its key and its source take no other request until fence is over. If a retry has
  *   succeeded, the entry still ends at once. After the fence, a worker checks the written key again.
- * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of its user, if that inode still needs it. It
- *   needs it if it has a name, a write, a reader or a place in the trash, or if a file that has overwritten it must still inherit its headers.
+ * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of its user, if that inode still needs it.
+ *   It needs it if it has a name, a write, a reader or a place in the trash, or if a file that has overwritten it must still inherit its
+ *   headers.
  *   The entry waits until that copy succeeds or is no longer needed. An unused staging key is deleted.
  * - K4. After an upload, the inode refers to the new object. It keeps its present object if that has bytes that the new one lacks. That
- *   happens when a file was sealed, grew further and spilled to the store.
+ *   happens when a file was finalized, grew further and spilled to the store.
  * - K5. When a write waits for nothing else, it has the removed keys that clash with it deleted. Those deletions then wait only for each
  *   other, and under W1 and W2.
- * - K6. A bucket renames by a copy and a deletion. A store that can move a file moves it instead, if the old key's next entry is a deletion.
+ * - K6. A bucket renames by a copy and a deletion. A store that can move a file moves it instead, if the old key's next entry is a
+ *   deletion.
  *   It still copies if a failed rename covers the old key. It also copies if a marker with an entry covers that key, and the marker has an
  *   object, a request or an earlier generation.
  * - K7. Each key and each inode has one request at a time.
- * - K8. A directory that takes the key of a removed or renamed one inherits nothing from it. So a store with real directories resets the ACL
- *   and the user. attributes. If the renamed directory has not reached its new key yet, they are first saved on an empty staging directory, as
- *   in K3.
+ * - K8. A directory that takes the key of a removed or renamed one inherits nothing from it. So a store with real directories resets the
+ *   ACL and the user. attributes. If the renamed directory has not reached its new key yet, they are first saved on an empty staging
+ *   directory, as in K3.
  * The leader cancels an upload when no entry wants its inode at that key any more.
  */
 #include "attachment/attachment_key.h"
@@ -32,12 +35,12 @@
 
 #define POLL_MIN_NS (20 * WRITEBACK_MS)
 #define POLL_MAX_NS (10000 * WRITEBACK_MS)
-#define POLL_GAP_NS (WRITEBACK_MS / 2) /* between any two looks at old entries, however many wait */
+#define POLL_GAP_NS (WRITEBACK_MS / 2) /* between any two checks of old entries, however many wait */
 #define POLL_SHARE  8
-#define CLASHES_MAX 32u                 /* that one turn notes */
-#define GOES_ON     (LEDGER_PASSED + 1) /* a part of a turn has found nothing to do */
+#define CLASHES_MAX 32u                 /* that one visit records */
+#define GOES_ON     (LEDGER_PASSED + 1) /* a part of a visit has found nothing to do */
 
-/* On whose behalf a turn runs: a deletion, a write with its inode, or an inode alone. */
+/* The subject of a visit: a deletion, a write with its inode, or an inode alone. */
 struct visit {
     struct ledger *l;
     struct ledger_entry *e;
@@ -95,7 +98,7 @@ static int wait_for_entry(struct visit n, const struct ledger_entry *found)
     awaited->row.waiter_entry = n.e->id.number;
     if (n.e->row.kind != KIND_RMDIR || found->row.kind != KIND_RMDIR)
         return postpone(n, REASON_ENTRY, 0);
-    /* The end of a directory wakes its parent, too. So the levels of a deep tree need few looks. */
+    /* The end of a directory wakes its parent, too. So the levels of a deep tree need few checks. */
     return postpone(n, REASON_ENTRY, ledger_recheck_ns(n.l, n.e->row.first_ns) + WRITEBACK_DELAY_NS);
 }
 
@@ -178,7 +181,7 @@ static int await_predecessor(struct visit n)
     return l->error ?: writeback_leave_chain(l->u, before->inode.id, !l->u->dry) ?: LEDGER_PASSED;
 }
 
-/* `t` is the turn's own inode, or one that has to make way for it. */
+/* `t` is the visited inode, or one that has to make way for it. */
 static int try_step(struct visit n, struct writeback_item *t, struct ledger_step s)
 {
     struct ledger *l = n.l;
@@ -287,7 +290,7 @@ static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
     return false;
 }
 
-/* A cut can fall between `rm latest` and the next `latest`. Then the store keeps the old marker and its data, and G2 reopens. */
+/* A cutoff can fall between `rm latest` and the next `latest`. Then the store keeps the old marker and its data, and G2 reopens. */
 static bool marker_is_back(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k)
 {
     struct ledger_entry other;
@@ -344,7 +347,7 @@ static int await_deletion(struct visit n, struct ledger_entry *deletion)
     return postpone(n, REASON_OLD_FILES, 0);
 }
 
-/* W7. m is the first entry at the key of a removed marker. If a new marker has replaced the deletion, this turn sends the request. */
+/* W7. m is the first entry at the key of a removed marker. If a new marker has replaced the deletion, this visit sends the request. */
 static int unmark(struct visit n, struct ledger_entry *m)
 {
     struct ledger *l = n.l;
@@ -499,7 +502,7 @@ int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledg
     const int key_error = check_key(t, e, k);
     if (key_error)
         return block_key(n, key_error);
-    if (due > now) /* a flush or a cut makes it due at once */
+    if (due > now) /* a flush or a cutoff makes it due at once */
         return postpone(n, REASON_DELAY,
                         min(due == UINT64_MAX ? ledger_recheck_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));
     int r = s.step ? await_order(n) : lack_version(n);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Turns the inodes in the inbox (writeback_inbox.h) into entries, and keeps the links between inodes, keys and entries.
- * - A file that was never sealed gets a write only if it is renamed over another file.
+ * - A file that was never finalized gets a write only if it is renamed over another file.
  * - A renamed directory also gets a *rename entry*. That has the directory listed, and puts its inodes into the inbox, a page at a time.
  * - A file is *sparse* if it has more holes than data, and over 1 GiB of holes. Any other file is *large* if it has at
  *   least 4 MiB of data, and otherwise *small*.
@@ -225,7 +225,7 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
 
 /* --- items ---------------------------------------------------------------------------------------------------------- */
 
-/* Only the planner of levels before 13 leaves a spare or a step in a row that is not in the ledger. */
+/* Only the planner of levels before 13 leaves an obsolete object or a step in a row that is not in the ledger. */
 static void take_over_keys(struct ledger *l, struct writeback_item *t)
 {
     struct meta_writeback_row *row = &t->row;
@@ -309,7 +309,7 @@ struct scratch {
     char key[META_UFS_AT_MAX], content[INLINE_MAX];
 };
 
-/* Nothing is ever written to this key. It lies where markers and deletions look for the files that they wait for. */
+/* Nothing is ever written to this key. It lies where markers and deletions search for the files that they wait for. */
 static struct text start_of_long_path(struct ledger *l, const struct writeback_item *t, char out[META_UFS_AT_MAX])
 {
     const uint32_t mark = texts_mark(l->u);
@@ -356,7 +356,7 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
            (!first || (first->id.inode == i->id && ledger_is(first, KINDS_WRITE)));
 }
 
-/* G1: a log must not be outdated, which would stop the cuts. So it leaves its closed generation, unless a marker there needs it. */
+/* G1: a log must not be outdated, which would stop the cutoffs. So it leaves its closed generation, unless a marker there needs it. */
 static void reopen_log(struct ledger *l, struct ledger_entry *old)
 {
     if (ledger_has_marker(l, old->row.key, l->counters.generation - 1))
@@ -434,8 +434,7 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
         return;
     struct ledger_entry *marker = ledger_entry(l, id);
     if (!marker || marker->row.order_ns <= removed->row.order_ns || marker->row.changed_ns > removed_ns ||
-        !may_widen_scope(marker) ||
-        !ledger_key_peek(l, marker->row.key, false, &k) || k.row.has_object)
+        !may_widen_scope(marker) || !ledger_key_peek(l, marker->row.key, false, &k) || k.row.has_object)
         return;
     marker->row.scope_bytes--;
 }

@@ -149,7 +149,7 @@ static void object_written(struct ledger *l, struct writeback_item *t, struct le
     writeback_item_forget_errors(t);
 }
 
-/* K2: a late twin of the request may give the object another identity. So the step stays, for a look after the fence. */
+/* K2: a late duplicate of the request may give the object another identity. So the step stays, for a check after the fence. */
 static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
                      const struct msg_writeback_report *msg)
 {

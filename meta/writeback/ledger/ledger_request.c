@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gives a request to the worker that asks. An upload or copy is the step in its inode's row, and locks its key (K7). A deletion needs no
- * inode, and can simply be repeated. So it is only a ticket and a fence in the key's row, and its report lifts the fence.
+ * Gives a request to the worker that polls. An upload or copy is the step in its inode's row, and locks its key (K7). A deletion needs no
+ * inode, and can simply be repeated. So it is only a task id and a fence in the key's row, and its report lifts the fence.
  */
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/ledger/ledger_rows.h"

@@ -6,7 +6,7 @@
  *      KEYSPACE_ENTRY_DUE  generation be32, due_ns, ~number, inode
  *
  * A key has a row only while the store may differ from the namespace there. Listings do not import such a key. A
- * directory is listed before its first change, so a single look-up never finds a removed name.
+ * directory is listed before its first change, so a single lookup never finds a removed name.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 

@@ -3,14 +3,14 @@
  * Inside the ledger. Each line calls those below it:
  *
  *      ledger_take.c        goes through what is due          ledger_report.c  outcomes of requests     ledger_list.c  status
- *      ledger_convert.c     takes over an older queue         ledger_expand.c  renamed and own directories
- *      ledger_generation.c  cuts and reopens                  ledger_inode.c   seals, spills and the end of a queued inode
+ *      ledger_convert.c     takes over an older queue         ledger_expand.c  renamed and delegated directories
+ *      ledger_generation.c  cutoffs and reopenings            ledger_inode.c   finalizes, spills and dequeues an inode
  *      ledger_plan.c        the next request of an entry
- *      ledger_marker.c      what markers ask of the entries in their scope
+ *      ledger_marker.c      what markers require of the entries in their scope
  *      ledger_version.c     which version a write sends, and when
  *      ledger_request.c     gives a request to a worker
  *      ledger_record.c      changed inodes become entries
- *      ledger_temp_prefix.c      a checkpoint arrives beside the one that it replaces
+ *      ledger_temp_prefix.c a checkpoint arrives beside the one that it replaces
  *      ledger_wait.c        who waits for whom
  *      ledger_rows.c        transactions
  *
@@ -114,7 +114,7 @@ struct ledger {
     const struct attachment_writeback *options;
     bool real;                     /* the store may have real directories, and may move a file */
     uint64_t horizon_ns;           /* all changes before this are recorded */
-    struct writeback_offer *offer; /* while a worker asks for tasks */
+    struct writeback_offer *offer; /* during a worker's request for tasks */
 
     /* The transaction. */
     int error;
@@ -240,7 +240,7 @@ bool ledger_key_peek(struct ledger *l, struct text key, bool directory, struct l
 struct ledger_entry *ledger_entry(struct ledger *l, struct ledger_ref id); /* NULL: there is none */
 bool ledger_entry_peek(struct ledger *l, struct ledger_ref id, struct ledger_entry *ret);
 struct ledger_entry *ledger_entry_new(struct ledger *l, enum ledger_kind kind, uint64_t inode, struct text key);
-/* Commit this item, to be looked at again at due_ns; 0: it leaves the queue. */
+/* Commit this item, to be visited again at due_ns; 0: it leaves the queue. */
 void ledger_item_put(struct ledger *l, struct writeback_item *t, uint64_t due_ns);
 void ledger_wake_inode(struct ledger *l, uint64_t inode);
 
@@ -282,7 +282,7 @@ bool ledger_next_clash(struct ledger *l, const struct ledger_entry *e, struct te
 /* A marker or a rename that covers the directory. */
 bool ledger_find_above(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_path path,
                        struct ledger_entry *ret);
-#define LEDGER_COVERING_MAX 16u /* markers of one scope, kind and generation that are looked at */
+#define LEDGER_COVERING_MAX 16u /* markers of one scope, kind and generation that are examined */
 /* Goes through the entries of markers whose scope has a key. */
 struct ledger_covering {
     struct text key;
@@ -303,7 +303,7 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
 bool ledger_deletions_wait(const struct ledger *l, uint32_t generation);
 /* Do the entries describe a state that the attachment really had? */
 bool ledger_is_called_in(const struct ledger *l);
-/* W6: when to look again; 0: it is quiet. */
+/* W6: returns when to check again, or 0 if changes have paused. */
 uint64_t ledger_quiet_at(const struct ledger *l);
 bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text source); /* K6 */
 
@@ -368,12 +368,12 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
 bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e);
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
 bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *e);
-bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i); /* that can still seal it */
+bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i); /* that can still finalize it */
 /* Does this write wait for a program that has the file open? A flush leaves it out. */
 bool ledger_waits_for_writer(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
 bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t); /* although nobody has closed it */
 
-/* --- ledger_plan.c. A turn does what is next for an entry or inode, commits, and returns as the above --- */
+/* --- ledger_plan.c. A visit does what is next for an entry or inode, commits, and returns as the above --- */
 int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);
 int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e);
 /* Begin or repeat a step, unless its keys or the inodes of an overwrite are busy. */

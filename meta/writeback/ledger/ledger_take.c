@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker asks for work. The leader records the inbox, and gives a turn to what is due, until the worker has no free slots.
+ * Handles a worker's request for tasks. The leader records the inbox, and visits what is due, until the worker has no free slots.
  *
- * The dry run does the same without committing, and so has the rows fetched. A turn that still lacks a row on the apply thread keeps its place.
+ * The dry run does the same without committing, and so has the rows fetched. A visit that still lacks a row on the apply thread keeps its
+ * place.
  */
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define CUTOFF_MS 50u /* between looks while deletions wait for quiet */
+#define CUTOFF_MS 50u /* between checks while deletions wait for a pause in changes */
 
 struct taking {
     struct ledger *l;
@@ -15,7 +16,7 @@ struct taking {
     int failure;
 };
 
-/* One damaged row does not stop the others. Returns whether the turn has left its place in the queue. */
+/* One damaged row does not stop the others. Returns whether the visited entry or inode has left its place in the queue. */
 static bool note_result(struct taking *k, int r)
 {
     if (r < 0 && r != -CV_BAD_FORMAT && r != -ENOENT)
@@ -30,7 +31,7 @@ static bool has_capacity(const struct taking *k, uint32_t slots)
     return o->tasks + o->kept < slots && !writeback_offer_is_full(o) && (!k->failure || writeback_may_read_ahead(o->u));
 }
 
-/* The worker asks again when it is. */
+/* If the time has not come, the worker polls again at that time. */
 static bool is_due(struct run *u, uint64_t due_ns)
 {
     if (due_ns > u->now_ns)
@@ -86,7 +87,7 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
     }
 }
 
-/* While all deletions of a generation wait for the same thing, none of them needs a turn. */
+/* While all deletions of a generation wait for the same thing, none of them needs a visit. */
 static void take_deletions(struct taking *k, const struct ledger_generation *g)
 {
     struct ledger *l = k->l;
@@ -182,6 +183,6 @@ int ledger_take(struct run *u)
     l->offer = &offer;
     take_all(&k);
     writeback_offer_respond(&offer);
-    u->q->response.writeback_take.time_ns = u->now_ns; /* it has moved on, and no ticket may be later */
+    u->q->response.writeback_take.time_ns = u->now_ns; /* the time has advanced, and no task id may be later */
     return u->dry ? ledger_dry_result(u) : k.failure;
 }

@@ -5,7 +5,7 @@
  * neither rename, since only the inode's writeback_name changes. All else follows from the rules for renames.
  *
  * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that outruns the line
- * removes each directory before its way back, so such a marker would never arrive. But the store then has a *spare*: the whole
+ * removes each directory before its way back, so such a marker would never arrive. But the store then has an *obsolete copy*: the whole
  * checkpoint of an earlier temporary prefix. While that stays, the next directory goes straight to the real key.
  */
 #include <inttypes.h>
@@ -60,7 +60,7 @@ static bool lies_in_temp_prefix(struct text key, struct text directory)
            writeback_key_begins((struct text){key.p + at, key.n - at}, TEXT(WRITEBACK_TEMP_PREFIX));
 }
 
-/* Has a later checkpoint reached the real key? Then the marker above is stuck, and the store must not fall back to the spare. */
+/* Has a later checkpoint reached the real key? Then the marker above is stuck, and the store must not fall back to the obsolete copy. */
 static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, struct text directory)
 {
     char key[2 * META_UFS_AT_MAX];
@@ -71,7 +71,7 @@ static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, s
            k.row.inode > obsolete->row.inode;
 }
 
-/* The spare's deletion must be open. Then it waits for the writes that are recorded now (W5). */
+/* The deletion of the obsolete copy must be open. Then it waits for the writes that are recorded now (W5). */
 static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 {
     const struct ledger_range range = {l->counters.generation, KIND_UNMARK, ledger_path_above(directory)};

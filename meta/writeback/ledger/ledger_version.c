@@ -9,14 +9,15 @@
  *      any file, for a minute after a short-lived one              after 1 s
  *      other new data                                              at once
  *
- * A file is *short-lived* if it was renamed or removed within a second of its last write. Removals and the files of an own directory
+ * A file is *short-lived* if it was renamed or removed within a second of its last write. Removals and the files of a delegated directory
  * also wait a second.
  *
- * - S4. Only a sealed version is uploaded to a visible key. A marker is sent in exactly the version of its entry, and the entry holds its
- *   bytes if they are at most 4 KiB. A file that has left the entry's key is also sent in exactly that version, but the entry holds no bytes.
- *   Any other file is sent in its newest sealed version. If that is not intact, the entry waits for the writer, or fails if there is none. But
- *   if the entry is closed or awaited, and the writer has not emptied the file, the leader seals the file instead. A file that was never
- *   sealed is sealed like that only if it has O_APPEND or the name of a log.
+ * - S4. Only a finalized version is uploaded to a visible key. A marker is sent in exactly the version of its entry, and the entry holds
+ *   its bytes if they are at most 4 KiB. A file that has left the entry's key is also sent in exactly that version, but the entry holds no
+ *   bytes.
+ *   Any other file is sent in its newest finalized version. If that is not intact, the entry waits for the writer, or fails if there is
+ *   none. But if the entry is closed or awaited, and the writer has not emptied the file, the leader finalizes the file instead. A file
+ *   that was never finalized is finalized like that only if it has O_APPEND or the name of a log.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
@@ -111,7 +112,7 @@ static bool path_seems_temporary(struct text key)
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    /* Neither a cut nor the flush of another path hurries a log. */
+    /* Neither a cutoff nor the flush of another path hurries a log. */
     const bool rests = ledger_is_log(e) && !t->row.second_entry && !ledger_is_exact(t, e);
     const bool is_needed = rests ? e->row.flags & ENTRY_AWAITED || e->row.since_ns <= l->counters.whole_ns
                                  : ledger_is_awaited(l, e) || e->row.since_ns <= l->counters.flush_ns;

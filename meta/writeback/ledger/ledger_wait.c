@@ -33,7 +33,7 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 
 #define QUIET_NS    (250 * WRITEBACK_MS)
-#define CALLING_NS  (50 * WRITEBACK_MS) /* between looks while the leader calls in */
+#define CALLING_NS  (50 * WRITEBACK_MS) /* between checks while the leader recalls delegations */
 #define MARKERS_MAX 16u                 /* of one scope. If there are more, one of them may need the old key */
 
 /* --- ranks ---------------------------------------------------------------------------------------------------------- */
@@ -246,7 +246,7 @@ static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, u
     return r != -CV_BAD_FORMAT && ledger_ok(l, r) && is_lower(l, e, (struct ledger_ref){inode, row.first_entry}, ret);
 }
 
-/* W3. The index does not tell very deep directories apart, and a deletion that clashes must not wait for a mere neighbour. */
+/* W3. The index does not distinguish very deep directories, and a deletion that clashes must not wait for a mere neighbour. */
 static bool waits_for_contents(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_range range = {.path = ledger_path_of(e->row.key)};

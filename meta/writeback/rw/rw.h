@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The planner of --rw, where writeback_goes_first(). It answers the messages of write-back. Inside: rw_plan.h. */
+/* The planner of --rw, where writeback_goes_first(). It handles the messages of write-back. Inside: rw_plan.h. */
 #pragma once
 
 #include "meta/writeback/writeback_item.h"

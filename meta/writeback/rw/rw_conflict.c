@@ -2,7 +2,7 @@
 /*
  * With --rw the bucket is the truth. If a close has failed with a conflict, the program knows that its write has failed. The file then
  * stays for max_staleness, like any outdated file, and the user can still rename it or upload it. After that time the file loses its name,
- * and the next look-up finds the other program's object. So later writes are conditional on an object that programs could read.
+ * and the next lookup finds the other program's object. So later writes are conditional on an object that programs could read.
  *
  * If no program has got the error, the file stays blocked until the user decides.
  */

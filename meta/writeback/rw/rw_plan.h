@@ -27,7 +27,7 @@ struct rw_plan {
     uint64_t due_ns;
     uint32_t error;
     struct meta_inode holder; /* claims the wanted key; id 0: nobody */
-    bool inherit;             /* the holder's object becomes our spare. Otherwise the holder is asked to make way */
+    bool inherit;             /* the holder's object becomes our obsolete object. Otherwise the holder must make way */
     bool unsaved;             /* the step uploads new content */
     bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
 };

@@ -3,7 +3,7 @@
  * Chooses the next step of one inode. Callers wait and intents lock the names (writeback_first.c), so files need no order.
  *
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
- *      2. Only a spare is deleted. An object becomes a spare when its content is elsewhere, or when nobody can read it any more.
+ *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody claims. An inode makes way under its staging key.
  *      4. After a silent worker or an attempt in doubt, nothing else happens to the inode's keys until `fence` is over. If a
  *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
@@ -106,7 +106,7 @@ static int plan_unnamed(struct writeback_item *t, struct rw_plan *p)
     return plan_action(p, RW_WAIT);
 }
 
-/* Rule 2: the spare of a file that plan_named() refuses is the last whole version that the store has. */
+/* Rule 2: the obsolete object of a file that plan_named() refuses is the last whole version that the store has. */
 static bool has_stale_obsolete(struct writeback_item *t)
 {
     const uint32_t marks = t->inode.writeback_flags;
@@ -279,7 +279,7 @@ static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
     return min(r, 0);
 }
 
-/* Between the attempts of an early step, the rules are asked what they would do without it. */
+/* Between the attempts of an early step, the planner evaluates the rules as if that step did not exist. */
 static int plan_further_parts(struct writeback_item *t, bool has_slot, struct rw_plan *p)
 {
     const uint64_t now = t->u->now_ns;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A worker asks for work. This carries out the plans of the inodes that are due. */
+/* Handles a worker's request for tasks: carries out the plans of the inodes that are due. */
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/rw/rw_plan.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What users ask of write-back: the inodes that differ, one inode now, and cv sync pause, resume and retry. */
+/* Users' commands for write-back: list the unsaved inodes, save one inode now, and cv sync pause, resume and retry. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -61,7 +61,7 @@ static bool is_in_store(const struct writeback_item *t)
            text_equal(t->at.key, t->path) && !(t->inode.writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED));
 }
 
-/* The caller yields while this request is committed, and not only when a worker asks for the upload. */
+/* The caller yields while this request is committed, and not only when a worker polls for the upload. */
 static void call_writer(const struct writeback_item *t)
 {
     struct run *u = t->u;

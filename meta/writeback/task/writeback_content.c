@@ -2,8 +2,8 @@
 /*
  * The content of a queued file: what a worker must know to upload it, and how it becomes clean afterwards.
  *
- * A clean file looks like an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
- * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
+ * A clean file resembles an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
+ * So a worker that meets this base_version knows that its written block is no longer needed, even without a notification.
  */
 #include "attachment/early_upload.h"
 #include "meta/meta_replica.h"
@@ -208,7 +208,7 @@ static int refuse_unreported_writer(const struct writeback_item *t, uint32_t blo
     return has_worker && extent_has_unreported_writer(t->u->m, t->inode.id, e) ? -EBUSY : 0;
 }
 
-/* A session that has stayed silent has lost its turn, and can change only the blocks that it was granted. */
+/* A session that has stayed silent has lost its write lease, and can change only the blocks that it was granted. */
 int writeback_content_has_unreported_writer(struct writeback_item *t)
 {
     if (!may_be_open_unreported(t->u->m, t->inode.id) || S_ISDIR(t->inode.mode))
@@ -228,7 +228,7 @@ static bool gets_base(const struct writeback_item *t)
     return t->at.key.n && t->inode.flags & INODE_DIRTY && !(t->inode.flags & INODE_HAS_INLINE);
 }
 
-/* The replicas that have the uploaded bytes become cache. The worker that is told passes that on. The target of a copy has the
+/* The replicas that have the uploaded bytes become cache. The worker that is notified passes that on. The target of a copy has the
  * row's version before it has its bytes. */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {

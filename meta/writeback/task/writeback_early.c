@@ -9,17 +9,17 @@
  * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep both
  * objects. So the object has the modification time of that moment, and the step is aborted if a program sets an attribute.
  *
- * The upload begins when the file has one whole part. More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An attempt that runs at the close also sends
- * the short last part. Otherwise the rest goes a tenth of a second after the close.
+ * The upload begins when the file has one whole part. More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An
+ * attempt that runs at the close also sends the short last part. Otherwise the rest goes a tenth of a second after the close.
  *
  * Downloaders give a file its size first, with fallocate or ftruncate, and fill it in any order. No attempt begins for such a file,
  * because its parts would hold zeros.
  *
- * An attempt that reports no parts asks for no more attempts. Errors are left to the ordinary upload.
+ * If an attempt reports no parts, no further attempt follows. Errors are left to the ordinary upload.
  *
- * Markers and temporary names wait for their close. So does a private file in a directory that is not private, since cp -p is probably writing
- * it. With a KMS key, the bucket's ETags do not show what a part contains. The parts are then sent again if the worker restarts, or another
- * worker continues.
+ * Markers and temporary names wait for their close. So does a private file in a directory that is not private, since cp -p is probably
+ * writing it. With a KMS key, the bucket's ETags do not show what a part contains. The parts are then sent again if the worker restarts, or
+ * another worker continues.
  *
  * A rename of the file starts its upload again, too.
  */
@@ -108,7 +108,7 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
-/* A worker of 0.5 would then not look for stray uploads. None is left at this level. */
+/* A worker of 0.5 would then not search for orphaned uploads. None is left at this level. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;

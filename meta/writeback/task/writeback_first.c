@@ -4,15 +4,15 @@
  *
  *      the operation passes its checks --> its inodes get an *intent* --> the workers bring the store in line
  *                    ^                                                                   |
- *                    +------------------ the client asks again --------------------------+
+ *                    +------------------ the client retries -----------------------------+
  *
  * Only the request that finds the intents met changes the names. If it finds an error instead, it returns that, and the intents are
- * withdrawn. So are those whose caller has stopped asking. Intents are rows, so a new leader continues.
+ * withdrawn. So are those whose caller has stopped retrying. Intents are rows, so a new leader continues.
  *
  * An intent also is a lock. Other changes wait for its inode, its new key, and everything below or above them.
  * A new directory or symlink waits as an inode without a name.
  *
- * An intent may have a condition, which the store judges. If another object has won, it is imported before the caller hears of that.
+ * An intent may have a condition, which the store evaluates. If another object has won, it is imported before the caller gets the error.
  * The condition of a directory applies to each file below it.
  */
 #include <dirent.h>
@@ -308,7 +308,7 @@ static int lose(struct change *c)
     return key_condition_error(c->condition);
 }
 
-/* What is here may be old, so the store is asked before the caller is refused. */
+/* The cached names may be outdated, so the store is checked before the caller is refused. */
 static int refuse_here(struct change *c)
 {
     int r = read_fresh_name(c->u, c->dir, c->name);

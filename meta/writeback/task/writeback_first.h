@@ -7,7 +7,7 @@
 
 /* Where writeback_goes_first(), an operation calls one of the next three after its checks.
  * With 0, the store has the change, the inodes are up to date, and the operation's own put_reserve() will succeed.
- * Errors: -CV_STORE_FIRST and -CV_STORE_WORKS ask again; the store's refusal; -CV_SYNC_PAUSED; that of a condition. */
+ * Errors: -CV_STORE_FIRST and -CV_STORE_WORKS mean retry; the store's refusal; -CV_SYNC_PAUSED; that of a condition. */
 int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new_node *n,
                          struct meta_inode *ret); /* as put_new_node() */
 int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_condition condition);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The response to a worker that asks for tasks, whichever planner chooses them. */
+/* Builds the response to a worker's request for tasks, whichever planner chooses them. */
 #include "base/log.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define YIELD_MS         100u /* at most between looks at writers that have not yielded */
+#define YIELD_MS         100u /* at most between checks of writers that have not yielded */
 #define RESPONSE_BYTES   (256u << 10)
-#define ACTIVE_WORKER_NS (3000 * WRITEBACK_MS) /* a worker that asked since then will take its own files */
+#define ACTIVE_WORKER_NS (3000 * WRITEBACK_MS) /* a worker that has polled within this time will take its own files */
 
 bool writeback_offer_is_full(const struct writeback_offer *o)
 {
@@ -37,7 +37,7 @@ int writeback_offer_passes_large(const struct writeback_offer *o, struct writeba
     return o->large + o->kept_large >= o->msg->slots_large ? 1 : writeback_offer_is_anothers(o, t);
 }
 
-/* Most writers yield within a millisecond, so the worker asks again soon at first. */
+/* Most writers yield within a millisecond, so the worker polls again soon at first. */
 bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
                                     enum writeback_writers writers, bool large)
 {
@@ -138,8 +138,9 @@ static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t ino
 }
 
 /*
- * An earlier leader may have committed steps and died before it answered. The worker says which answer it got last, so it has never begun
- * a step with a later ticket. Such steps need no fence. Our own tickets are left alone: a delayed question could name an old answer.
+ * An earlier leader may have committed steps and died before it responded. The worker says which response it got last, so it has never
+ * begun a step with a later task id. Such steps need no fence. Our own task ids are left alone: a delayed request could name an old
+ * response.
  */
 int writeback_release_lost(struct run *u)
 {

@@ -33,7 +33,7 @@ void writeback_object_written(struct writeback_item *t, struct rec_writeback_obj
     struct meta_inode *i = &t->inode;
     object.key = t->row.key;
     if (!text_equal(t->at.key, object.key)) {
-        writeback_item_set_obsolete(t, t->at); /* a former spare was at this key */
+        writeback_item_set_obsolete(t, t->at); /* a former obsolete object was at this key */
         i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);

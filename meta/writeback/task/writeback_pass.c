@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker asks for work. This carries out the plans of the inodes that are due, oldest first, until the worker has no free slots.
+ * Handles a worker's request for tasks: carries out the plans of the inodes that are due, oldest first, until the worker has no free slots.
  *
- * Plans depend on the time, which only the apply thread has. So the apply thread goes through the inodes twice: first to find all rows that are
- * not in memory, then to change them. Each inode is changed whole or not at all.
+ * Plans depend on the time, which only the apply thread has. So the apply thread goes through the inodes twice: first to find all rows that
+ * are not in memory, then to change them. Each inode is changed whole or not at all.
  */
 #include "meta/writeback/task/writeback_pass.h"
 
@@ -12,11 +12,11 @@
 
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)
 #define WAIT_SHARE  8                      /* it waits this part of its age, so that long waits cost few rows */
-#define TOO_LONG_NS (60000 * WRITEBACK_MS) /* between looks at a path that is too long */
-#define SWEEP_MS    100u                   /* between the pages of a sweep, however many workers ask */
+#define TOO_LONG_NS (60000 * WRITEBACK_MS) /* between checks of a path that is too long */
+#define SWEEP_MS    100u                   /* between the pages of a sweep, however many workers poll */
 #define SWEEPS_MS   2000u                  /* between sweeps */
 
-/* --- the turn of one inode --- */
+/* --- the visit of one inode --- */
 
 uint64_t writeback_recheck_ns(const struct writeback_item *t)
 {
@@ -54,7 +54,7 @@ void writeback_put_leased(struct writeback_item *t)
 {
     writeback_claim(t->u, &t->inode, t->row.key);
     if (t->at.key.n && text_equal(t->at.key, t->wanted) && writeback_is_staging_key(t->row.key))
-        writeback_claim(t->u, &t->inode, t->at.key); /* it is going to be a spare */
+        writeback_claim(t->u, &t->inode, t->at.key); /* the object is going to be obsolete */
     writeback_item_put_blocker(t);
     writeback_item_put(t, t->u->now_ns + writeback_fence_ns(t), false);
 }
@@ -86,7 +86,7 @@ void writeback_put_blocked(struct writeback_item *t, uint32_t error)
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves)
 {
     struct buf blocks cleanup(buf_fini) = {0};
-    /* The worker that hears of it keeps its blocks as cache. */
+    /* The worker that is notified keeps the file's blocks as cache. */
     int r = t->inode.nlink && !p->is_sweep ? writeback_offer_is_anothers(&p->offer, t) : 0;
     if (r != 0)
         return r < 0 ? r : VISIT_PASSED;
@@ -108,7 +108,7 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
         fresh_forget(&t->u->m->listed, t->inode.id);
         fresh_forget(&t->u->m->looked_up, t->inode.id);
     }
-    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close asks for one. */
+    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close requests a purge. */
     if (!t->inode.nlink && (t->inode.trashed_ns || !handle_any(&t->u->m->sessions, t->inode.id)))
         purge_wanted(t->u->m, t->inode.id);
     writeback_item_put(t, 0, true);
@@ -163,7 +163,7 @@ int writeback_pass_run(struct writeback_pass *p)
 
 /* --- until a restored cluster resumes --- */
 
-/* Would the ledger find that the store has all that the file's entries ask for? */
+/* Would the ledger find that the store has all that the file's entries require? */
 static bool entries_are_met(const struct writeback_item *t)
 {
     return !t->row.first_entry || (!t->row.second_entry && text_equal(t->row.known_key, t->at.key) &&

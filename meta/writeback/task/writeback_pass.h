@@ -2,8 +2,8 @@
 /*
  * For the planner of --rw, which has no ledger and goes through the queue of inodes.
  *
- * An inode owns up to three keys of the store: that of its object (ufs_at), a *spare* whose content nobody needs, and the key of its
- * running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
+ * An inode owns up to three keys of the store: that of its object (ufs_at), that of an *obsolete object* whose content nobody needs, and
+ * the key of its running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
  */
 #pragma once
 
@@ -23,11 +23,11 @@ struct writeback_pass {
     bool is_sweep;    /* all workers share its cursor, so it leaves no file to another one */
     int (*visit)(struct writeback_pass *, uint64_t inode);
 };
-/* Give a turn to each inode that is due, and answer the worker. */
+/* Visit each inode that is due, and respond to the worker. */
 int writeback_pass_run(struct writeback_pass *p);
-/* The store lacks nothing of the item. Its blocks become cache, and it may leave the queue. Returns as a turn. */
+/* The store lacks nothing of the item. Its blocks become cache, and it may leave the queue. Returns as a visit does. */
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves);
-/* After a restore, in any mode: look at the next page of the queue, and make clean the files that the store has. Gives no task. */
+/* After a restore, in any mode: scan the next page of the queue, and make clean the files that the store has. Gives no task. */
 int writeback_pass_sweep(struct run *u);
 /* An attempt of the item's step, in this order. needed: writeback_hold_begin(). */
 void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bool takes_state, bool needed);
@@ -40,7 +40,7 @@ void writeback_put_fenced(struct writeback_item *t);                           /
 void writeback_put_saved(struct writeback_item *t);                            /* it only waits for the last close */
 void writeback_put_blocked(struct writeback_item *t, uint32_t error);
 typedef int writeback_describe_fn(void *arg, struct writeback_item *t, struct rec_writeback_entry *ret);
-int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *arg); /* answers writeback_list */
+int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *arg); /* handles writeback_list */
 
 /* --- writeback_outcome.c: for the report that is being run. Those with a time return when the inode is due --- */
 typedef uint64_t writeback_outcome_fn(struct writeback_item *t, const struct msg_writeback_report *msg,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A writer has found the cache full, and asks whether uploads will make room.
+ * A writer has found the cache full, and queries whether uploads will free space.
  *
  * If no other file will, its own *spills*: while the writer holds still, what it has written is uploaded to a staging key and becomes
  * cache. The file goes on from there like one that was opened in the bucket. So it can grow beyond the cache, and still appears
@@ -83,13 +83,14 @@ static int request_upload(struct writeback_item *t)
     t->before = t->inode;
     t->inode.writeback_bytes = t->inode.size;
     attachment_written(t->u, t->inode.attachment);
-    if (t->at.key.n && text_equal(t->at.key, t->path) && !t->inode.ledger_flags) /* it is going to be a spare */
+    if (t->at.key.n && text_equal(t->at.key, t->path) &&
+        !t->inode.ledger_flags) /* the object is going to be obsolete */
         writeback_claim(t->u, &t->inode, t->at.key);
     writeback_item_hurry(t);
     return 0;
 }
 
-/* Workers hear of it as of any upload that another worker made. */
+/* Workers are notified as for any upload that another worker made. */
 static int make_clean(struct writeback_item *t, struct wire_list blocks)
 {
     int r = writeback_item_reserve(t->u, blocks.count);
@@ -131,7 +132,7 @@ static int spill(struct run *u, uint64_t inode, bool idle)
 struct staged {
     uint64_t requester;
     bool put;
-    uint32_t spilling, pending; /* closed files; those that will make room in another way */
+    uint32_t spilling, pending; /* closed files; those that will free space in another way */
 };
 
 static int spill_staged_file(struct run *u, uint32_t attachment, struct writeback_place place, struct staged *s)
@@ -147,7 +148,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
             writeback_keyspace_remove(u, attachment, KEYSPACE_STAGED, place);
             put_op(u, REDO_writeback, place.b, 0, 0);
         }
-        s->pending++; /* its room is about to be free, or other rows follow */
+        s->pending++; /* its space is about to be free, or other rows follow */
         return 0;
     }
     if (i.id == s->requester || i.writeback_flags & MARK_BLOCKED)

@@ -7,7 +7,7 @@
 
 #define ADVANCES_MS     2500u /* a worker reports more often */
 #define ALONE_MS        30000u
-#define AWAITED_NS      (3000 * WRITEBACK_MS) /* a program that waits asks more often */
+#define AWAITED_NS      (3000 * WRITEBACK_MS) /* a waiting program polls more often than this */
 #define RETRY_FIRST_NS  (1000 * WRITEBACK_MS)
 #define RETRY_DOUBLINGS 6u
 

@@ -34,7 +34,7 @@ bool writeback_is_stranded(const struct run *u, const struct meta_inode *i);
 bool writeback_has_spilled_all(struct writeback_item *t); /* such a file. Its blocks can become cache */
 
 /* --- writeback_commands.c --- */
-/* With all its texts, whoever asks. */
+/* The entry has all its texts, whoever the caller is. */
 struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, bool open);
 struct text writeback_key_to_show(const struct writeback_item *t);
 bool writeback_is_callers(const struct writeback_item *t);
@@ -64,7 +64,7 @@ struct writeback_version {
 };
 
 /* --- writeback_offer.c --- */
-/* The response to a worker that asks for tasks. They lie in the request's data. */
+/* The response to a worker's request for tasks. The tasks lie in the request's data. */
 struct writeback_offer {
     struct run *u;
     const struct msg_writeback_take *msg;
@@ -88,12 +88,12 @@ void writeback_offer_lease(const struct writeback_offer *o, struct writeback_ite
 int writeback_offer_append(const struct writeback_offer *o, struct writeback_item *t, struct rec_writeback_task *task,
                            const struct writeback_version *version);
 void writeback_offer_given(struct writeback_offer *o, const struct writeback_item *t, bool large, bool takes_state);
-/* writeback_clean_put(), and the worker hears of it. */
+/* Calls writeback_clean_put(), and notifies the worker. */
 void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, const struct buf *blocks,
                            uint32_t count);
 void writeback_offer_respond(struct writeback_offer *o);
 int writeback_release_lost(struct run *u);
-bool writeback_has_open_needs(const struct run *u); /* rows that the apply thread has asked for */
+bool writeback_has_open_needs(const struct run *u); /* rows that the apply thread has requested */
 
 /* --- writeback_content.c --- */
 /* Complete a task with content and attributes, and append it to the list. Changes nothing.
@@ -102,7 +102,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
                           const struct writeback_version *version, struct buf *list);
 /* Does this attempt copy the beginning of the file from its object, although the cache may have it? Only a first attempt does. */
 bool writeback_extends_object(const struct writeback_item *t);
-/* May a session that has not told this leader its open files be writing it? 1 or 0. */
+/* May a session that has not reported its open files to this leader be writing the file? Returns 1 or 0. */
 int writeback_content_has_unreported_writer(struct writeback_item *t);
 int writeback_may_be_written(struct writeback_item *t); /* that, or it is open for writing */
 /* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */

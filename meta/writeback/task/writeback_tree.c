@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * May the rename of a directory go to the store, and how far is it? Each name below it claims its old key until that is deleted. So the
- * first claims below the old key tell, however large the directory is. Changes nothing.
+ * first claims below the old key show that, however large the directory is. Changes nothing.
  */
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define LAGGING_MAX 64u /* names that one look asks for their errors and progress */
+#define LAGGING_MAX 64u /* names whose errors and progress one check reads */
 
 struct tree_check {
     const struct writeback_item *directory;
