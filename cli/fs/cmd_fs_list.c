@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv fs ls, stat and find list and search the namespace. */
+#include <ctype.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdio.h>
@@ -222,6 +223,7 @@ struct find {
     const char *name, *type;
     char size_sign, age_sign; /* '+' more, '-' less, '=' equal, 0: no filter */
     uint64_t size, age_ns, now_ns;
+    uint64_t unit_ns; /* of the age. Without a sign, ages are rounded down to it, as in find(1) */
 };
 
 static bool compare(char sign, uint64_t value, uint64_t with)
@@ -245,6 +247,8 @@ static bool matches(const struct find *f, const struct tree_entry *e)
     if (f->size_sign && !compare(f->size_sign, e->attr.size, f->size))
         return false;
     uint64_t age = (int64_t)f->now_ns > (int64_t)e->attr.mtime_ns ? f->now_ns - e->attr.mtime_ns : 0;
+    if (f->age_sign == '=')
+        return age >= f->age_ns && age - f->age_ns < f->unit_ns;
     return !f->age_sign || compare(f->age_sign, age, f->age_ns);
 }
 
@@ -264,12 +268,17 @@ static int find_entry(const struct tree_entry *e, void *arg)
 }
 
 /* A bare number counts days, as in find(1). Otherwise the unit counts, as in "12h". */
-static int parse_age(const char *value, uint64_t *ret_ms)
+static int parse_age(const char *value, uint64_t *ret_ms, uint64_t *ret_unit_ms)
 {
-    char days[32];
+    char days[32], one[32];
     bool bare = *value && !value[strspn(value, "0123456789")];
     snprintf(days, sizeof(days), "%.30sd", value);
-    return parse_duration_ms(bare ? days : value, ret_ms);
+    value = bare ? days : value;
+    const char *unit = value + strlen(value);
+    while (unit > value && !isdigit((unsigned char)unit[-1]))
+        unit--;
+    snprintf(one, sizeof(one), "1%.30s", unit);
+    return parse_duration_ms(value, ret_ms) ?: parse_duration_ms(one, ret_unit_ms);
 }
 
 static char sign_of(const char **s)
@@ -292,11 +301,12 @@ static int read_filters(struct cli *cli, struct find *find)
     }
     for_each_flag (f, cli, "mtime") {
         const char *value = f->value;
-        uint64_t ms;
+        uint64_t ms, unit_ms;
         find->age_sign = sign_of(&value);
-        if (parse_age(value, &ms) < 0)
+        if (parse_age(value, &ms, &unit_ms) < 0)
             return cli_expected(cli, f, "an age such as -1h (younger) or +7d (older)");
         find->age_ns = ms * NS_PER_MS;
+        find->unit_ns = unit_ms * NS_PER_MS;
     }
     return CLI_OK;
 }

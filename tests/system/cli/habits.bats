@@ -101,6 +101,8 @@ PAIRS
     [ "$(c fs find :/a -maxdepth 1 -type f)" = ":/a/lines.txt" ]
     [ "$(c fs find :/ -type f -mtime -1)" = "$everywhere" ]
     [ -z "$(c fs find :/ -type f -mtime +1)" ]
+    [ "$(c fs find :/ -type f -mtime 0)" = "$everywhere" ]
+    [ -z "$(c fs find :/ -type f -mtime 1h)" ]
     run -2 c fs find :/ -name '*.txt' -delete
     has "xargs -d '\n' cv --dir $CLUSTER fs rm"
     c fs ls -1 :/a/lines.txt
