@@ -14,11 +14,13 @@ struct team {
 static struct team *team_of(struct buf *teams, uint64_t subtree)
 {
     const uint32_t count = (uint32_t)(teams->n / sizeof(struct team));
-    if (count >= bound(meta_records) || buf_reserve(teams, sizeof(struct team)) < 0)
+    if (buf_reserve(teams, sizeof(struct team)) < 0)
         return NULL;
     struct team *all = (void *)teams->p;
     const uint32_t at = search_first(i, count, all[i].subtree >= subtree);
     if (at == count || all[at].subtree != subtree) {
+        if (count >= bound(meta_records))
+            return NULL;
         memmove(all + at + 1, all + at, (count - at) * sizeof(*all));
         all[at] = (struct team){subtree};
         teams->n += sizeof(*all);
