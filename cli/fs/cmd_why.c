@@ -419,7 +419,12 @@ static void find_trouble(struct why *y)
     }
 }
 
-/* In one sentence; to out. */
+static bool is_sample(const struct why *y)
+{
+    return y->entries > ENTRIES_MAX;
+}
+
+/* Writes the verdict as one sentence. A sample can show that a directory is slow, but not that it is fast. */
 static void explain(const struct why *y, enum way slowest, const struct rec_attachment *m, char *out, size_t size)
 {
     char part[24], all[24];
@@ -429,7 +434,8 @@ static void explain(const struct why *y, enum way slowest, const struct rec_atta
                                              : 0;
     format_size(bytes, part, sizeof(part));
     format_size(y->bytes, all, sizeof(all));
-    const int n = y->entries > ENTRIES_MAX ? snprintf(out, size, "in the first %u names: ", ENTRIES_MAX) : 0;
+    const char *doubt = slowest < WAY_STORE ? "not known for the whole directory; " : "";
+    const int n = is_sample(y) ? snprintf(out, size, "%sin the first %u names: ", doubt, ENTRIES_MAX) : 0;
     out += n;
     size -= (size_t)n;
     if (!y->bytes)
@@ -478,6 +484,8 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
         snprintf(out, size, "cv pin %s:%s", directory ? "-r " : "", SHELL(path));
     else if (is_store(slowest))
         snprintf(out, size, "cv load %s:%s", directory ? "-r " : "", SHELL(path));
+    else if (is_sample(y) && m && m->uri.n)
+        snprintf(out, size, "cv load -r --check :%s", SHELL(path));
     else if (slowest >= WAY_NETWORK && !here)
         snprintf(out, size,
                  "run a worker on this host, too (docs/operating/install.md): it gets a share of the blocks, and all "
@@ -488,8 +496,6 @@ static void advise(const struct why *y, enum way slowest, const struct rec_attac
         snprintf(out, size, "cv load --everywhere %s:%s", directory ? "-r " : "", SHELL(path));
     else if (slowest == WAY_SOCKET)
         snprintf(out, size, "let this user open " TEXT_FMT, TEXT_ARG(here->socket));
-    else if (y->entries > ENTRIES_MAX && m && m->uri.n)
-        snprintf(out, size, "cv load -r --check :%s", SHELL(path));
 }
 
 static bool crosses_network(const struct why *y, unsigned w, enum way way)
@@ -685,12 +691,12 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
     out_text(o, text);
     explain(y, slowest, m, text, sizeof(text));
     out_text(o, text);
-    out_colour(o, slowest >= WAY_SILENT ? OUT_BAD : slowest >= WAY_STORE ? OUT_WARN : OUT_GOOD);
+    out_colour(o, slowest >= WAY_SILENT ? OUT_BAD : slowest >= WAY_STORE || is_sample(y) ? OUT_WARN : OUT_GOOD);
     advise(y, slowest, m, path, directory, text, sizeof(text));
     out_text(o, text[0] ? cli_typed(y->cli, text) : NULL);
     out_text(o, y->bytes ? ways[slowest].from : NULL);
     out_number(o, y->files);
-    out_number(o, y->entries > ENTRIES_MAX);
+    out_number(o, is_sample(y));
     out_number(o, y->bytes);
     out_number(o, y->cached);
     add_object(o, m, r, &object);

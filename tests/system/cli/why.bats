@@ -149,7 +149,7 @@ elsewhere() {
     has "cv --dir $WORK/c load -r :/s/many"
     c load -r :/s/many
     run -0 c why :/s/many
-    has "in the first 1000 names: fast"
+    has "not known for the whole directory; in the first 1000 names: fast"
     has "load -r --check :/s/many"
 }
 
