@@ -16,6 +16,7 @@ struct curve {
     uint64_t capacity, read_bytes, samples;
     uint64_t missed_bytes[QUARTERS_MAX + 1];
     bool has[QUARTERS_MAX + 1];
+    uint64_t served_bytes, fetched_bytes; /* measured, this month */
 };
 
 static double hits_at(const struct curve *c, unsigned quarters)
@@ -53,6 +54,39 @@ static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster
     return missing;
 }
 
+/* Workers do not see how much of an opened block a program on their host reads. So only the clients can measure the hit rate. */
+static void add_served(struct curvine *cv, struct curve *c)
+{
+    const struct msg_costs request = {.head = cli_head()};
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_costs_response response;
+    if (cli_query(cv, MSG_costs, &request, &body, &response) < 0)
+        return;
+    rec_for_each (attachment_cost, a, &response.attachments) {
+        c->served_bytes += a.savings.read_bytes;
+        c->fetched_bytes += a.savings.fetched_bytes;
+    }
+}
+
+static double measured_hits(const struct curve *c)
+{
+    return 100 - 100 * (double)min(c->fetched_bytes, c->served_bytes) / (double)c->served_bytes;
+}
+
+static int name_sources(const struct curve *c, struct buf *out)
+{
+    int r = 0;
+    if (is_known(c))
+        r = buf_printf(out,
+                       "These rates are simulated from %" PRIu64
+                       " sampled reads. They are too high if programs read only parts of files.\n",
+                       c->samples);
+    if (r == 0 && c->served_bytes)
+        r = buf_printf(out, "The measured hit rate of this month is %.0f %%, if loads count as misses.\n",
+                       measured_hits(c));
+    return r;
+}
+
 /* The least size that comes near the best one. */
 static unsigned enough_quarters(const struct curve *c)
 {
@@ -82,7 +116,7 @@ static int advise(const struct curve *c, struct buf *out)
 static struct out *table_of(const struct curve *c)
 {
     static const struct out_column columns[] = {
-        {"size", OUT_SIZE}, {"factor", OUT_JSON}, {"hit_percent", OUT_JSON, .heading = "hits"}};
+        {"size", OUT_SIZE}, {"factor", OUT_JSON}, {"hit_percent", OUT_JSON, .heading = "simulated hits"}};
     struct out *o = out_table(columns, array_size(columns));
     char shown[BAR_WIDTH + 16];
     for (unsigned q = 1; is_known(c) && q <= QUARTERS_MAX; q++) {
@@ -101,9 +135,15 @@ static struct out *table_of(const struct curve *c)
 
 static int print(struct cli *cli, const struct curve *c, struct buf *advice)
 {
-    static const struct out_column columns[] = {
-        {"capacity", OUT_SIZE}, {"read", OUT_SIZE}, {"samples", OUT_NUMBER}, {"advice", OUT_TEXT}};
+    static const struct out_column columns[] = {{"capacity", OUT_SIZE},
+                                                {"read", OUT_SIZE},
+                                                {"samples", OUT_NUMBER},
+                                                {"advice", OUT_TEXT},
+                                                {"measured_hit_percent", OUT_JSON}};
     if (cli->form < OUT_AS_JSON) {
+        const int r = name_sources(c, advice);
+        if (r < 0)
+            return cli_fail(cli, r, NULL, "print the hit rates");
         const int status = is_known(c) ? cli_print(cli, table_of(c)) : CLI_OK;
         return status == CLI_OK ? cli_write(cli, advice) : status;
     }
@@ -112,6 +152,7 @@ static int print(struct cli *cli, const struct curve *c, struct buf *advice)
     out_number(o, c->read_bytes);
     out_number(o, c->samples);
     out_text_of(o, (struct text){(const char *)advice->p, (uint32_t)advice->n - 1});
+    out_json(o, "", c->served_bytes ? json_real(measured_hits(c)) : json_null());
     out_nest(o, "sizes", table_of(c));
     return cli_print(cli, o);
 }
@@ -125,6 +166,7 @@ int cost_sizes_show(struct cli *cli, struct curvine *cv)
     const unsigned missing = r < 0 ? 0 : add_up(cli, cv, &map, &c);
     if (r < 0 || (r = advise(&c, &advice) ?: buf_printf(&advice, "\n")) < 0)
         return cli_fail(cli, r, NULL, "ask the workers for their hits");
+    add_served(cv, &c);
     const int status = print(cli, &c, &advice);
     return status == CLI_OK && missing ? CLI_DEGRADED : status;
 }
