@@ -356,6 +356,12 @@ int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_
     return (int)min(size, sizeof(counters));
 }
 
+/* A worker reads what it uploads. Those reads are no application's, and would raise the hit rate. */
+static bool is_upload(const struct curvine *cv)
+{
+    return strcmp(cv->program, WRITEBACK_PROGRAM) == 0;
+}
+
 void client_report_figures(struct curvine *cv, struct reporter *r)
 {
     struct client_report *p = cv->report;
@@ -367,9 +373,9 @@ void client_report_figures(struct curvine *cv, struct reporter *r)
         mount->rows(mount, r);
     add_ops(p, r, !mount);
     reporter_self(r);
-    reporter_total(r, F_read, total.read);
+    reporter_total(r, F_read, is_upload(cv) ? 0 : total.read);
     reporter_total(r, F_write, total.write);
-    reporter_total(r, F_fetch, total.fetch);
+    reporter_total(r, F_fetch, is_upload(cv) ? 0 : total.fetch);
     reporter_total(r, F_meta, total.meta);
     reporter_total(r, F_network, counter_get(&p->network));
     reporter_total(r, F_errors, counter_get(&p->errors));
@@ -386,7 +392,7 @@ struct text client_report_next(struct curvine *cv, bool last, void (*first)(stru
     first(cv, &p->reporter.rows);
     add_hot(p, &p->reporter.rows);
     add_slow(p, &p->reporter.rows);
-    if (strcmp(cv->program, WRITEBACK_PROGRAM) != 0) /* an upload saves no read */
+    if (!is_upload(cv))
         served_pack(&p->served, &p->reporter.rows);
     if (p->mount)
         reporter_log(&p->reporter);

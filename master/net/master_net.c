@@ -31,6 +31,7 @@
 #include "master/watch/master_watch.h"
 #include "master/workers/master_workers.h"
 #include "master/writeback/master_describe.h"
+#include "report/rows.h"
 #include "meta/access/meta_access.h"
 #include "rpc/rpc_probe.h"
 #include "wire/meta_flags.h"
@@ -112,6 +113,9 @@ static void receive_report(struct net_request *q, uint64_t session, struct text 
     const uint64_t subtree = rpc_peer_principal(q->rpc->peer)->subtree;
     master_workers_receive_client_report(o->workers, rpc_conn_peer(rpc_peer_conn(q->rpc->peer)), report, clock_ns());
     top_post(o->top, ROW_CLIENT, session, report, last);
+    const struct row self = row_first(report, ROW_SELF);
+    COUNT(q->net, client_read_bytes, row_number(self, F_read));
+    COUNT(q->net, client_missed_bytes, row_number(self, F_fetch));
     master_watch_traffic(o->watch, subtree, report);
     master_costs_receive_report(o->costs, subtree, report);
     master_membership_receive_report(q->net, report);

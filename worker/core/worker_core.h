@@ -36,6 +36,7 @@ struct worker_core {
     _Atomic uint64_t served_bytes;    /* any thread */
     _Atomic uint64_t written_bytes;   /* any thread */
     _Atomic uint64_t filled_bytes;    /* any thread */
+    _Atomic uint64_t misses;          /* requests of readers that waited for a fetch; any thread */
     _Atomic uint64_t repaired_blocks, repair_bytes, repair_failures, scrubbed_bytes; /* any thread */
     _Atomic uint32_t works;       /* requests on disk threads now; any thread */
     _Atomic uint32_t registered;  /* 1: known to the master that leads; any thread */

@@ -272,6 +272,8 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
         back(q, -CV_BUSY);
         return;
     }
+    if (q->tries == 1 && !q->change && !purpose_of(q))
+        q->net->core->misses++;
     worker_request_release_route(q);
     rpc_request_park(q->rpc);
     q->back = back;
