@@ -143,7 +143,7 @@ static void fill_gauges(void *arg, void *gauges)
     g->scrubbed_bytes = (int64_t)w->core.scrubbed_bytes;
     g->scrub_finished_seconds = (int64_t)(worker_scrub_state(w->scrub).finished_ns / NS_PER_S);
     g->hits = (int64_t)s.hits;
-    g->misses = (int64_t)s.misses;
+    g->misses = (int64_t)w->core.misses;
     g->connections = worker_server_connections(w->server);
     g->in_flight = worker_server_in_flight(w->server);
     g->registered = w->core.registered;

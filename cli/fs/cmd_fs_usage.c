@@ -28,12 +28,11 @@ struct space {
     bool closed;    /* it takes no data, though it may have room */
 };
 
-/* Free is what df says of a mount: what can still be written. What is cached of an under file system makes room. */
 static struct space space_of(const struct rec_worker *w)
 {
     bool old = !w->dirty && !w->free_space && !w->draining; /* a master of version 0.1 does not tell */
     return (struct space){w->capacity,  w->used,
-                          w->dirty,     old ? w->capacity - min(w->capacity, w->used) : w->free_space,
+                          w->dirty,     old ? w->capacity - min(w->capacity, w->used) : volumes_free_space(w),
                           w->uncounted, w->draining || !w->up};
 }
 

@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "cli/progress/interrupt.h"
 #include "cli/progress/progress.h"
+#include "cli/rpc/volumes.h"
 #include "client/rpc/client_query.h"
 #include "conf/json.h"
 #include "job/job_drive.h"
@@ -153,7 +154,7 @@ static uint64_t free_space_of(const struct cluster_map *map)
     for (unsigned i = 0; i < map->count; i++) {
         if (map->workers[i].up && !map->workers[i].dirty && !map->workers[i].free_space)
             return UINT64_MAX;
-        sum += map->workers[i].up ? map->workers[i].free_space : 0;
+        sum += volumes_free_space(&map->workers[i]);
     }
     return sum;
 }

@@ -29,6 +29,12 @@ unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsign
     return tiers;
 }
 
+uint64_t volumes_free_space(const struct rec_worker *w)
+{
+    const uint64_t most = w->capacity - w->capacity / 16;
+    return min(w->free_space, most - min(most, w->dirty));
+}
+
 static void add_row(struct out *o, const struct rec_worker *w, const struct rec_volume *v)
 {
     bool works = v->path.n && !text_equal(v->state, TEXT(VOLUME_STATE_FAILED));

@@ -15,3 +15,6 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
 /* The set of tiers that the workers have in service; it stops asking at the first that is one of `enough`.
  * *ret_all: every worker that is up has answered. */
 unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsigned enough, bool *ret_all);
+
+/* The part of a worker's capacity that is empty or can be evicted. w->free_space also counts the reserve that written data may take. */
+uint64_t volumes_free_space(const struct rec_worker *w);

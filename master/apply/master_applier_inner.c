@@ -167,7 +167,7 @@ static void trash_tick(struct master_applier *s, uint64_t now)
     if (s->o.workers)
         master_workers_get_stats(s->o.workers, now, &w);
     uint64_t wanted = w.awaited_bytes ? 0 : w.disk_capacity / FREE_SHARE;
-    uint64_t for_repair = w.symptoms.nearly_full || w.disks_full ? s->core->repair_wants_bytes : 0;
+    uint64_t for_repair = w.disks_full ? s->core->repair_wants_bytes : 0;
     master_core_write_lock(s->core);
     meta_set_clock(s->core->meta, master_clock_state(&s->core->clock, now));
     meta_catalog_tick(s->core->meta, master_clock_steady_ns(&s->core->clock));

@@ -297,7 +297,7 @@ static void worker_gauges(const struct master_status *s, struct master_gauges *g
     g->workers_other_version = w.symptoms.other_version;
     g->worker_unreachable_bytes = (int64_t)w.symptoms.unreachable_bytes;
     g->worker_misplaced_bytes = (int64_t)w.symptoms.misplaced_bytes;
-    g->worker_capacity_bytes = (int64_t)w.capacity;
+    g->worker_capacity_bytes = (int64_t)w.usable;
     g->worker_used_bytes = (int64_t)w.used;
     g->worker_dirty_bytes = (int64_t)w.dirty;
     g->worker_damaged_chunks = (int64_t)w.damaged_chunks;

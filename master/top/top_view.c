@@ -52,9 +52,9 @@ static void write_size(const struct master_status *s, struct rows *w)
     master_core_unlock(s->core);
     rows_number(w, F_clients, meta.sessions);
     rows_number(w, F_inodes, meta.state.inodes);
-    rows_number(w, F_capacity, space.capacity);
+    rows_number(w, F_capacity, space.usable);
     rows_number(w, F_used, space.used);
-    rows_number(w, F_full, field_share(space.used, space.capacity));
+    rows_number(w, F_full, field_share(space.used, space.usable));
 }
 
 static void write_cluster(struct top *t, uint64_t now_ns, struct rows *w)

@@ -239,21 +239,25 @@ int master_workers_known(struct master_workers *w, const struct meta_worker_row 
     return r;
 }
 
-/* Sums over its directories; those that failed count no more. */
+/* Adds up the directories that have not failed. */
 static void take_dirs(struct worker *k, const struct wire_list *dirs)
 {
-    k->capacity = k->used = k->disk_capacity = k->disk_dirty = 0;
+    k->size = k->capacity = k->usable = k->writable = k->used = k->disk_capacity = k->disk_dirty = 0;
     k->trouble[0] = 0;
     bool has_disk = false, any_works = false;
     rec_for_each (worker_dir, d, dirs) {
         has_disk |= d.kind != TIER_MEM;
         any_works |= !d.failed.n;
-        if (d.failed.n)
+        if (d.failed.n) {
             snprintf(k->trouble, sizeof(k->trouble), TEXT_FMT ": " TEXT_FMT, TEXT_ARG(d.path), TEXT_ARG(d.failed));
-        else
-            k->capacity += d.capacity;
-        k->used += d.failed.n ? 0 : min(d.used, d.capacity);
-        if (d.failed.n || d.kind == TIER_MEM)
+            continue;
+        }
+        k->size += d.size ?: d.capacity;
+        k->capacity += d.capacity;
+        k->usable += d.usable ?: d.capacity;
+        k->writable += d.writable ?: d.capacity;
+        k->used += min(d.used, d.capacity);
+        if (d.kind == TIER_MEM)
             continue;
         k->disk_capacity += d.capacity;
         k->disk_dirty += d.dirty;
@@ -316,7 +320,7 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
     differs |= SET(k, m, boot);
     SET(k, m, version);
     take_dirs(k, &m->dirs);
-    uint32_t weight = weight_of(k->capacity);
+    uint32_t weight = weight_of(k->size);
     if (differs || k->weight != weight || !k->in || k->forgotten)
         row_changed(w, k);
     if (differs || k->weight != weight || !k->in || !k->up)

@@ -152,6 +152,7 @@ struct master_workers_stats {
     uint32_t down_on_purpose;                /* of those that are down: in maintenance */
     uint32_t uncounted;                      /* in any state */
     uint64_t capacity, used, dirty;          /* bytes, of those that are up */
+    uint64_t usable;                         /* the capacity that users see */
     uint64_t free_space;                     /* that can still be written */
     uint64_t disk_capacity, disk_free_space; /* without the memory tiers of those that have disks */
     uint32_t disks_full;                     /* workers whose disks have little room for written data */

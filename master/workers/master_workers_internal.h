@@ -40,7 +40,11 @@ struct worker {
     uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
     uint64_t last_contact_ns;
     uint64_t started_ns; /* wall clock, its own */
-    uint64_t capacity, used, dirty, damaged_chunks, lost_blocks;
+    uint64_t size;       /* as configured. The weight follows it, so that other data on a disk moves no cached data */
+    uint64_t capacity;   /* of its block stores, which lower it when a disk is full. Placement follows it */
+    uint64_t usable;     /* the capacity that users see: without other data and the reserve */
+    uint64_t writable;   /* that, and the reserve that written data may take */
+    uint64_t used, dirty, damaged_chunks, lost_blocks;
     uint64_t disk_capacity, disk_dirty; /* without the memory tier, which takes written data only on request */
     struct master_symptoms symptoms;
     struct master_service service;
@@ -75,11 +79,16 @@ struct master_workers {
     _Atomic bool to_store; /* any thread: some are not stored */
 };
 
-/* What is written and nowhere else cannot be evicted; the rest can. A sixteenth is left for what is read. */
+/* Only unsaved data takes space from writers, because the worker can evict all other data. A sixteenth stays for reads. */
+static inline uint64_t worker_free_space_within(const struct worker *k, uint64_t capacity)
+{
+    uint64_t most = capacity - capacity / 16;
+    return k->in && k->up && !k->draining && k->dirty < most ? most - k->dirty : 0;
+}
+
 static inline uint64_t worker_free_space(const struct worker *k)
 {
-    uint64_t most = k->capacity - k->capacity / 16;
-    return k->in && k->up && !k->draining && k->dirty < most ? most - k->dirty : 0;
+    return worker_free_space_within(k, k->capacity);
 }
 
 static inline uint64_t worker_disk_free_space(const struct worker *k)

@@ -24,7 +24,7 @@ static struct rec_node_info node_of(const struct worker *k)
         .state = text_of(state_name(k)),
         .version = text_of(k->version),
         .started_ns = k->started_ns,
-        .capacity = k->capacity,
+        .capacity = k->usable,
         .used = k->used,
         .dirty = k->dirty,
         .detail = text_of(k->trouble),
@@ -169,12 +169,13 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->without_store += store_complaint(w, k, 0, true) != NULL;
         ret->failing_reads += store_complaint(w, k, 0, false) != NULL;
         ret->capacity += k->capacity;
+        ret->usable += k->usable;
         ret->used += k->used;
         ret->dirty += k->dirty;
-        ret->free_space += worker_free_space(k);
+        ret->free_space += worker_free_space_within(k, k->writable);
         ret->disk_capacity += k->disk_capacity ?: k->capacity;
         ret->disk_free_space += worker_disk_free_space(k);
-        ret->disks_full += k->disk_dirty > k->disk_capacity / 5 * 4;
+        ret->disks_full += k->disk_dirty > k->disk_capacity / 5 * 4 || k->dirty > k->capacity / 20 * 17;
         ret->awaited_bytes += worker_is_awaited(k) ? (uint64_t)k->weight << WEIGHT_SHIFT : 0;
         ret->damaged_chunks += k->damaged_chunks;
         ret->lost_blocks += k->lost_blocks;

@@ -36,7 +36,7 @@ make_nodes() {
 	  dir: "$PWD/n$n/journal"
 	  listen: 127.0.0.1
 	  port: ${jport[$n]}
-	  http_port: 0
+	  http_port: ${journal_http:-0}
 	master:
 	  dir: "$PWD/n$n/master"
 	  listen: 127.0.0.1

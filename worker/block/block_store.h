@@ -144,6 +144,10 @@ bool block_store_full(struct block_store *s);
 struct block_store_status {
     uint64_t capacity_bytes, used_bytes, reserved_bytes; /* used + reserved <= capacity, always */
     uint64_t left_bytes;                                 /* part of used: unlinked files whose descriptors are out */
+    uint64_t size_bytes;                                 /* as configured */
+    /* The parts of the capacity that the file system has space for: beside the reserve, and with the reserve that written data may take.
+     * Users see these. They follow every other program on the disk, so neither placement nor the watermarks may follow them. */
+    uint64_t usable_bytes, writable_bytes;
     uint64_t resident_blocks, resident_files, open_files, memory_bytes;
     uint64_t hits, misses, prepares; /* block_read_begin(): found, absent, not in memory */
     uint64_t filled_bytes, evicted_bytes, written_bytes, verified_bytes;

@@ -154,15 +154,19 @@ struct dir_list {
     uint32_t count;
 };
 
-/* A leaving volume has no room to offer. */
+/* A leaving volume offers no free space. */
 static void add_dir(void *arg, const struct rec_volume *v)
 {
     struct dir_list *l = arg;
+    const bool leaves = text_equal(v->state, TEXT(VOLUME_STATE_LEAVING));
     const struct rec_worker_dir dir = {
         .id = v->id,
         .kind = v->tier,
         .path = v->path,
-        .capacity = text_equal(v->state, TEXT(VOLUME_STATE_LEAVING)) ? v->used : v->capacity,
+        .capacity = leaves ? v->used : v->store_capacity,
+        .size = leaves ? v->used : v->size,
+        .usable = leaves ? v->used : v->capacity,
+        .writable = leaves ? v->used : v->writable,
         .used = v->used,
         .failed = v->reason,
         .dirty = v->dirty,

@@ -300,7 +300,7 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
         volume_add_counters(ret, &s);
         if (!volume_in_service(vol))
             continue;
-        ret->capacity_bytes += s.capacity_bytes;
+        ret->capacity_bytes += s.usable_bytes; /* a prefetch beyond it would evict earlier prefetches */
         ret->used_bytes += s.used_bytes;
         ret->reserved_bytes += s.reserved_bytes;
         ret->left_bytes += s.left_bytes;
@@ -374,7 +374,10 @@ void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *, con
                              : vol->state == VOLUME_LEAVING ? VOLUME_STATE_LEAVING
                                                             : VOLUME_STATE_SERVING),
             .reason = text_of(s.failed ? cv_error_text(s.failed) : vol->reason),
-            .capacity = s.capacity_bytes,
+            .capacity = s.usable_bytes,
+            .size = s.size_bytes,
+            .store_capacity = s.capacity_bytes,
+            .writable = s.writable_bytes,
             .used = s.used_bytes,
             .counted = vol->counted,
         };

@@ -193,7 +193,7 @@ int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_
 /* Call visit() with the store of each volume in service, until it returns something other than 0. Returns that. */
 int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_store *s, void *arg), void *arg);
 
-/* The sums of all volumes. failed: none of them accepts data. Fast. */
+/* The sums of all volumes. capacity_bytes: of their usable_bytes. failed: none of them accepts data. Fast. */
 void worker_volumes_status(struct worker_volumes *v, struct block_store_status *ret);
 
 /* Bytes that can be written when clean data makes room. An estimate: it counts what was written since the last count as new, and misses

@@ -630,3 +630,30 @@ TEST(readers_leave_the_only_worker_that_waits_for_a_store)
         }
     }
 }
+
+/* A worker registers again after each failover. Another weight would give its cached blocks to other workers. */
+TEST(other_data_on_a_disk_lowers_the_capacity_and_changes_no_placement)
+{
+    struct master_workers *w = workers_new();
+    struct buf texts cleanup(buf_fini) = {0};
+    uint64_t version = 0, placed;
+    for (uint64_t usable = 90 * GIB; usable > GIB; usable /= 3) {
+        struct buf dirs cleanup(buf_fini) = {0};
+        const struct rec_worker_dir dir = {.path = TEXT("/d"),
+                                           .size = 100 * GIB,
+                                           .capacity = usable + 2 * GIB,
+                                           .usable = usable,
+                                           .writable = 16 * GIB};
+        ck_ok(rec_worker_dir_append(&dirs, &dir));
+        const struct msg_worker_register m = {.worker = 5, .address = TEXT("a:1"), .dirs = wire_list_of(&dirs, 1)};
+        ck_ok(master_workers_register(w, &m, SECOND, &(struct msg_worker_register_response){0}));
+        const struct rec_worker row = row_of(w, 5, SECOND, &texts);
+        ck_assert_uint_eq(row.weight, 100);
+        ck_assert_uint_eq(row.capacity, usable);
+        ck_assert_uint_eq(row.free_space, 15 * GIB);
+        version = version ?: master_workers_version(w, SECOND);
+        ck_assert_uint_eq(master_workers_version(w, SECOND), version);
+        ck_assert_uint_eq(master_workers_place(w, 9, 0, 0, 1, SECOND, &placed), 1);
+    }
+    master_workers_free(w);
+}

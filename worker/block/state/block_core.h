@@ -139,6 +139,8 @@ struct block_store {
     uint64_t size;     /* the capacity that is asked for */
     uint64_t capacity; /* below size while the disk is full; above it while the store shrinks */
     uint64_t limit;    /* more than this, used and reserved, would take from options.reserve_bytes */
+    uint64_t usable;   /* used, plus the file system's free space beyond the reserve */
+    uint64_t writable; /* used, plus the free space that written data may take */
     bool limit_stuck;  /* nothing more could be evicted for it, since the last look at the disk */
     uint64_t used, reserved;
     int64_t left;             /* below 0 while a file is given back between its row and its unlink */

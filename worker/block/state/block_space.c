@@ -214,7 +214,9 @@ void block_space_refresh(struct block_store *s)
     if (may_grow < 0)
         block_store_fail(s, may_grow, "writing the index");
     pthread_mutex_lock(&s->lock);
-    s->limit = reserve ? s->used + free_bytes - min(s->used + free_bytes, reserve) : UINT64_MAX;
+    s->usable = total ? s->used + free_bytes - min(s->used + free_bytes, reserve) : UINT64_MAX; /* ramfs has no size */
+    s->writable = total ? s->used + writable : UINT64_MAX;
+    s->limit = reserve ? s->usable : UINT64_MAX;
     s->limit_stuck = false;
     shrink(s);
     if (!may_grow)

@@ -291,7 +291,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     s->mark_fd = -1;
     s->options = *o;
     set_defaults(&s->options);
-    s->size = s->capacity = o->dirs[0].capacity_bytes;
+    s->size = s->capacity = s->usable = s->writable = o->dirs[0].capacity_bytes;
     s->limit = UINT64_MAX;
     for (unsigned i = 0; i < BLOCK_ID_LISTS; i++)
         list_init(&s->by_id[i]);
@@ -433,6 +433,10 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     pthread_mutex_lock(&s->lock);
     *ret = s->stats;
     ret->capacity_bytes = s->capacity;
+    ret->size_bytes = s->size;
+    /* Never 0, which tells cv that a worker has not reported yet. */
+    ret->usable_bytes = min(s->capacity, max(s->usable, max(s->used, (uint64_t)BLOCK_PAGE)));
+    ret->writable_bytes = min(s->capacity, max(s->writable, ret->usable_bytes));
     ret->used_bytes = s->used;
     ret->reserved_bytes = s->reserved;
     ret->left_bytes = (uint64_t)max(s->left, (int64_t)0);

@@ -1,0 +1,208 @@
+#!/usr/bin/env bats
+# The figures of cv, df, the metrics and the dashboards, held against outside witnesses: statvfs and du of the worker's disk, the logs
+# of the S3 server and its proxy, and the bytes that the job has read. A real Prometheus evaluates the panels.
+# run-bats: 70 s, long
+load ../lib
+load ../masters
+load ../s3
+load ../hosts
+
+MIB=$((1 << 20))
+RESERVE=$((64 * MIB)) # as in hosts.bash
+
+setup_file() { s3_install; }
+
+teardown() {
+    [ -z "${started[fuse]:-}" ] || stop fuse || true
+    end_started
+    ! mountpoint -q disk || umount disk
+}
+
+near() { # WHAT FIGURE WITNESS TOLERANCE
+    echo "$1: $2, and the witness says $3"
+    jq -ne "$2 != null and ($2 - ($3) | fabs) <= $4" >/dev/null
+}
+
+disk_free() { df -B1 --output=avail disk | tail -n 1; }
+disk_used() { du -sB1 --exclude=index disk/w1 | cut -f 1; }
+of_master() { metric_at "$(http_ports master n1/node.yaml)" "curvine_master_$1"; }
+panel() { jq --arg name "$1" '.[$name]' panels.json; }
+evaluate_panels() { "$CV_ROOT/tests/support/tools/panels" "$prometheus_port" "$since" >panels.json; }
+
+# The worker may take 512 MiB, but other data leaves less of its disk. It runs on this host; host 0 is remote.
+start_cluster() {
+    needs_root "to mount a small disk"
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    mkdir disk mnt
+    mount -t tmpfs -o size=600M tmpfs disk
+    fallocate -l 200M disk/other
+    mkdir disk/w1
+    ln -s disk/w1 w1
+    cat /proc/sys/kernel/random/boot_id >boot1
+    master_http=$(free_port) journal_http=$(free_port) CACHE=512MiB found 1
+    fuse_port=$(free_port)
+    start fuse cv-fuse -c n1/node.yaml -s "fuse.http_port=$fuse_port" :/ "$PWD/mnt"
+    until_ok 20 mountpoint mnt
+}
+
+start_prometheus() {
+    local program
+    program=$(command -v prometheus || echo "$("$CV_ROOT/tests/support/tools/install-promtool")/prometheus")
+    [ -x "$program" ] || skip "no Prometheus"
+    prometheus_port=$(free_port)
+    cp "$CV_ROOT/packaging/monitoring/alerts.yml" .
+    sed "s/15s/500ms/; /job_name: curvine-gateway/,+3d; s/localhost:9001/127.0.0.1:$(http_ports master n1/node.yaml)/
+        s/localhost:9004/127.0.0.1:$(http_ports journal n1/node.yaml)/; s/localhost:9002/127.0.0.1:${wport[1]}/
+        s/localhost:9005/127.0.0.1:$fuse_port/" "$CV_ROOT/packaging/monitoring/prometheus.yml" >prometheus.yml
+    start prometheus "$program" --config.file=prometheus.yml --storage.tsdb.path=tsdb --web.listen-address="127.0.0.1:$prometheus_port"
+}
+
+scraped_since() {
+    curl -sf --noproxy '*' "http://127.0.0.1:$prometheus_port/api/v1/query" --data-urlencode "query=count(timestamp(up) > $1 and up == 1)" |
+        jq -ne 'input.data.result[0].value[1] == "4"'
+}
+
+data_set() { # NAME FILES
+    mkdir -p "$1"
+    for n in $(seq "$2"); do object "$1/$n" $((n % 4 ? 3000000 : 100000)); done
+}
+
+# Each job adds the bytes that it has got to $got, and those through the mount to $got_mounted.
+read_remotely() { got=$((got + $(cv_on 0 fs cat "${@/#/:/b/}" | wc -c))); }
+read_locally() { got=$((got + $(cvc fs cat "${@/#/:/b/}" | wc -c))); }
+read_mounted() {
+    local bytes
+    bytes=$(cat "${@/#/mnt/b/}" | wc -c)
+    got=$((got + bytes)) got_mounted=$((got_mounted + bytes))
+}
+
+begin_job() {
+    since=$EPOCHREALTIME got_mounted=0 got_before=${got:=0} fetched_before=$(fetched) gets_before=$(s3_fetched | wc -l)
+    read_before=$(of_master client_read_bytes_total) missed_before=$(of_master client_missed_bytes_total)
+    until_ok 60 scraped_since "$since"
+}
+
+# until_ok runs the next functions without errexit, so they chain their checks.
+space_is_true() { # UNSAVED
+    local used capacity free figure slack=$((9 * MIB)) # two segments for small files count in full while they fill
+    used=$(disk_used) capacity=$((used + $(disk_free) - RESERVE)) free=$((capacity * 15 / 16 - $1))
+    cvc fs df --json >df.json && cvc fs df --volumes --json >volumes.json && cvc cluster status --json >status.json &&
+        cvc top --json >top.json && evaluate_panels || return
+    for figure in $(jq '.[].capacity' df.json volumes.json) $(jq .capacity status.json) \
+        $(jq '.cluster.capacity_bytes, .workers[0].capacity_bytes' top.json) "$(metric 1 capacity_bytes)" \
+        "$(metric 1 'tier_capacity_bytes{tier="SSD"}')" "$(panel 'overview/Cache space: capacity')"; do
+        near capacity "$figure" $capacity $slack || return
+    done
+    for figure in $(jq '.[].used' df.json volumes.json) $(jq .used status.json) $(jq '.cluster.used_bytes, .workers[0].used_bytes' top.json) \
+        "$(metric 1 used_bytes)" "$(panel 'overview/Cache space: used')"; do
+        near used "$figure" "$used" $slack || return
+    done
+    for figure in $(jq '.[].only_here' df.json) $(jq .unsaved status.json) $(jq .cluster.dirty_bytes top.json) "$(panel overview/Unsaved)"; do
+        near unsaved "$figure" "$1" $MIB || return
+    done
+    near free "$(jq '.[0].free' df.json)" $free $slack &&
+        near full "$(jq -r '.[0].full[:-1]' df.json)" "100 * $1 / ($1 + $free)" 1 &&
+        near "available in df" "$(df -B1 --output=avail mnt | tail -n 1)" $((free + RESERVE * 15 / 16)) $slack &&
+        near "used in df" "$(df -B1 --output=used mnt | tail -n 1)" "$1" $MIB &&
+        near "used share" "$(panel 'overview/Used share of the capacity, the ten highest workers: {{instance}}')" "$used / $capacity" 0.02 &&
+        near "simulated capacity" "$(cvc cost --sizes --json | jq .capacity)" $capacity $((capacity / 7))
+}
+
+# Prometheus extrapolates a rate to the ends of its window, so amounts are only exact to a tenth. The error falls as the window grows.
+reads_are_true() {
+    local read=$((got - got_before)) all sent gets
+    all=$(fetched) sent=$((all - fetched_before)) gets=$(($(s3_fetched | wc -l) - gets_before))
+    evaluate_panels && cvc cost --json >cost.json &&
+        near read $(($(of_master client_read_bytes_total) - read_before)) $read $((read / 100)) &&
+        near missed $(($(of_master client_missed_bytes_total) - missed_before)) $sent $((read / 30)) &&
+        near "hit rate" "$(panel 'overview/Hit rate, by bytes: hits')" "[1 - $sent / $read, 0] | max" 0.04 &&
+        near "panel: read" "$(panel 'overview/Throughput: read')" $read $((read / 10)) &&
+        near "panel: read of mounts" "$(panel 'mount/Throughput: read')" $got_mounted $((got_mounted / 10)) &&
+        near "panel: fetched" "$(panel 'overview/Throughput: fetched')" $sent $((sent / 10)) &&
+        near "panel: requests" "$(panel 'overview/Requests to buckets: {{verb}}')" $gets $((gets / 10 + 1)) &&
+        near served "$(jq '.[0].served' cost.json)" "$got" $((got / 50)) &&
+        near downloaded "$(jq '.[0].downloaded' cost.json)" "$all" $((all / 100)) &&
+        near "measured hit rate" "$(cvc cost --sizes --json | jq .measured_hit_percent)" "[100 - 100 * $all / $got, 0] | max" 2
+}
+
+figures_are_true() {
+    until_ok 60 reads_are_true
+    until_ok 30 space_is_true 0
+}
+
+cached_is() { # BYTES TOLERANCE
+    near "cached, by cv fs du" "$(cvc fs du --cached --json :/b | jq '.[-1].cached')" "$@" &&
+        near "cached, by cv why" "$(cvc why --json :/b | jq .cached)" "$@"
+}
+
+@test "a cold, a half-cached and an overfull cache on a shared disk" {
+    start_cluster
+    start_prometheus
+    data_set one 16
+    data_set two 16
+    data_set large 128
+
+    echo "cold, for a remote reader and a mount"
+    begin_job
+    read_remotely one/{1..8}
+    read_mounted one/{9..16}
+    figures_are_true
+    near "cold hit rate" "$(panel 'overview/Hit rate, by bytes: hits')" 0 0.04
+    [ "$(metric 1 misses_total)" -ge 12 ]
+    cached_is "$(cat one/* | wc -c)" 0
+
+    echo "half cached, for local readers"
+    begin_job
+    read_locally one/* two/{1..8}
+    read_mounted two/{9..16}
+    figures_are_true
+    near "half of the bytes" "$(panel 'overview/Hit rate, by bytes: hits')" 0.5 0.04
+
+    echo "more data of others lowers the capacity, and evicts nothing while the cache fits"
+    fallocate -l $(($(disk_free) - RESERVE - 100 * MIB)) disk/more
+    until_ok 30 space_is_true 0
+    [ "$(metric 1 evicted_bytes_total)" = 0 ]
+
+    echo "overfull"
+    begin_job
+    read_remotely one/* large/*
+    read_locally large/*
+    figures_are_true
+    until_ok 20 eval 'cached_is "$(disk_used)" $((8 * MIB))'
+    evicted=$(($(fetched) - $(disk_used)))
+    ((evicted > 100 * MIB))
+    near evicted "$(panel 'overview/Evictions: evicted')" $evicted $((evicted / 8))
+
+    echo "unsaved data"
+    begin_job
+    dd if=/dev/urandom of=mnt/written bs=1M count=32 conv=fsync
+    until_ok 30 space_is_true $((32 * MIB))
+    until_ok 60 eval 'evaluate_panels && near written "$(panel "overview/Throughput: written, with replicas")" $((32 * MIB)) $((3 * MIB)) &&
+        near "written to mounts" "$(panel "mount/Throughput: written")" $((32 * MIB)) $((3 * MIB))'
+    for name in overview/Leaders "overview/Workers up" "mount/Mounts up"; do near "$name" "$(panel "$name")" 1 0; done
+    for name in "overview/Workers down" "mount/Mounts down"; do near "$name" "$(panel "$name")" 0 0; done
+}
+
+@test "a disk that has only its reserve shows no capacity, and still takes written data" {
+    start_cluster
+    fallocate -l $(($(disk_free) - RESERVE + 4 * MIB)) disk/more
+    until_ok 30 eval 'near capacity "$(cvc fs df --json | jq ".[0].capacity")" 0 $MIB'
+    fallocate -l 8M mnt/file
+    dd if=/dev/urandom of=mnt/file bs=1M count=8 conv=fsync,notrunc
+}
+
+@test "uploads count as no reads" {
+    ATTACH=(--mode fs)
+    start_cluster
+    head -c 20M /dev/urandom >file
+    cvc fs put file :/b/file
+    cvc sync flush :/b
+    s3_get bucket file | cmp - file
+    object small 1000
+    cvc refresh :/b
+    stop w1 # its sessions send their last reports
+    start_worker 1
+    until_ok 30 reads 1 small
+    until_ok 20 eval '(($(of_master client_read_bytes_total) > 0))'
+    near read "$(of_master client_read_bytes_total)" 1000 $MIB
+}
