@@ -24,6 +24,7 @@
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_forget.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
@@ -324,16 +325,15 @@ static void erase_bookmark(struct run *u, uint64_t directory)
         record_erase(u, RECORD_BOOKMARK, (struct text){&slot, 1});
 }
 
-/* From now on we do not notice when the store changes the directory. So programs that remember its listing must see a new time. */
 static void put_directory(struct visit *v, uint32_t files)
 {
     struct run *u = v->u;
     struct forgetting *f = &u->m->forgetting;
     if (!files)
         return;
+    date_forget(u, &v->dir);
     forget_listing(u, &v->dir);
     v->dir.change++;
-    v->dir.mtime_ns = v->dir.ctime_ns = (int64_t)date_of(u);
     put_inode(u, &v->dir);
     put_op(u, REDO_sweep, v->id, files, 0);
     erase_bookmark(u, v->id);
@@ -342,9 +342,9 @@ static void put_directory(struct visit *v, uint32_t files)
 }
 
 /* Mounts are not asked about a directory that none has got. A guess can import thousands of those for one look-up. */
-static bool may_be_in_a_kernel(struct forgetting *f, uint64_t directory)
+static bool may_be_in_a_kernel(struct meta *m, uint64_t directory)
 {
-    return (directory < f->shown_below || used_lately(&f->shown, directory)) && !mounted_query(&f->mounted, directory);
+    return forget_mount_may_have(m, directory) && !mounted_query(&m->forgetting.mounted, directory);
 }
 
 int op_forget(struct run *u)
@@ -380,7 +380,7 @@ int op_forget(struct run *u)
         const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0; /* it may be named twice */
         if (may_go && !catalog_withdraw(u, &i)) {
             a->recalled++;
-        } else if (may_go && S_ISDIR(i.mode) && may_be_in_a_kernel(&u->m->forgetting, i.id)) {
+        } else if (may_go && S_ISDIR(i.mode) && may_be_in_a_kernel(u->m, i.id)) {
             a->recalled += u->m->forgetting.mounts_respond;
         } else if (may_go) {
             mounted_cancel(&u->m->forgetting.mounted, i.id);

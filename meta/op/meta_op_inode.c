@@ -5,6 +5,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -17,7 +18,7 @@ int op_getattr(struct run *u)
     struct meta_inode i;
     int r = read_target(u, u->q->message.getattr.inode, &i);
     if (r == 0)
-        r = require_times(u, &i);
+        r = require_times(u, &i) ?: require_date(u, &i);
     if (r < 0)
         return r;
     attr_fill(u, &a->attr, &i);
@@ -37,6 +38,8 @@ int op_access(struct run *u)
     bool special = !S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode);
     if (msg->mask & MAY_WRITE && !special && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
+    if (msg->mask & MAY_WRITE && !special && u->q->rights.read_only)
+        return -CV_KEY_TOO_WEAK;
     return may(&u->q->caller, &i, (int)msg->mask);
 }
 
