@@ -110,7 +110,7 @@ static void fill_volume_gauges(struct worker *w, struct worker_gauges *g)
 
 static void fill_curve_gauges(struct worker *w, struct worker_gauges *g)
 {
-    const struct block_curve_figures f = block_curve_figures(worker_volumes_curve(w->core.volumes));
+    const struct block_curve_figures f = block_curve_calibrated(worker_volumes_curve(w->core.volumes));
     char factor[16];
     g->curve_read_bytes = (int64_t)f.read_bytes;
     for (unsigned i = 0; i < BLOCK_CURVE_SIZES; i++) {

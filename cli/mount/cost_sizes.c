@@ -78,8 +78,8 @@ static int name_sources(const struct curve *c, struct buf *out)
     int r = 0;
     if (is_known(c))
         r = buf_printf(out,
-                       "These rates are simulated from %" PRIu64
-                       " sampled reads. They are too high if programs read only parts of files.\n",
+                       "These rates come from %" PRIu64 " sampled reads; other sizes than today's are simulated.\nThey "
+                                                        "are too high if programs read only parts of files.\n",
                        c->samples);
     if (r == 0 && c->served_bytes)
         r = buf_printf(out, "The measured hit rate of this month is %.0f %%, if loads count as misses.\n",
@@ -116,7 +116,7 @@ static int advise(const struct curve *c, struct buf *out)
 static struct out *table_of(const struct curve *c)
 {
     static const struct out_column columns[] = {
-        {"size", OUT_SIZE}, {"factor", OUT_JSON}, {"hit_percent", OUT_JSON, .heading = "simulated hits"}};
+        {"size", OUT_SIZE}, {"factor", OUT_JSON}, {"hit_percent", OUT_JSON, .heading = "hits"}};
     struct out *o = out_table(columns, array_size(columns));
     char shown[BAR_WIDTH + 16];
     for (unsigned q = 1; is_known(c) && q <= QUARTERS_MAX; q++) {

@@ -215,7 +215,7 @@ static void add_volume(void *arg, const struct rec_volume *volume)
 
 static int describe_curve(struct worker_volumes *v, struct buf *points, struct rec_curve *ret)
 {
-    const struct block_curve_figures f = block_curve_figures(worker_volumes_curve(v));
+    const struct block_curve_figures f = block_curve_calibrated(worker_volumes_curve(v));
     int r = 0;
     for (unsigned i = 0; r == 0 && i < BLOCK_CURVE_SIZES; i++)
         r = rec_curve_point_append(points, &(struct rec_curve_point){block_curve_quarters[i], f.missed_bytes[i]});

@@ -183,6 +183,22 @@ cached_is() { # BYTES TOLERANCE
     for name in "overview/Workers down" "mount/Mounts down"; do near "$name" "$(panel "$name")" 0 0; done
 }
 
+@test "cv cost --sizes has the capacity that a shared disk leaves, and the hit rate of the job" {
+    start_cluster
+    fallocate -l $(($(disk_free) - RESERVE - 128 * MIB)) disk/more
+    until_ok 30 eval 'near capacity "$(cvc cost --sizes --json | jq .capacity)" $((128 * MIB)) $((4 * MIB))'
+    data_set set 96
+    for epoch in {1..5}; do
+        mapfile -t files < <(python3 -c "import random; random.seed($epoch); print(*random.sample(range(1, 97), 96), sep='\n')")
+        read_locally "${files[@]/#/set/}"
+    done
+    until_ok 20 eval 'near read "$(cvc cost --sizes --json | jq .read)" $got $((got / 50))'
+    near today "$(cvc cost --sizes --json | jq '.sizes[] | select(.factor == 1).hit_percent')" "100 - 100 * $(fetched) / $got" 3
+    run -0 cvc cost --sizes
+    has "sampled reads"
+    has "measured hit rate"
+}
+
 @test "a disk that has only its reserve shows no capacity, and still takes written data" {
     start_cluster
     fallocate -l $(($(disk_free) - RESERVE + 4 * MIB)) disk/more

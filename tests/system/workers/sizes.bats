@@ -67,7 +67,7 @@ predicts() { # WORKERS MIB_OF_EACH FILE_KIB LOAD
         mib=$(jq -n "$2 * $factor")
         predicted=$(jq ".sizes[] | select(.factor == $factor).hit_percent" "curve-$2")
         printf '# %s, %d workers, %s times: predicted %.1f, real %.1f\n' "$4" "$1" "$factor" "$predicted" "$(<"hits-$mib")" >&3
-        [ "$factor" = 1 ] || jq -ne "($predicted - $(<"hits-$mib")) | fabs <= 5" || wrong=1
+        jq -ne "($predicted - $(<"hits-$mib")) | fabs <= 5" || wrong=1
     done
     jq . "curve-$2"
     [ -z "$wrong" ]

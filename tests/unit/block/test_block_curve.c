@@ -83,6 +83,20 @@ TEST(what_was_cached_before_the_start_is_no_miss_and_a_smaller_cache_has_its_sha
     block_curve_free(c);
 }
 
+TEST(the_present_size_shows_the_real_misses_and_the_curve_still_rises)
+{
+    struct block_curve *c = curve_new();
+    for (uint32_t i = 0; i < 4 * SLOTS;
+         i++) /* all would fit, but the store fetches each chunk six times in eight reads */
+        read_chunk(c, i % (SLOTS / 2), i < 3 * SLOTS);
+    const struct block_curve_figures f = block_curve_calibrated(c);
+    ck_assert_int_ge(hits(c, TODAY), 80);
+    ck_assert_uint_eq(f.missed_bytes[TODAY], f.read_bytes / 4 * 3);
+    for (unsigned size = 1; size < BLOCK_CURVE_SIZES; size++)
+        ck_assert_uint_le(f.missed_bytes[size], f.missed_bytes[size - 1]);
+    block_curve_free(c);
+}
+
 TEST(figures_fade_in_a_day_and_begin_again_with_another_size)
 {
     struct block_curve *c = curve_new();

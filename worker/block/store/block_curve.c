@@ -13,6 +13,7 @@
 #define HOUR_NS     (3600 * NS_PER_S)
 #define HOURLY_FADE 0.9715 /* a half in 24 steps */
 #define RESIZE_PART 8      /* a change of the capacity by this part makes the figures void */
+#define TODAY_INDEX 2      /* of four quarters */
 #define THIN_PART   32     /* of the table. A sample of fewer chunks is not thinned for its rate of reads */
 
 const uint8_t block_curve_quarters[BLOCK_CURVE_SIZES] = {1, 2, 4, 6, 8, 12, 16, 32};
@@ -237,6 +238,7 @@ static void take_sample(struct block_curve *c, const struct block_sample *s)
     if (is_new)
         insert(c, at, s);
     c->figures.samples++;
+    c->figures.fetched_bytes += s->fetched ? (uint64_t)s->bytes << c->shift : 0;
     for (unsigned size = 0; size < BLOCK_CURVE_SIZES; size++) {
         const bool was_there = is_new && !s->fetched && hash >> 62 < block_curve_quarters[size];
         if (!read_chunk(c, size, &c->places[at]) && !was_there)
@@ -289,6 +291,7 @@ void block_curve_tick(struct block_curve *c, uint64_t capacity, uint64_t written
     }
     if (fades) {
         fade(&f->read_bytes);
+        fade(&f->fetched_bytes);
         fade(&f->samples);
         c->fade_ns = now_ns + HOUR_NS;
     }
@@ -302,6 +305,21 @@ struct block_curve_figures block_curve_figures(struct block_curve *c)
     pthread_mutex_unlock(&c->lock);
     for (unsigned size = 0; size < BLOCK_CURVE_SIZES; size++)
         f.missed_bytes[size] = min(f.missed_bytes[size], f.read_bytes);
+    return f;
+}
+
+struct block_curve_figures block_curve_calibrated(struct block_curve *c)
+{
+    struct block_curve_figures f = block_curve_figures(c);
+    const uint64_t missed = min(f.fetched_bytes, f.read_bytes), hits = f.read_bytes - missed;
+    const uint64_t simulated_hits = f.read_bytes - f.missed_bytes[TODAY_INDEX];
+    const double scale = hits < simulated_hits ? (double)hits / (double)simulated_hits : 1;
+    for (unsigned size = 0; size < BLOCK_CURVE_SIZES; size++) {
+        const uint64_t scaled_hits = (uint64_t)((double)(f.read_bytes - f.missed_bytes[size]) * scale);
+        f.missed_bytes[size] = size < TODAY_INDEX   ? f.read_bytes - min(scaled_hits, hits)
+                               : size > TODAY_INDEX ? min(f.missed_bytes[size], missed)
+                                                    : missed;
+    }
     return f;
 }
 

@@ -29,5 +29,10 @@ void block_curve_feed(struct block_curve *c, const struct block_samples *samples
 struct block_curve_figures {
     uint64_t capacity, read_bytes, samples;
     uint64_t missed_bytes[BLOCK_CURVE_SIZES]; /* at most read_bytes */
+    uint64_t fetched_bytes; /* of read_bytes: those that the worker has really fetched, by the sample */
 };
 struct block_curve_figures block_curve_figures(struct block_curve *c);
+
+/* The figures that users see. The simulation treats each chunk as a block, and can beat the real store. So the present size gets the real
+ * misses, and the hits of smaller sizes shrink in the same proportion. No larger size misses more than the present one. */
+struct block_curve_figures block_curve_calibrated(struct block_curve *c);
