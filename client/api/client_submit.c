@@ -2,6 +2,7 @@
 /* A request by inode becomes a call to the master or an operation on content, and a response becomes its results. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -68,6 +69,13 @@ static bool ends_without_leader(struct client_call *call)
     return client_local_open_take(call) || (call->request->op == CURVINE_OPEN && client_open_cache_take(call));
 }
 
+static void note_truncation(struct curvine_file *f, uint64_t size)
+{
+    client_finalize_change(f, false);
+    f->saves.truncated = true;
+    f->saves.may_be_mapped = (f->flags & O_ACCMODE) == O_RDWR && size > f->inode->layout.size;
+}
+
 static void on_submitted(struct loop_job *job)
 {
     struct client_call *call = container_of(job, struct client_call, job);
@@ -77,7 +85,7 @@ static void on_submitted(struct loop_job *job)
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME)
         client_gather_expect_close(client_inode_find(call->cv, call->request->inode));
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_SIZE && call->request->file)
-        client_finalize_change(call->request->file, false);
+        note_truncation(call->request->file, call->request->size);
     if (call->result < 0 || durable || client_attr_serve(call))
         client_call_finish(call, call->result);
     else if (!client_barrier_hold(call) && !client_finalize_holds(call) && !ends_without_leader(call))
@@ -94,6 +102,26 @@ bool client_may_cite_kernel(const struct curvine *cv)
     return cv->may_cite_kernel;
 }
 
+/* For cv log removed. One process removes many files in a row, so a thread keeps the last name for a moment. */
+static struct text program_of(uint32_t pid, uint64_t now_ns)
+{
+    static _Thread_local struct {
+        uint64_t until_ns;
+        uint32_t pid, n;
+        char name[16];
+    } last;
+    if (pid != last.pid || now_ns > last.until_ns) {
+        char path[32];
+        snprintf(path, sizeof(path), "/proc/%u/comm", pid);
+        int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+        const ssize_t n = fd < 0 ? 0 : read(fd, last.name, sizeof(last.name));
+        last.n = n > 0 ? (uint32_t)n - 1 : 0; /* without its newline */
+        last.pid = pid;
+        last.until_ns = now_ns + 100 * NS_PER_MS;
+    }
+    return (struct text){last.name, last.n};
+}
+
 /* The caller is who asks; without one, this process. */
 static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags, struct client_job job)
 {
@@ -106,6 +134,8 @@ static int encode(struct client_call *call, const struct curvine_request *q, uin
     if (job.fresh_ms && began_ms > job.fresh_ms + 1) /* rounded down */
         head.job_ms = (uint32_t)min(began_ms - job.fresh_ms - 1, (uint64_t)UINT32_MAX);
     head.job_names = job.names;
+    if (call->cv->mount_point && (q->op == CURVINE_UNLINK || q->op == CURVINE_RMDIR || q->op == CURVINE_RENAME))
+        head.program = program_of(head.pid, call->began_ns);
     call->uid = head.uid;
     call->gid = head.gid;
     call->groups = client_groups_hash(&head);

@@ -186,11 +186,13 @@ static bool is_readable_object(struct run *u, const struct meta_inode *i)
            judge(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
 }
 
+/* The next change of a file that catalogs have needs a recall anyway, so a further entry costs its writer nothing more. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
 {
     struct buf record cleanup(buf_fini) = {0};
     struct rec_catalog_single single = {.attachment = i->attachment};
-    if (use < (read_only(u, i->attachment) ? SINGLE_READ_ONLY : SINGLE_ANY) || !is_readable_object(u, i))
+    if (use == SINGLE_NONE || !is_readable_object(u, i) ||
+        (use == SINGLE_READ_ONLY && !read_only(u, i->attachment) && !catalog_has(u, i)))
         return 0;
     int r = u->q->message.head.flags & OP_AS_OBJECT ? object_record_show(u, i, &record) : -ENOTSUP;
     single.knows_record = r == -ENODATA || (r == 0 && record.n <= CATALOG_RECORD_MAX);
@@ -249,7 +251,8 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
                                        .base_version = layout.base_version,
                                        .attachment = i.attachment,
                                        .layout_flags = layout.flags,
-                                       .block_shift = layout.block_shift};
+                                       .block_shift = layout.block_shift,
+                                       .etag = u->q->message.catalog_renew.by_etag ? i.ufs_etag : TEXT("")};
     return 0;
 }
 
