@@ -203,12 +203,16 @@ static bool has_empty_space(const struct block_store_status *cache, uint64_t byt
     return cache->used_bytes + cache->reserved_bytes + bytes < cache->capacity_bytes / 4 * 3;
 }
 
-/* Fills that are under way count as cold data. The free space leaves out volumes that take no writes, so the empty space may be more. */
+/* Fills that are under way count as cold data. The free space leaves out volumes that take no writes, so the empty space may be more.
+ * It ignores other data on the disks, so the capacity may be less. */
 static uint64_t space_for_guesses(const struct fill_prefetch *p, struct block_store_status *ret_cache)
 {
     struct worker_volumes *volumes = p->o.worker.core->volumes;
     worker_volumes_status(volumes, ret_cache);
-    const uint64_t evictable = worker_volumes_free_space(volumes) + ret_cache->reserved_bytes;
+    uint64_t unsaved;
+    (void)worker_volumes_dirty(volumes, &unsaved);
+    const uint64_t beside_unsaved = ret_cache->capacity_bytes - min(ret_cache->capacity_bytes, unsaved);
+    const uint64_t evictable = min(worker_volumes_free_space(volumes) + ret_cache->reserved_bytes, beside_unsaved);
     const uint64_t empty = ret_cache->capacity_bytes - min(ret_cache->capacity_bytes, ret_cache->used_bytes);
     const uint64_t space = max(evictable - min(evictable, ret_cache->warm_bytes), empty);
     return (space - min(space, ret_cache->capacity_bytes / 100 * RESERVE_PERCENT)) / 5 * 4;

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # The figures of cv, df, the metrics and the dashboards, held against outside witnesses: statvfs and du of the worker's disk, the logs
 # of the S3 server and its proxy, and the bytes that the job has read. A real Prometheus evaluates the panels.
-# run-bats: 70 s, long
+# run-bats: 50 s, long
 load ../lib
 load ../masters
 load ../s3

@@ -441,7 +441,7 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     ret->reserved_bytes = s->reserved;
     ret->left_bytes = (uint64_t)max(s->left, (int64_t)0);
     if (block_loop_is_on(&s->loop)) /* blocks that are not in memory stay, too */
-        ret->warm_bytes = s->used - min(s->used, s->capacity / 100 * BLOCK_LOOP_COLD_PERCENT);
+        ret->warm_bytes = s->used - min(s->used, ret->usable_bytes / 100 * BLOCK_LOOP_COLD_PERCENT);
     ret->resident_blocks = s->block_count;
     ret->resident_files = s->file_count;
     ret->open_files = s->open_count;
