@@ -40,7 +40,7 @@ long-status: ## when and at which commit each part of check-long last passed on 
 # Servers of others that tests run. They are compiled or fetched once, which no file's time limit should pay.
 servers:
 	@tests/s3/install > /dev/null || echo "the tests that need an S3 server are skipped"
-	@tests/support/tools/install-promtool > /dev/null || echo "the tests that need promtool are skipped"
+	@tests/support/tools/install-prometheus > /dev/null || echo "the tests that need Prometheus are skipped"
 	@tests/support/tools/install-jq || echo "the tests use the slower jq of this system"
 
 ##@ Tests

@@ -47,8 +47,7 @@ start_cluster() {
 
 start_prometheus() {
     local program
-    program=$(command -v prometheus || echo "$("$CV_ROOT/tests/support/tools/install-promtool")/prometheus")
-    [ -x "$program" ] || skip "no Prometheus"
+    program=$("$CV_ROOT/tests/support/tools/install-prometheus")/prometheus || skip "no Prometheus"
     prometheus_port=$(free_port)
     cp "$CV_ROOT/packaging/monitoring/alerts.yml" .
     sed "s/15s/500ms/; /job_name: curvine-gateway/,+3d; s/localhost:9001/127.0.0.1:$(http_ports master n1/node.yaml)/

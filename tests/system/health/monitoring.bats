@@ -15,7 +15,7 @@ teardown() {
 
 @test "names follow the conventions, old names stay, each health code has an alert, and every rule and panel works" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    promtool=$("$CV_ROOT/tests/support/tools/install-promtool")/promtool || skip "no promtool"
+    promtool=$("$CV_ROOT/tests/support/tools/install-prometheus")/promtool || skip "no promtool"
     cluster_new
     cluster_start --capacity 256MiB --gateway
     mkdir "$CLUSTER/mnt" bucket
