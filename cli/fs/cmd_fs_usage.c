@@ -30,7 +30,8 @@ struct space {
 
 static struct space space_of(const struct rec_worker *w)
 {
-    bool old = !w->dirty && !w->free_space && !w->draining; /* a master of version 0.1 does not tell */
+    /* A master of version 0.1 reports neither. */
+    const bool old = w->up && w->in && !w->draining && !w->dirty && !w->free_space;
     return (struct space){w->capacity,  w->used,
                           w->dirty,     old ? w->capacity - min(w->capacity, w->used) : volumes_free_space(w),
                           w->uncounted, w->draining || !w->up};

@@ -78,9 +78,9 @@ static int name_sources(const struct curve *c, struct buf *out)
     int r = 0;
     if (is_known(c))
         r = buf_printf(out,
-                       "These rates come from %" PRIu64 " sampled reads; other sizes than today's are simulated.\nThey "
-                                                        "are too high if programs read only parts of files.\n",
-                       c->samples);
+                       "These rates come from %llu sampled reads; other sizes than today's are simulated.\n"
+                       "They are too high if programs read only parts of files.\n",
+                       (unsigned long long)c->samples);
     if (r == 0 && c->served_bytes)
         r = buf_printf(out, "The measured hit rate of this month is %.0f %%, if loads count as misses.\n",
                        measured_hits(c));

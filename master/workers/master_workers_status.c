@@ -175,6 +175,7 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->free_space += worker_free_space_within(k, k->writable);
         ret->disk_capacity += k->disk_capacity ?: k->capacity;
         ret->disk_free_space += worker_disk_free_space(k);
+        /* The trash gives way to this count, so it must not follow the usable capacity: writers may take the reserve. */
         ret->disks_full += k->disk_dirty > k->disk_capacity / 5 * 4 || k->dirty > k->capacity / 20 * 17;
         ret->awaited_bytes += worker_is_awaited(k) ? (uint64_t)k->weight << WEIGHT_SHIFT : 0;
         ret->damaged_chunks += k->damaged_chunks;

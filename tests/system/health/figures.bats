@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # The figures of cv, df, the metrics and the dashboards, held against outside witnesses: statvfs and du of the worker's disk, the logs
 # of the S3 server and its proxy, and the bytes that the job has read. A real Prometheus evaluates the panels.
-# run-bats: 50 s, long
+# run-bats: 15 s
 load ../lib
 load ../masters
 load ../s3
@@ -13,6 +13,7 @@ RESERVE=$((64 * MIB)) # as in hosts.bash
 setup_file() { s3_install; }
 
 teardown() {
+    [ -z "${started[job]:-}" ] || stop job || true
     [ -z "${started[fuse]:-}" ] || stop fuse || true
     end_started
     ! mountpoint -q disk || umount disk
@@ -50,15 +51,20 @@ start_prometheus() {
     program=$("$CV_ROOT/tests/support/tools/install-prometheus")/prometheus || skip "no Prometheus"
     prometheus_port=$(free_port)
     cp "$CV_ROOT/packaging/monitoring/alerts.yml" .
-    sed "s/15s/500ms/; /job_name: curvine-gateway/,+3d; s/localhost:9001/127.0.0.1:$(http_ports master n1/node.yaml)/
+    sed "s/  scrape_interval: 15s/  {scrape_interval: 500ms, evaluation_interval: 1s}/; /job_name: curvine-gateway/,+3d
+        s/localhost:9001/127.0.0.1:$(http_ports master n1/node.yaml)/
         s/localhost:9004/127.0.0.1:$(http_ports journal n1/node.yaml)/; s/localhost:9002/127.0.0.1:${wport[1]}/
         s/localhost:9005/127.0.0.1:$fuse_port/" "$CV_ROOT/packaging/monitoring/prometheus.yml" >prometheus.yml
     start prometheus "$program" --config.file=prometheus.yml --storage.tsdb.path=tsdb --web.listen-address="127.0.0.1:$prometheus_port"
 }
 
-scraped_since() {
-    curl -sf --noproxy '*' "http://127.0.0.1:$prometheus_port/api/v1/query" --data-urlencode "query=count(timestamp(up) > $1 and up == 1)" |
-        jq -ne 'input.data.result[0].value[1] == "4"'
+query() { curl -sf --noproxy '*' "http://127.0.0.1:$prometheus_port/api/v1/query" --data-urlencode "query=$1" | jq -c .data.result; }
+scraped_since() { query "count(timestamp(up) > $1 and up == 1)" | jq -ne 'input[0].value[1] == "4"'; }
+
+# The health codes, and those of the alerts that are pending or firing.
+codes_are() { # JSON
+    query ALERTS | jq -ne "input | map(.metric.code) | debug == $1" &&
+        { cvc health --json || true; } | jq -ne "[input | .. | .code? // empty] | unique | debug == $1"
 }
 
 data_set() { # NAME FILES
@@ -104,6 +110,8 @@ space_is_true() { # UNSAVED
         near "available in df" "$(df -B1 --output=avail mnt | tail -n 1)" $((free + RESERVE * 15 / 16)) $slack &&
         near "used in df" "$(df -B1 --output=used mnt | tail -n 1)" "$1" $MIB &&
         near "used share" "$(panel 'overview/Used share of the capacity, the ten highest workers: {{instance}}')" "$used / $capacity" 0.02 &&
+        near "used share of the tier" "$(panel 'overview/Use of the tiers: {{tier}}')" "$used / $capacity" 0.02 &&
+        near "used share in cv top" "$(jq .cluster.full_percent top.json)" "100 * $used / $capacity" 2 &&
         near "simulated capacity" "$(cvc cost --sizes --json | jq .capacity)" $capacity $((capacity / 7))
 }
 
@@ -121,6 +129,9 @@ reads_are_true() {
         near "panel: requests" "$(panel 'overview/Requests to buckets: {{verb}}')" $gets $((gets / 10 + 1)) &&
         near served "$(jq '.[0].served' cost.json)" "$got" $((got / 50)) &&
         near downloaded "$(jq '.[0].downloaded' cost.json)" "$all" $((all / 100)) &&
+        near "panel: served" "$(panel 'overview/Served and fetched this month: served {{mount}}')" "$got" $((got / 50)) &&
+        near "panel: downloaded" "$(panel 'overview/Served and fetched this month: fetched {{mount}}')" "$all" $((all / 100)) &&
+        near "panel: local reads" "$(panel 'mount/Throughput: read from the local worker')" $got_mounted $((got_mounted / 10)) &&
         near "measured hit rate" "$(cvc cost --sizes --json | jq .measured_hit_percent)" "[100 - 100 * $all / $got, 0] | max" 2
 }
 
@@ -134,6 +145,20 @@ cached_is() { # BYTES TOLERANCE
         near "cached, by cv why" "$(cvc why --json :/b | jq .cached)" "$@"
 }
 
+resident_bytes() { awk '$1 == "VmRSS:" { print $2 * 1024 }' "/proc/$1/status"; }
+
+# Three files of the mount are open.
+host_is_true() {
+    local free memory
+    free=$(df -B1 --output=avail n1 | tail -n 1) memory=$(resident_bytes "$(daemon_of "${started[fuse]}")")
+    evaluate_panels &&
+        near "disks of the master and the journal" "$(panel 'overview/Free disk of masters and journals: {{instance}}')" $((2 * free)) $((free / 50)) &&
+        near "memory of the mount" "$(panel 'mount/Memory: {{instance}}')" "$memory" $((memory / 20)) &&
+        near "open files" "$(panel 'mount/Open files')" 3 0 &&
+        near inodes "$(panel 'overview/Files and directories')" "$(find mnt | wc -l)" 0
+}
+
+# bats test_tags=long
 @test "a cold, a half-cached and an overfull cache on a shared disk" {
     start_cluster
     start_prometheus
@@ -179,9 +204,89 @@ cached_is() { # BYTES TOLERANCE
     until_ok 60 eval 'evaluate_panels && near written "$(panel "overview/Throughput: written, with replicas")" $((32 * MIB)) $((3 * MIB)) &&
         near "written to mounts" "$(panel "mount/Throughput: written")" $((32 * MIB)) $((3 * MIB))'
     for name in overview/Leaders "overview/Workers up" "mount/Mounts up"; do near "$name" "$(panel "$name")" 1 0; done
-    for name in "overview/Workers down" "mount/Mounts down"; do near "$name" "$(panel "$name")" 0 0; done
+    for name in "overview/Workers down" "mount/Mounts down" "overview/Volumes out of service: volumes" "mount/Timeouts in the last hour"; do
+        near "$name" "$(panel "$name")" 0 0
+    done
+    until_ok 30 host_is_true 4<mnt/written 5<mnt/b/one/1 6<mnt/b/one/2
+    cat panels.json >&3
+    echo "each panel has a value, except those of alerts and gateways"
+    [ -z "$(jq -r 'to_entries[] | select(.value == null).key' panels.json | grep -v -e 'Firing alerts' -e 'Traffic of gateways')" ]
+
+    echo "cv health and the alerts measure unsaved data against the same capacity"
+    until_ok 30 codes_are '[]'
+    fallocate -l $(($(disk_used) + $(disk_free) - RESERVE - 35 * MIB)) disk/most
+    until_ok 30 codes_are '["WORKER_NEARLY_FULL"]'
 }
 
+# bats test_tags=long
+@test "small files that the worker prefetches are no hits" {
+    start_cluster
+    start_prometheus
+    mkdir -p tree/small
+    head -c $((600 * 50000)) /dev/urandom | split -b 50000 -d -a 3 - tree/small/
+    s3_tree bucket tree
+    begin_job
+    read_mounted small/{000..299}
+    read_remotely small/{300..599}
+    until_ok 60 reads_are_true
+    [ "$(metric 1 prefetch_used_bytes_total)" -gt $((got / 4)) ]
+}
+
+# It reads ten cached and ten uncached files a second. If it has fallen behind, it does not catch up.
+steady_job() {
+    exec python3 - <<-'END'
+	import mmap, os, time
+	buffer, due = mmap.mmap(-1, 1 << 18), 0
+	for n in range(1200):
+	    time.sleep(max(due - time.monotonic(), 0))
+	    due = max(due + 0.1, time.monotonic())
+	    for name in ('warm', f'cold/{n}/file'):
+	        descriptor = os.open(f'mnt/b/{name}', os.O_RDONLY | os.O_DIRECT)
+	        assert os.readv(descriptor, [buffer]) == len(buffer)
+	        os.close(descriptor)
+	END
+}
+
+rates_are_true() { # BYTES_PER_SECOND
+    local figure
+    cvc top --json >top.json || return
+    for figure in $(jq '.cluster, .mounts[0] | .read_bytes_per_s' top.json); do near read "$figure" $((2 * $1)) $(($1 / 4)) || return; done
+    for figure in $(jq '.cluster, .mounts[0], .workers[0], .buckets[0] | .fetch_bytes_per_s' top.json); do
+        near fetched "$figure" "$1" $(($1 / 4)) || return
+    done
+    for figure in $(jq '.cluster, .mounts[0] | .hit_percent' top.json); do near "hit rate" "$figure" 50 3 || return; done
+    near requests "$(jq '.buckets[0].get_per_s' top.json)" 10 2
+}
+
+# bats test_tags=long
+@test "cv top shows the rates of a steady job" {
+    start_cluster
+    mkdir -p "$s3_data"/bucket/cold/{0..1199}
+    truncate -s 256K "$s3_data"/bucket/cold/{0..1199}/file "$s3_data/bucket/warm"
+    start job steady_job
+    until_ok 30 rates_are_true $((10 << 18))
+}
+
+# Fills the mount, and holds the bytes that it took against what df had promised. df keeps a sixteenth for reads, which writers can take.
+df_is_true() { # WRITABLE
+    local promised written
+    until_ok 30 eval "near available \$(df -B1 --output=avail mnt | tail -n 1) $(($1 * 15 / 16)) $((9 * MIB))"
+    promised=$(df -B1 --output=avail mnt | tail -n 1)
+    run ! dd if=/dev/zero of=mnt/written bs=1M count=400 oflag=direct,sync
+    has "No space left"
+    written=$(sed -n 's/^\([0-9]*\) bytes.*/\1/p' <<<"$output")
+    near written "$written" "$promised" $(($1 / 16 + 9 * MIB))
+}
+
+@test "a writer gets the space that df shows on a shared disk, also that of cached data" {
+    start_cluster
+    data_set set 16
+    read_locally set/*
+    fallocate -l $(($(disk_free) - RESERVE - 20 * MIB)) disk/more
+    df_is_true $(($(disk_used) + $(disk_free)))
+}
+
+# bats test_tags=long
 @test "cv cost --sizes has the capacity that a shared disk leaves, and the hit rate of the job" {
     start_cluster
     fallocate -l $(($(disk_free) - RESERVE - 128 * MIB)) disk/more
