@@ -145,6 +145,12 @@ cached_is() { # BYTES TOLERANCE
         near "cached, by cv why" "$(cvc why --json :/b | jq .cached)" "$@"
 }
 
+# The cluster has no alert, no gateway and no backup. A backup of age 0 would look like a fresh one.
+panels_have_values() {
+    evaluate_panels && jq -e '[to_entries[] | select(.value == null).key | sub(":.*"; "")] | unique | debug ==
+        ["overview/Age of the last backup", "overview/Firing alerts", "overview/Traffic of gateways"]' panels.json
+}
+
 resident_bytes() { awk '$1 == "VmRSS:" { print $2 * 1024 }' "/proc/$1/status"; }
 
 # Three files of the mount are open.
@@ -195,7 +201,9 @@ host_is_true() {
     until_ok 20 eval 'cached_is "$(disk_used)" $((8 * MIB))'
     evicted=$(($(fetched) - $(disk_used)))
     ((evicted > 100 * MIB))
-    near evicted "$(panel 'overview/Evictions: evicted')" $evicted $((evicted / 8))
+    near evicted "$(metric 1 evicted_bytes_total)" $evicted $((evicted / 30))
+    until_ok 60 eval 'evaluate_panels && near "panel: evicted" "$(panel "overview/Evictions: evicted")" $evicted $((evicted / 10))'
+    until_ok 30 panels_have_values
 
     echo "unsaved data"
     begin_job
@@ -208,13 +216,14 @@ host_is_true() {
         near "$name" "$(panel "$name")" 0 0
     done
     until_ok 30 host_is_true 4<mnt/written 5<mnt/b/one/1 6<mnt/b/one/2
-    cat panels.json >&3
-    echo "each panel has a value, except those of alerts and gateways"
-    [ -z "$(jq -r 'to_entries[] | select(.value == null).key' panels.json | grep -v -e 'Firing alerts' -e 'Traffic of gateways')" ]
 
     echo "cv health and the alerts measure unsaved data against the same capacity"
     until_ok 30 codes_are '[]'
-    fallocate -l $(($(disk_used) + $(disk_free) - RESERVE - 35 * MIB)) disk/most
+    capacity=$(($(disk_used) + $(disk_free) - RESERVE))
+    for n in $(seq $(((capacity * 92 / 100 - 32 * MIB) / (8 * MIB)))); do
+        until_ok 30 eval '(($(disk_free) > RESERVE / 2))' # the worker evicts a little later
+        dd if=/dev/zero of="mnt/more-$n" bs=1M count=8 conv=fsync status=none
+    done
     until_ok 30 codes_are '["WORKER_NEARLY_FULL"]'
 }
 
