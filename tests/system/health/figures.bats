@@ -295,6 +295,27 @@ df_is_true() { # WRITABLE
     df_is_true $(($(disk_used) + $(disk_free)))
 }
 
+@test "a reserve in percent lowers the capacity, and three quarters of it the space in df" {
+    start_cluster
+    stop w1
+    sed -i 's/reserve_bytes: .*/reserve_bytes: 40%/' n1/w1.yaml
+    fallocate -l $(($(disk_free) - 260 * MIB)) disk/more
+    start_worker 1
+    until_ok 30 eval 'near capacity "$(cvc fs df --json | jq ".[0].capacity")" $(($(disk_used) + $(disk_free) - 240 * MIB)) $((4 * MIB))'
+    df_is_true $(($(disk_used) + $(disk_free) - 180 * MIB))
+}
+
+# bats test_tags=long
+@test "df divides the space by the replicas, and a worker that is down has no free space" {
+    MASTER_LINES=('replicas: 2')
+    start_cluster
+    add_worker 2
+    until_ok 30 eval 'near available "$(df -B1 --output=avail mnt | tail -n 1)" $((($(disk_free) + 256 * MIB) * 15 / 32)) $((4 * MIB))'
+    stop w2
+    until_ok 60 eval 'cvc fs df --json | jq -e "map(select(.state == \"down\").free) == [0]"'
+    near capacity "$(cvc fs df --json | jq '.[-1].capacity')" $(($(disk_used) + $(disk_free) - RESERVE)) $((4 * MIB))
+}
+
 # bats test_tags=long
 @test "cv cost --sizes has the capacity that a shared disk leaves, and the hit rate of the job" {
     start_cluster
