@@ -159,7 +159,7 @@ $(O)/bin/cv: $(call objs,src/ufs/ufs_curl_lazy.c)
 soname   := libcurvine.so.0
 # (without the daemons' options; of conf, what reads the addresses of the masters)
 lib_src  := $(filter-out %_options.c,$(foreach m,client place lock rpc auth report io attachment wire base,$($(m)_src)))
-lib_src  += $(addprefix src/conf/,common_options.c config.c config_yaml.c json.c nearest.c options.c)
+lib_src  += $(addprefix src/conf/,common_options.c config.c config_toml.c config_yaml.c json.c nearest.c options.c)
 .PHONY: libcurvine
 libcurvine: $(O)/lib/$(soname) $(O)/lib/libcurvine.a $(O)/lib/curvine.pc $(O)/include/curvine_error.h
 

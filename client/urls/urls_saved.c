@@ -20,7 +20,7 @@ static char *path_for(const struct curvine_options *o)
 {
     const char *cache = getenv("XDG_CACHE_HOME") ?: "", *home = getenv("HOME") ?: "";
     const char *key = o->key ?: getenv("CURVINE_KEY") ?: "";
-    const char *const cluster[] = {o->masters ?: getenv("CURVINE_MASTERS"), o->config ?: getenv("CURVINE_CONFIG"),
+    const char *const cluster[] = {o->masters ?: getenv("CURVINE_MASTERS"), o->config ?: getenv("CURVINE_CONFIG") ?: getenv("CURVINE_CONF_FILE"),
                                    getenv("CURVINE_LOCAL"), o->key_file ?: getenv("CURVINE_KEY_FILE")};
     uint64_t hash = hash_bytes(0, key, strcspn(key, ":"));
     char directory[PATH_MAX], *path;

@@ -300,12 +300,14 @@ bool config_local_is_set_up(const char *dir)
 
 const char *config_client_path(char *out, size_t size)
 {
-    const char *path = config_default_path();
+    const char *path = config_default_path(), *rust_path = getenv("CURVINE_CONF_FILE");
     char local[256];
     if (getenv("CURVINE_CONFIG") || access(path, F_OK) == 0)
         snprintf(out, size, "%s", path);
     else if (config_local_dir(NULL, local, sizeof(local)) == 0 && config_local_is_set_up(local))
         snprintf(out, size, "%s/curvine.yaml", local);
+    else if (rust_path && *rust_path) /* comes last, because this host may run the Rust Curvine too */
+        snprintf(out, size, "%s", rust_path);
     else
         return NULL;
     return out;

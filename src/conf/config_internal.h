@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What config.c and config_yaml.c share. */
+/* What the files that read a configuration share. */
 #pragma once
 
 #include "conf/config.h"
@@ -32,3 +32,7 @@ int config_assign(struct config *c, struct option_ref ref, const char *where, co
 const char *config_odd(const char *s);
 
 int config_set_origin(struct config *c, struct option_ref ref, const char *origin);
+
+/* A file with the name *.toml is the configuration of the Rust Curvine. Only its masters' addresses are read. */
+bool config_is_toml(const char *path);
+int config_load_toml(struct config *c, const char *name, const char *text);

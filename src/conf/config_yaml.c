@@ -336,6 +336,8 @@ int config_load_text(struct config *c, const char *name, const char *p, size_t n
         return config_refuse(c, "%s:%u: %s", name, line, why);
     if (read < 0)
         return read;
+    if (config_is_toml(name))
+        return config_load_toml(c, name, (const char *)text.p);
     struct reader r = {.c = c, .name = name, .text = (char *)text.p};
     if (!yaml_parser_initialize(&r.parser))
         return -ENOMEM;

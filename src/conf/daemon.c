@@ -20,6 +20,7 @@
 #include "base/heap.h"
 #include "base/log.h"
 #include "conf/common_options.h"
+#include "conf/config_internal.h"
 #include "conf/daemon_internal.h"
 #include "conf/man.h"
 #include "conf/options_doc.h"
@@ -239,6 +240,10 @@ int daemon_new(const struct daemon_program *program, int argc, char **argv, stru
         return status;
     if (!d->path)
         d->path = usual_config();
+    if (d->path && config_is_toml(d->path) && strcmp(program->name, "cv-fuse") != 0) {
+        log_error(-EINVAL, "%s: only clients read TOML; cv config sample prints a curvine.yaml", d->path);
+        return DAEMON_USAGE;
+    }
     if (read_config(d, &d->config) < 0)
         return DAEMON_USAGE;
     if (check) {
