@@ -7,6 +7,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
+#include "base/namespace_path.h"
 #include "base/text.h"
 #include "client/api/client_api.h"
 #include "client/api/client_walk.h"
@@ -70,7 +71,7 @@ int curvine_mkdirs(struct curvine *cv, const char *path, uint32_t mode)
     if (r != -ENOENT)
         return r;
     struct curvine_request q = {.op = CURVINE_MKDIR, .path_flags = CURVINE_PARENTS, .mode = mode};
-    char *plain cleanup(freep) = strdup(path);
+    char *plain cleanup(freep) = strdup(namespace_path(path));
     if (!plain)
         return -ENOMEM;
     drop_final_dots(plain);

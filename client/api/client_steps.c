@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/namespace_path.h"
 #include "client/api/client_local_open.h"
 #include "wire/objects.h"
 
@@ -33,7 +34,8 @@ struct path_call *path_call_new(struct curvine *cv, struct curvine_request *q, b
     struct curvine_caller caller = q->caller ? *q->caller : (struct curvine_caller){geteuid(), getegid(), cv->pid};
     caller.group_count = min(caller.group_count, CLIENT_GROUPS_MAX);
     size_t groups = caller.group_count * sizeof(*caller.groups);
-    size_t path = q->path ? strlen(q->path) + 1 : 0, path2 = q->path2 ? strlen(q->path2) + 1 : 0;
+    const char *first = namespace_path(q->path), *second = namespace_path(q->path2);
+    size_t path = first ? strlen(first) + 1 : 0, path2 = second ? strlen(second) + 1 : 0;
     struct path_call *p = malloc(sizeof(*p) + groups + path + path2 + q->name.n + q->value.n);
     if (!p)
         return NULL;
@@ -47,8 +49,8 @@ struct path_call *path_call_new(struct curvine *cv, struct curvine_request *q, b
     char *at = (char *)p->copies;
     copy_to(&at, caller.groups, groups);
     p->caller.groups = p->copies;
-    p->path = copy_to(&at, q->path, path);
-    p->path2 = copy_to(&at, q->path2, path2);
+    p->path = copy_to(&at, first, path);
+    p->path2 = copy_to(&at, second, path2);
     p->name = (struct curvine_text){copy_to(&at, q->name.p, q->name.n), q->name.n};
     p->value = (struct curvine_text){copy_to(&at, q->value.p, q->value.n), q->value.n};
     *call_in(q) = p;

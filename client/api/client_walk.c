@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
+#include "base/namespace_path.h"
 
 #define SYMLINKS_MAX   40
 #define PATH_BYTES_MAX (64u << 10) /* what symlinks may make of a path */
@@ -154,6 +155,7 @@ bool client_walk_is_given(const struct client_walk *w, struct text unwalked)
 
 int client_path_split(const char *path, struct text *ret_directory, struct curvine_text *ret_name)
 {
+    path = namespace_path(path);
     size_t n = strlen(path);
     while (n > 1 && path[n - 1] == '/')
         n--;

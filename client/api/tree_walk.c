@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
+#include "base/namespace_path.h"
 #include "client/tree/client_listing.h"
 
 #define SMALL_NAMES 16u /* a directory with fewer files and no subdirectory costs mostly its round trip */
@@ -191,6 +192,7 @@ int tree_walker_step(struct tree_walker *w)
 
 int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const char *path)
 {
+    path = namespace_path(path);
     struct curvine_request top = {.op = CURVINE_GETATTR, .caller = how->caller, .path = path};
     uint32_t n = (uint32_t)strlen(path);
     while (n > 1 && path[n - 1] == '/')

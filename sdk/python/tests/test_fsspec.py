@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 import asyncio
 import errno
+import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 
@@ -198,3 +200,43 @@ def test_a_small_file_comes_from_memory_until_it_changes(home, cache_names):
                 fetched()
         fetched()
     client.close()
+
+
+@pytest.fixture
+def toml(cluster, tmp_path):
+    masters = json.loads(cluster.cv("node", "list", "--json"))
+    addresses = [node["address"].rpartition(":") for node in masters if node["role"] == "master"]
+    file = tmp_path / "curvine-cluster.toml"
+    file.write_text("[client]\nmaster_addrs = [%s]\n" % ", ".join(f'{{hostname = "{h}", port = {p}}}' for h, _, p in addresses))
+    shutil.copy(f"{cluster.directory}/cluster.key", tmp_path)
+    return str(file)
+
+
+def test_all_spellings_of_a_path_reach_one_file(home, cvfs):
+    cvfs.pipe({f"{home}/f": b"plain", f"/:{home}/f": b"in the directory :"})
+    assert [cvfs.cat(f"{prefix}{home}/f") for prefix in (":", "cv://", "cv:/", "curvine://")] == [b"plain"] * 4
+    assert [cvfs.cat(f"{prefix}/:{home}/f") for prefix in ("", ":", "cv://")] == [b"in the directory :"] * 3
+
+
+def test_default_is_the_root_only_with_a_toml_file(home, cvfs, toml, monkeypatch):
+    url = f"cv://default{home}/f"
+    cvfs.pipe({f"{home}/f": b"root", f"/default{home}/f": b"directory"})
+    with pytest.warns(UserWarning, match="write cv:///x"):
+        assert cvfs.cat(url) == b"directory"
+
+    fs = fsspec.filesystem("cv", config_path=toml)
+    assert fs.cat(url) == b"root"
+    assert fs.cat(f"cv:///default{home}/f") == b"directory"
+    fs.copy(url, f"cv://default{home}/new/g")
+    fs.mv(f"cv://default{home}/new/g", f"cv://default{home}/new/h")
+    assert fs.find(f"cv://default{home}/new") == [f"{home}/new/h"]
+    assert cvfs.ls(f"/default{home}", detail=False) == [f"/default{home}/f"]
+    with curvine.open(url, "rb", client=fs.client) as file:
+        assert file.read() == b"root"
+    with pytest.warns(UserWarning), pytest.raises(ValueError, match="CURVINE_CONF_FILE"):
+        fsspec.open(url, config_path=toml)
+
+    monkeypatch.delenv("CURVINE_CONFIG")
+    monkeypatch.setenv("CURVINE_CONF_FILE", toml)
+    with fsspec.open(url, client=cvfs.client) as file:
+        assert file.read() == b"root"

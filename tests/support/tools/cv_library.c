@@ -228,8 +228,27 @@ static void walk_symlinks(void)
     IS(find(at("nowhere"), 0), -ENOENT);
 }
 
+static void spell_paths(void)
+{
+    static const char *const prefixes[] = {":", "cv://", "curvine://", "cv://default"};
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(*prefixes); i++) {
+        char from[512], to[512];
+        snprintf(from, sizeof(from), "%s%s", prefixes[i], at("spelled/below/."));
+        OK(curvine_mkdirs(cv, from, 0755));
+        snprintf(from, sizeof(from), "%s%s", prefixes[i], at("spelled"));
+        snprintf(to, sizeof(to), "%s%s", prefixes[i], at("moved"));
+        OK(curvine_rename(cv, from, to, 0));
+        OK(find(at("moved/below"), 0));
+        OK(curvine_remove_tree(cv, NULL, to));
+        IS(find(at("moved"), 0), -ENOENT);
+    }
+    IS(find("cv://elsewhere/x", 0), -EINVAL);
+    IS(find(":x", 0), -EINVAL);
+}
+
 static void case_paths(void)
 {
+    spell_paths();
     OK(curvine_mkdirs(cv, at("a//b/."), 0750));
     IS(attr_of(at("a")).mode, S_IFDIR | 0750);
     put(cv, at("a/b/f"), "hello", 5);

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from . import _client
 from ._client import Client
-from ._operations import absolute, is_url_of_store
+from ._operations import is_url_of_store
 
 ERRORS: dict[int, type[Exception]] = {2: ValueError, 4: ConnectionError}  # by the exit status of cv
 
@@ -36,8 +36,8 @@ def _cv(client: Client | None, *words: str) -> subprocess.CompletedProcess[str]:
                           env=environment)
 
 
-def _place(path: str) -> str:
-    return path if is_url_of_store(path) else ":" + absolute(path)
+def _place(client: Client | None, path: str) -> str:
+    return path if is_url_of_store(path) else ":" + (client or _client.default)._absolute(path)
 
 
 def _check(done: subprocess.CompletedProcess[str]) -> None:
@@ -57,17 +57,17 @@ def attach(url: str, path: str, *, mode: str = "cache", rw: bool = False, params
         file.writelines(line + "\n" for line in lines)
         file.flush()
         options = ["--mode", mode] + ["--rw"] * rw + ["--param-file", file.name] * bool(lines)
-        _check(_cv(client, "mount", *options, url, ":" + absolute(path)))
+        _check(_cv(client, "mount", *options, url, ":" + (client or _client.default)._absolute(path)))
 
 
 def load(path: str, *, client: Client | None = None) -> None:
     """Fetch a file, or all below a directory, into the cache, and wait for it."""
-    _check(_cv(client, "load", "-r", _place(path)))
+    _check(_cv(client, "load", "-r", _place(client, path)))
 
 
 def cache_share(path: str, *, client: Client | None = None) -> CacheShare:
     """How much of a file, or of all below a directory, is in the cache."""
-    done = _cv(client, "load", "-r", "--check", _place(path))
+    done = _cv(client, "load", "-r", "--check", _place(client, path))
     _check(done)
     row = json.loads(done.stdout)[0]
     return CacheShare(row["files"], row["bytes"], row["cached"])

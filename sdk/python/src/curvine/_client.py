@@ -7,6 +7,7 @@ from concurrent.futures import Future
 from typing import Any, NamedTuple
 
 from . import _native as native
+from ._operations import absolute
 
 
 class Counters(NamedTuple):
@@ -85,6 +86,9 @@ class Client:
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Client, tuple(self._settings)
+
+    def _absolute(self, path: str | bytes | os.PathLike[str]) -> str:
+        return absolute(path, self._settings.config)
 
     def counters(self) -> Counters:
         session = self._session

@@ -59,9 +59,9 @@ class RawFile(io.RawIOBase):
         letter, plus = _parse(mode)
         if publish and letter not in "wx":
             raise ValueError(f"publish needs a new file, with mode w or x, not {mode!r}")
-        self.name = operations.absolute(path)
-        self.mode = letter + "b" + "+" * plus
         self._client = client or _client.default
+        self.name = self._client._absolute(path)
+        self.mode = letter + "b" + "+" * plus
         self._reads, self._writes = letter == "r" or plus, letter != "r" or plus
         self._unpublished, self._parents = publish, parents
         self._one_state = one_state

@@ -5,6 +5,7 @@ import os
 import stat
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, TypeVar
+from warnings import warn
 
 from . import _native as native
 from ._drive import Operation
@@ -42,8 +43,21 @@ def is_url_of_store(path: str | bytes | os.PathLike[str]) -> bool:
     return bool(found) and scheme.isalnum() and scheme not in PROTOCOLS
 
 
-def absolute(path: str | bytes | os.PathLike[str]) -> str:
-    """cv://a/b, cv:///a/b, :/a/b, a/b and /a/b are all /a/b. A directory that is named ":" is /:."""
+def is_default_url(text: str) -> bool:
+    return any(f"{text}/".startswith(f"{scheme}://default/") for scheme in PROTOCOLS)
+
+
+def default_is_root(config: str | None) -> bool:
+    """In the Rust project named Curvine, cv://default/ is the root. A TOML file shows that a program comes from there."""
+    file = config or os.environ.get("CURVINE_CONFIG") or os.environ.get("CURVINE_CONF_FILE", "")
+    return file.endswith(".toml")
+
+
+def absolute(path: str | bytes | os.PathLike[str], config: str | None = None) -> str:
+    """cv://a/b, cv:///a/b, :/a/b, a/b and /a/b are all /a/b. A directory that is named ":" is /:.
+
+    config is the client's file, which decides what cv://default/ means.
+    """
     text = os.fsdecode(path)
     if text.startswith(":/"):
         text = text[1:]
@@ -51,6 +65,10 @@ def absolute(path: str | bytes | os.PathLike[str]) -> str:
     if found and "/" not in scheme:
         if scheme not in PROTOCOLS:
             raise ValueError(f"not a path of Curvine: {text}")
+        if is_default_url(text) and default_is_root(config):
+            rest = rest.removeprefix("default")
+        elif is_default_url(text):
+            warn("without a TOML file, cv://default/x is the path /default/x: write cv:///x or cv:///default/x", stacklevel=2)
         text = rest
     return "/" + text.lstrip("/")
 

@@ -81,13 +81,13 @@ class Files:
                 if fnmatchcase(os.path.basename(path), pattern):
                     self.add(path, size)
 
-            top = operations.absolute(source)
+            top = client._absolute(source)
             wait(operations.files_below(client._handle(), top, add_if_matching))
             if not self.sizes:
                 raise FileNotFoundError(f"no file below {top} matches {pattern}")
         else:
             for path in source:
-                self.add(operations.absolute(path), operations.SMALL)
+                self.add(client._absolute(path), operations.SMALL)
 
     def add(self, path: str, size: int) -> None:
         self.names.append(path)

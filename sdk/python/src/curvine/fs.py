@@ -8,6 +8,7 @@ import sys
 import traceback
 from collections.abc import Iterable
 from datetime import datetime, timezone
+from functools import partial
 from glob import has_magic
 from typing import Any
 from warnings import warn
@@ -97,6 +98,7 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
                  client: Client | None = None, asynchronous: bool = False, batch_size: int | None = None, **options: Any) -> None:
         if not options.pop("auto_mkdir", True):
             warn("cv:// ignores auto_mkdir=False: writing makes missing directories", stacklevel=3)
+        has_default_url = options.pop("_has_default_url", False)
         _drop_foreign_options(options)
         settings = {name: options.pop(name) for name in SETTINGS if name in options}
         if (write_chunk_size, write_chunk_num) != (None, None):
@@ -110,16 +112,26 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
         super().__init__(asynchronous=True, batch_size=batch_size or BATCH_SIZE, **options)  # so fsspec starts no thread
         self.asynchronous = asynchronous
         self.client = client or (Client(**settings) if settings else _client.default)
+        config = self.client._settings.config
+        if operations.default_is_root(config) != operations.default_is_root(None):
+            if has_default_url:  # fsspec has made a path of the URL already, without these options
+                raise ValueError("cv://default/x is ambiguous with this option config: write cv:///x or cv:///default/x, "
+                                 "or name the file in CURVINE_CONF_FILE instead")
+            self.__dict__["_strip_protocol"] = partial(self._strip_protocol, config=config)
 
     @property
     def loop(self) -> Any:
         return None if self.asynchronous else get_loop()
 
     @classmethod
-    def _strip_protocol(cls, path: Any) -> Any:
+    def _strip_protocol(cls, path: Any, config: str | None = None) -> Any:
         if isinstance(path, list):
-            return [cls._strip_protocol(p) for p in path]
-        return operations.absolute(path).rstrip("/") or "/"
+            return [cls._strip_protocol(p, config) for p in path]
+        return operations.absolute(path, config).rstrip("/") or "/"
+
+    @staticmethod
+    def _get_kwargs_from_urls(path: str) -> dict[str, bool]:
+        return {"_has_default_url": True} if operations.is_default_url(path) else {}
 
     def counters(self) -> Counters:
         return self.client.counters()

@@ -49,8 +49,8 @@ class Connector:
     """
 
     def __init__(self, path: str, threads: int = 4, **settings: Any) -> None:
-        self._top = operations.absolute(path).rstrip("/")
         self._client = Client(**{"cache_names": False, **settings})
+        self._top = self._client._absolute(path).rstrip("/")
         wait(operations.mkdir(self._client._handle(), self._top or "/", parents=True, exist_ok=True))
         self._pool = ThreadPoolExecutor(threads, "curvine-lmcache")
         self._numbers = itertools.count(1)

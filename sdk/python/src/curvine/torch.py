@@ -69,7 +69,7 @@ def _find_files(client: Client, source: str | list[str], pattern: str, storage_o
     get_store = getattr(torch.distributed.distributed_c10d, "_get_default_store", None) if _is_grouped() else None
     if not isinstance(source, str) or not get_store or _world_size() == 1 or torch.utils.data.get_worker_info():
         return find()
-    top = None if of_store else wait(operations.attr(client._handle(), operations.absolute(source)))  # ranks may use different clusters
+    top = None if of_store else wait(operations.attr(client._handle(), client._absolute(source)))  # ranks may use different clusters
     subject = (source, pattern, storage_options, top and (top.inode, top.btime_ns), os.geteuid(), tuple(client._settings),
                os.environ.get("TORCHELASTIC_RESTART_COUNT"))  # the store may outlive an attempt
     files = _ranks.share(get_store(), _world_size(), subject, lambda: _with_options(find(), {}))  # no credentials go to the store

@@ -58,8 +58,10 @@ pub struct CurvineStore {
 
 impl CurvineStore {
     /// The store of all below `root`, which need not exist yet. Symlinks may lead out of it.
+    /// `/a`, `:/a` and `cv:///a` are the same root.
     pub fn new(client: Client, root: &str) -> Result<Self> {
-        let root = Path::parse(root)?;
+        let plain = [":/", "cv:///", "curvine:///"].iter().find_map(|prefix| root.strip_prefix(prefix));
+        let root = Path::parse(plain.unwrap_or(root))?;
         Ok(Self { client, root: format!("/{}", list::as_prefix(Some(&root))), prefix_length: 0 })
     }
 

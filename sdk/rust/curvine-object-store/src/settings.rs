@@ -27,9 +27,18 @@ fn with(options: Options, key: &str, value: &str) -> Result<Options> {
     })
 }
 
+/// In the Rust project named Curvine, `cv://default/` is the root. A TOML file shows that a program comes from there.
+fn default_is_root(config: Option<String>) -> bool {
+    let variable = |name| std::env::var(name).ok().filter(|file| !file.is_empty());
+    config
+        .or_else(|| variable("CURVINE_CONFIG"))
+        .or_else(|| variable("CURVINE_CONF_FILE"))
+        .is_some_and(|file| file.ends_with(".toml"))
+}
+
 impl CurvineStore {
     /// Connects, and splits a URL as [`object_store::parse_url_opts`] does: `curvine://a/b` or `cv://a/b` gives the store of `/a`
-    /// and the path `b`. A URL names no host.
+    /// and the path `b`. A URL names no host. With a TOML file as the configuration, `cv://default/b` is `/b`.
     ///
     /// The options are those of [`Options`]: `curvine.masters`, `curvine.conf.path`, `curvine.key`, `curvine.key_file`,
     /// `curvine.timeout_ms`, `curvine.memory_bytes` and `curvine.cache_names`. It ignores keys that do not begin with `curvine.`.
@@ -42,9 +51,15 @@ impl CurvineStore {
                 "{url} is not like cv://directory/path. Name the masters in the option curvine.masters"
             )));
         }
-        let options =
-            options.into_iter().try_fold(Options::new(), |all, (key, value)| with(all, key.as_ref(), value.as_ref()))?;
-        let (root, path) = (Path::from_url_path(url.host_str().unwrap_or(""))?, Path::from_url_path(url.path())?);
+        let mut config = None;
+        let options = options.into_iter().try_fold(Options::new(), |all, (key, value)| {
+            if key.as_ref() == "curvine.conf.path" {
+                config = Some(value.as_ref().to_string());
+            }
+            with(all, key.as_ref(), value.as_ref())
+        })?;
+        let directory = url.host_str().filter(|&host| host != "default" || !default_is_root(config));
+        let (root, path) = (Path::from_url_path(directory.unwrap_or(""))?, Path::from_url_path(url.path())?);
         let client = options.connect().await.map_err(|error| translate(url, error))?;
         Ok((Self::new(client, root.as_ref())?, path))
     }

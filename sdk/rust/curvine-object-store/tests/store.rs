@@ -171,6 +171,21 @@ async fn urls_options_and_denied_paths() {
         let (store, path) = from_url(&url, "curvine.conf.path", config.as_str()).await.unwrap();
         assert_eq!(store.head(&path).await.unwrap().size, 1);
     }
+    for root in [format!(":{home}"), format!("cv://{home}")] {
+        assert_eq!(store_at(&root).await.head(&"a b".into()).await.unwrap().size, 1);
+    }
+    let directory = format!("/default{home}");
+    store_at(&directory).await.put(&"a b".into(), "in /default".into()).await.unwrap();
+    let toml = std::path::Path::new(&config).with_file_name("rust.toml");
+    std::fs::write(&toml, "").unwrap();
+    let masters = format!("unix:{}", toml.with_file_name("run/master.sock").display());
+    for (file, size) in [(config.as_str(), 11), (toml.to_str().unwrap(), 1)] {
+        let url = format!("cv://default{home}/a%20b").parse().unwrap();
+        let mut options = vec![("curvine.conf.path", file)];
+        options.extend((size == 1).then_some(("curvine.masters", masters.as_str())));
+        let (store, path) = CurvineStore::from_url(&url, options).await.unwrap();
+        assert_eq!(store.head(&path).await.unwrap().size, size);
+    }
     assert!(matches!(from_url("cv://a", "curvine.typo", "").await, Err(Error::UnknownConfigurationKey { .. })));
     assert!(from_url("cv://a", "curvine.timeout_ms", "1s").await.unwrap_err().to_string().contains("curvine.timeout_ms is '1s'"));
     assert!(from_url("cv://127.0.0.1:1/a", "", "").await.unwrap_err().to_string().contains("curvine.masters"));

@@ -74,9 +74,11 @@ pub(crate) unsafe fn slice<'a, T>(p: *const T, n: u32) -> &'a [T] {
     if n == 0 { &[] } else { unsafe { std::slice::from_raw_parts(p, n as usize) } }
 }
 
+/// The library reads the prefixes.
 pub(crate) fn c_path(path: &Path) -> io::Result<CString> {
-    if !path.is_absolute() {
-        return Err(Error::with_message(-libc::EINVAL, format!("the path {path:?} must begin with a slash")).into());
+    const STARTS: [&str; 6] = ["/", ":/", "cv:///", "curvine:///", "cv://default/", "curvine://default/"];
+    if !STARTS.iter().any(|start| path.as_os_str().as_encoded_bytes().starts_with(start.as_bytes())) {
+        return Err(Error::with_message(-libc::EINVAL, format!("the path {path:?} must begin with a slash, :/ or cv:///")).into());
     }
     c_string(path)
 }

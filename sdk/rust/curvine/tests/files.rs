@@ -133,6 +133,17 @@ fn names_are_made_listed_and_removed() {
 }
 
 #[tokio::test]
+async fn all_spellings_of_a_path_reach_one_file() {
+    let (client, home) = (Client::connect().await.unwrap(), home());
+    for prefix in [":", "cv://", "curvine://", "cv://default"] {
+        client.write(format!("{prefix}{home}/d/f"), prefix).await.unwrap();
+        assert_eq!(client.read(format!("{home}/d/f")).await.unwrap(), prefix.as_bytes());
+        client.remove_dir_all(format!("{prefix}{home}/d")).await.unwrap();
+        assert_eq!(client.metadata(format!("{home}/d")).await.unwrap_err().kind(), ErrorKind::NotFound);
+    }
+}
+
+#[tokio::test]
 async fn wrong_and_denied_paths_are_named() {
     let (client, path) = (Client::connect().await.unwrap(), home());
     assert_eq!(client.open(&path).await.unwrap_err().to_string(), format!("cannot open {path}: No such file or directory"));

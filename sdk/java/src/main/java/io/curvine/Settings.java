@@ -41,7 +41,7 @@ final class Settings {
     final String fallbackUser;
 
     Settings(URI uri, Configuration conf) throws IOException {
-        Keys keys = new Keys(conf, uri.getAuthority());
+        Keys keys = new Keys(conf, clusterOf(uri, conf));
         String named = keys.own("master_addrs");
         config = keys.own("config");
         masters = named == null && config == null && keys.cluster != null ? addressIn(uri) : named;
@@ -56,6 +56,13 @@ final class Settings {
         closesAtExit = conf.getBoolean("fs.automatic.close", true);
         fallbackUser = keys.text("fallback_user");
         reportIgnored(conf);
+    }
+
+    /** cv://default/ means cv:///, unless a cluster has that name. */
+    private static String clusterOf(URI uri, Configuration conf) {
+        Keys named = new Keys(conf, uri.getAuthority());
+        boolean unknown = named.own("master_addrs") == null && named.own("config") == null;
+        return unknown && "default".equals(named.cluster) ? null : named.cluster;
     }
 
     private static String addressIn(URI uri) throws IOException {

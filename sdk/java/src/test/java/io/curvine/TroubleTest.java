@@ -65,6 +65,9 @@ public class TroubleTest extends InDirectory {
     public void wrongSettingsAreNamed() {
         assertThat(refusal("cv://data/x")).hasMessageContaining("fs.cv.data.master_addrs is not set").hasMessageContaining("cv:///data");
         assertThat(refusal("cv:///", "fs.cv.master_addrs", "127.0.0.1:port")).hasMessageContaining("'127.0.0.1:port'");
+        assertThat(refusal("cv://default/", "fs.cv.master_addrs", "127.0.0.1:port")).hasMessageContaining("'127.0.0.1:port'");
+        assertThat(refusal("cv://default/", "fs.cv.master_addrs", NOBODY, "fs.cv.default.master_addrs", "127.0.0.1:named"))
+                .hasMessageContaining("'127.0.0.1:named'");
         assertThat(refusal("cv:///", "fs.cv.config", "/no/such.yaml")).hasMessageContaining("/no/such.yaml: No such file");
         assertThat(refusal("cv:///", "fs.cv.cache_names", "yes")).hasMessageContaining("fs.cv.cache_names is 'yes'");
         for (String wrong : new String[] {"0", "-1", "30s", "1m", "99999999999"}) {

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The spellings of a path of the namespace that cv and the library share. */
+#pragma once
+
+#include <string.h>
+
+/* What follows "cv://" or "curvine://". NULL: text has neither scheme. */
+static inline const char *namespace_url_rest(const char *text)
+{
+    return strncmp(text, "cv://", 5) == 0 ? text + 5 : strncmp(text, "curvine://", 10) == 0 ? text + 10 : NULL;
+}
+
+/*
+ * "/x" for ":/x", "cv:///x" and "cv://default/x". Any other text, and NULL, is returned unchanged. So "/:/x" reaches
+ * a directory with the name ":".
+ */
+static inline const char *namespace_path(const char *text)
+{
+    if (!text || text[0] == '/')
+        return text;
+    if (text[0] == ':')
+        return text + (text[1] == '/');
+    const char *rest = namespace_url_rest(text);
+    if (rest && strcmp(rest, "default") == 0)
+        return "/";
+    if (rest && strncmp(rest, "default/", 8) == 0)
+        return rest + 7;
+    return rest && rest[0] == '/' ? rest : text;
+}
