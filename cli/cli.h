@@ -20,6 +20,7 @@
  * (cli/out/out.h); everything else to stderr. Each line calls those below it:
  *
  *      cv.c            main: which command, and its function
+ *      translate/      rewrites cv:// URLs and the lines of the Rust Curvine
  *      FAMILY/         the commands (cmd_*.c) and their helpers: each folder that is not named here
  *      daemons/        the daemons of this machine: the installed ones, and a local cluster
  *      rpc/            the connection, and the questions that several families ask the cluster
@@ -92,6 +93,12 @@ struct cli {
 
 /* The whole program. sections: all of curvine.yaml. Returns the exit status. */
 int cli_main(int argc, char **argv, const struct option_section *const *sections);
+
+/*
+ * Rewrite cv:// URLs and the lines of the Rust Curvine (cli/habits.def). The words begin with the program's name and
+ * end with NULL. Returns CLI_OK with a new array, which the caller frees, or reports why cv refuses the line.
+ */
+int cli_translate(struct cli *cli, int *count, char ***words);
 
 /* Read the flags in the words after argv[0], and call the command's function. A command may run another one so. */
 int cli_run(struct cli *cli, const struct cli_command *command, int (*function)(struct cli *, int, char **), int argc,

@@ -141,6 +141,8 @@ static const struct habit {
 #define COMMAND(typed, advice)         {HABIT_COMMAND, NULL, typed, advice},
 #define OPTION(command, typed, advice) {HABIT_OPTION, command, typed, advice},
 #define ARGUMENT(command, advice)      OPTION(command, "", advice)
+#define RUST_LINE(...)
+#define RUST_OPTION(...)
 #include "cli/habits.def"
 #undef ARGUMENT
 #undef SAME

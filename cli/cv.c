@@ -52,10 +52,11 @@ int cli_main(int argc, char **argv, const struct option_section *const *sections
     log_set_name("cv");
     log_set_level(LOG_LEVEL_WARN);
     struct cli cli = {.sections = sections, .colour = terminal_has_colour()};
+    int status = cli_translate(&cli, &argc, &argv);
+    char **words cleanup(freep) = status == CLI_OK ? argv : NULL;
     cli.sets = calloc((size_t)argc + 1, sizeof(*cli.sets));
-    if (!cli.sets)
-        return CLI_FAILED;
-    int status = run(&cli, argc, argv);
+    if (words)
+        status = cli.sets ? run(&cli, argc, words) : CLI_FAILED;
     errno = 0;
     if (status == CLI_OK && (fflush(stdout) != 0 || ferror(stdout)))
         status = cli_printed(&cli, errno ? -errno : -EIO);

@@ -6,6 +6,7 @@
 #include "attachment/store_name.h"
 #include "base/error.h"
 #include "base/file.h"
+#include "base/namespace_path.h"
 #include "base/printable.h"
 #include "base/utf8.h"
 #include "cli/jobs/job_order.h"
@@ -131,7 +132,7 @@ static int add_list(struct job_order *o, const char *base)
 
 static bool is_uri(const char *place)
 {
-    return place[0] != ':' && place[0] != '/' && strstr(place, "://");
+    return place[0] != ':' && place[0] != '/' && strstr(place, "://") && !namespace_url_rest(place);
 }
 
 static const char *const param_flags[] = {

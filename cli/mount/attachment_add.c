@@ -159,6 +159,18 @@ static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment 
     return CLI_OK;
 }
 
+/* A path below another attachment is refused first, because its directories would reach that bucket. */
+static int make_parents(struct cli *cli, struct curvine *cv, const struct attachment *a)
+{
+    if (!cli_flag(cli, "parents") || a->flags & ATTACHMENT_CHECK || strrchr(a->path, '/') == a->path)
+        return CLI_OK;
+    if (print_overlap(cli, cv, a))
+        return CLI_FAILED;
+    char *parent cleanup(freep) = strndup(a->path, (size_t)(strrchr(a->path, '/') - a->path));
+    const int r = parent ? curvine_mkdirs(cv, parent, 0755) : -ENOMEM;
+    return r < 0 ? cli_fail(cli, r, NULL, "make the directories above :%s", a->path) : CLI_OK;
+}
+
 int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -167,7 +179,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     temporary_keys_follow(cli, &a->params);
     if (is_attached(cli, cv, a, &status))
         return status;
-    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags) ?: choose_for_eviction(cli, a) ?: follow_writer(cli, cv, a)) !=
+    if ((status = attachment_check_writeback_params(cli, &a->params, a->flags) ?: choose_for_eviction(cli, a) ?: follow_writer(cli, cv, a) ?: make_parents(cli, cv, a)) !=
         CLI_OK)
         return status;
     while ((r = query_leader(cli, cv, a, &body, &response)) < 0 &&

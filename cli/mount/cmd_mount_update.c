@@ -95,23 +95,31 @@ static int print_result(struct cli *cli, const struct wish *w, bool changed)
     return cli_print(cli, o);
 }
 
+static struct text without_final_slashes(struct text t)
+{
+    while (t.n > 1 && t.p[t.n - 1] == '/')
+        t.n--;
+    return t;
+}
+
 static int update(struct cli *cli, const struct wish *w, struct attachment_params *p)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
-    struct text path = text_of(w->path);
+    const struct text path = without_final_slashes(text_of(w->path));
+    const char *uri = cli_value(cli, "uri");
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
-    while (path.n > 1 && path.p[path.n - 1] == '/')
-        path.n--;
     int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
         return cli_fail(cli, r, NULL, "list what is attached");
     rec_for_each (attachment, m, &list.attachments) {
         if (!text_equal(m.path, path))
             continue;
+        if (uri && !text_equal(without_final_slashes(m.uri), without_final_slashes(text_of(uri))))
+            return cli_usage(cli, "':%s' has another URI, which cannot change: cv mount lists it", w->path);
         bool changed = false;
         status = fill_params(cli, w, m.uri, p);
         const bool changes_access =

@@ -183,7 +183,8 @@ int mount_point_check(struct cli *cli, struct host_mounting *m, char *out, size_
     int r = mounts_absolute(m->point, out, size);
     if (r == -ENOENT) {
         char hint[4200];
-        snprintf(hint, sizeof(hint), "make it first: mkdir -p %s", SHELL(m->point));
+        snprintf(hint, sizeof(hint), "make it first: mkdir -p %s; to attach without a mount: cv mount URI :/PATH",
+                 SHELL(m->point));
         return cli_fail(cli, r, hint, "mount point '%s'", m->point);
     }
     if (r < 0)

@@ -11,6 +11,7 @@
 
 #include "auth/auth_rights.h"
 #include "base/error.h"
+#include "base/namespace_path.h"
 #include "cli/host/mounts.h"
 #include "cli/release.h"
 #include "cli/rpc/cluster_view.h"
@@ -131,10 +132,14 @@ int cli_connect(struct cli *cli, struct curvine **ret)
 
 int cli_path(struct cli *cli, const char *argument, const char **ret)
 {
-    if (argument[0] == ':' && argument[1] == '/') {
-        *ret = argument + 1;
+    const char *path = namespace_path(argument), *rest = namespace_url_rest(argument);
+    if (path != argument) {
+        *ret = path;
         return CLI_OK;
     }
+    if (rest)
+        return cli_usage(cli, "'%s' needs three slashes: cv:///%s is the path :/%s; --cluster names other masters",
+                         argument, rest, rest);
     if (argument[0] == '/')
         return cli_usage(cli, "'%s' is a local path; paths of the namespace begin with a colon: ':%s'", argument,
                          argument);
@@ -180,8 +185,7 @@ static int if_below(const struct host_mount *m, void *arg)
     return 0;
 }
 
-/* Is the part of this path that exists below one of our mounts? */
-static bool begins_in_mount(const char *missing)
+bool cli_begins_in_mount(const char *missing)
 {
     char start[PATH_MAX], path[PATH_MAX], out[PATH_MAX];
     struct below b = {.path = path, .out = out, .size = sizeof(out), .r = -ENOENT};
@@ -222,7 +226,7 @@ int cli_start_of_path(struct cli *cli, const char *argument, const char *whole, 
 {
     char path[PATH_MAX];
     const char *given;
-    if (argument[0] == ':') {
+    if (argument[0] == ':' || namespace_url_rest(argument)) {
         int status = cli_path(cli, argument, &given);
         if (status == CLI_OK && snprintf(out, size, "%s", given) >= (int)size)
             return cli_fail(cli, -ENAMETOOLONG, NULL, "%s", argument);
@@ -232,7 +236,8 @@ int cli_start_of_path(struct cli *cli, const char *argument, const char *whole, 
         return path_of_url(cli, argument, out, size);
     int r = mounts_absolute(argument, path, sizeof(path));
     if (r < 0)
-        return cli_fail(cli, r, r == -ENOENT && !begins_in_mount(argument) ? CLI_COLON_HINT : NULL, "'%s'", argument);
+        return cli_fail(cli, r, r == -ENOENT && !cli_begins_in_mount(argument) ? CLI_COLON_HINT : NULL, "'%s'",
+                        argument);
     struct below b = {.path = path, .out = out, .size = size, .r = -ENOENT};
     mounts_each(if_below, &b);
     return b.r == 0 ? CLI_OK

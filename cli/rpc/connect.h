@@ -23,7 +23,10 @@ const char *cli_leaderless_hint(struct cli *cli);
 /* For a local path that does not exist. */
 #define CLI_COLON_HINT "paths of the namespace begin with a colon, as in :/data"
 
-/* The namespace path of an argument ":/x". Returns CLI_OK, or reports what is wrong with it. */
+/* Is the part of this missing local path that exists below one of our mounts? */
+bool cli_begins_in_mount(const char *missing);
+
+/* The namespace path of an argument ":/x" or "cv:///x". Returns CLI_OK, or reports what is wrong with it. */
 int cli_path(struct cli *cli, const char *argument, const char **ret);
 
 /* The namespace path of ":/x" or of a local path below a mount of ours. Returns CLI_OK, or reports what is wrong. */
