@@ -14,6 +14,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_forget.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "wire/catalog.h"
 #include "wire/objects.h"
@@ -126,6 +127,13 @@ static bool is_inline(const struct meta_inode *i)
     return i->flags & INODE_HAS_INLINE && !i->base_bytes && i->size && i->size <= INLINE_MAX;
 }
 
+/* A mount shows the time of each directory on a path. Other clients only pass through. */
+static bool is_for_mount(const struct run *u)
+{
+    const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
+    return s && s->is_mount;
+}
+
 /* Pages have directories, and files at rest with one name that are exactly their object. */
 static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
 {
@@ -135,6 +143,8 @@ static enum catalog_left_out judge(struct run *u, const struct meta_inode *i)
     if (i->flags & INODE_HAS_EXTENTS || !(S_ISDIR(i->mode) || (S_ISREG(i->mode) && (is_object || is_inline(i)))))
         return CATALOG_NOT_OBJECT;
     if (!i->nlink || i->flags & INODE_ORPHAN || (S_ISREG(i->mode) && i->nlink != 1) || check_name(name_by_key(i)) < 0)
+        return CATALOG_OTHER_NAME;
+    if (S_ISDIR(i->mode) && (is_vacant(u, i) || (is_for_mount(u) && date_is_lacking(u, i))))
         return CATALOG_OTHER_NAME;
     if (handle_shared(&u->m->sessions, i->id, 0) || delegation_may_exist(u, i))
         return CATALOG_IN_USE;
@@ -176,11 +186,13 @@ static bool is_readable_object(struct run *u, const struct meta_inode *i)
            judge(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
 }
 
+/* The next change of a file that catalogs have needs a recall anyway, so a further entry costs its writer nothing more. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
 {
     struct buf record cleanup(buf_fini) = {0};
     struct rec_catalog_single single = {.attachment = i->attachment};
-    if (use < (read_only(u, i->attachment) ? SINGLE_READ_ONLY : SINGLE_ANY) || !is_readable_object(u, i))
+    if (use == SINGLE_NONE || !is_readable_object(u, i) ||
+        (use == SINGLE_READ_ONLY && !read_only(u, i->attachment) && !catalog_has(u, i)))
         return 0;
     int r = u->q->message.head.flags & OP_AS_OBJECT ? object_record_show(u, i, &record) : -ENOTSUP;
     single.knows_record = r == -ENODATA || (r == 0 && record.n <= CATALOG_RECORD_MAX);
@@ -239,7 +251,8 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
                                        .base_version = layout.base_version,
                                        .attachment = i.attachment,
                                        .layout_flags = layout.flags,
-                                       .block_shift = layout.block_shift};
+                                       .block_shift = layout.block_shift,
+                                       .etag = u->q->message.catalog_renew.by_etag ? i.ufs_etag : TEXT("")};
     return 0;
 }
 

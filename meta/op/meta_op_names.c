@@ -7,21 +7,29 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
 #include "wire/catalog.h"
 
-/* A holder hears when a listing changes the name. So only max_staleness limits it, less the margin in which uses renew the listing. */
-static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *i)
+/* The time until the margin in which uses renew the listing. */
+static uint32_t until_renewal_ms(struct fresh_verdict v)
+{
+    return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
+}
+
+/* A holder gets a notice when a listing changes the name, so only max_staleness limits its lease. The times of a dated directory also
+ * depend on its own listing. */
+static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment), now = u->q->as_of_ns;
-    if (!S_ISREG(i->mode) || !read_only(u, i->attachment) || allowed_ns == UINT64_MAX || !now ||
-        u->lease_reduction_ms || u->q->barrier.refused || !u->q->barrier.mark.stamp)
+    if (!(S_ISREG(i->mode) || S_ISDIR(i->mode)) || dir->attachment != i->attachment || !read_only(u, i->attachment) ||
+        allowed_ns == UINT64_MAX || !now || u->lease_reduction_ms || u->q->barrier.refused || !u->q->barrier.mark.stamp)
         return 0;
-    const struct fresh_verdict v = judge_names(u, i->parent, i->id, allowed_ns);
-    return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
+    const uint32_t name_ms = until_renewal_ms(judge_names(u, i->parent, i->id, allowed_ns));
+    return is_dated(u, i) ? min(name_ms, until_renewal_ms(judge_names(u, i->id, 0, allowed_ns))) : name_ms;
 }
 
 /* A key gets no lease on a directory above its subtree, but each of its paths passes through there. */
@@ -46,7 +54,7 @@ int op_lookup(struct run *u)
         return r;
     r = read_old_name(u, &dir, msg->name, &i);
     if (r == 0)
-        r = require_times(u, &i);
+        r = require_times(u, &i) ?: require_date(u, &i);
     if (r == 0 || r == -ENOENT)
         lease_cover(u, &dir);
     a->parent = msg->parent;
@@ -55,7 +63,7 @@ int op_lookup(struct run *u)
         return r;
     a->parent_change = dir.change;
     attr_fill(u, &a->attr, &i);
-    a->lease_ms = max(a->lease_ms, read_only_name_ms(u, &i));
+    a->lease_ms = max(a->lease_ms, read_only_name_ms(u, &dir, &i));
     a->passable_ms = passable_ms(u, &dir, &i);
     return catalog_append_single(u, &i, msg->single, &a->single);
 }
@@ -111,7 +119,7 @@ int op_walk(struct run *u)
             i = next;
         }
     }
-    if (r < 0)
+    if (r < 0 || (r = require_date(u, &i)) < 0)
         return r;
     attr_fill(u, &a->attr, &i);
     a->rest = path;
@@ -144,6 +152,8 @@ static int make(struct run *u, uint64_t parent, const struct new_node *n, enum r
     if (r < 0)
         return r;
     const bool staged = new_node_is_staged(u, &dir, n);
+    if (!staged && (r = writeback_check_name(u, &dir, n->name, n->mode)) < 0)
+        return r;
     struct new_node node = *n;
     if (kind == REDO_mkdir && u->q->message.head.flags & OP_AS_OBJECT && !staged && writeback_may_imply(u, &dir))
         node.prefix = n->name;
@@ -244,6 +254,8 @@ int op_link(struct run *u)
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
     if ((r = quota_check_link(u, &i, &dir)) < 0 || (r = quota_check_credit(u, &i, NULL)) < 0)
+        return r;
+    if ((r = writeback_check_name(u, &dir, msg->name, i.mode)) < 0)
         return r;
     if ((r = writeback_first_admit_name(u, &dir, msg->name)) < 0 || writeback_has_intent(&i))
         return r < 0 ? r : -CV_STORE_FIRST;
