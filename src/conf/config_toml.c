@@ -3,6 +3,7 @@
  * Reads the masters' addresses from the TOML file of the Rust project named Curvine, and skips all other values.
  * A message never quotes the file, because the file may hold passwords.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 
@@ -92,6 +93,8 @@ static bool read_value(struct scanner *s, const char *key, unsigned depth)
     }
     if (!read_word(s, BARE "+.:", &word))
         return false;
+    if (word.n == strlen("2027-01-31") && word.p[4] == '-' && s->p[0] == ' ' && isdigit((unsigned char)s->p[1]))
+        s->p += strspn(s->p, "0123456789 :.+-Zz"); /* the time after a date */
     for (enum field f = 0; f < FIELDS; f++)
         if (strcmp(key, field_keys[f]) == 0 && s->count[f] < HOSTS_MAX)
             s->values[f][s->count[f]++] = word;

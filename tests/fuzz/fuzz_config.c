@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as curvine.yaml: refused with messages or accepted, and what was accepted can be written out. */
+/* Any bytes as curvine.yaml and as TOML: refused with messages or accepted, and what was accepted can be written out. */
 #include <assert.h>
 
 #include "base/error.h"
@@ -8,12 +8,12 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void load_as(const char *name, const uint8_t *data, size_t size)
 {
     struct config *c = NULL;
     int r = config_new(curvine_sections, &c);
     assert(r == 0);
-    r = config_load_text(c, "fuzz", (const char *)data, size);
+    r = config_load_text(c, name, (const char *)data, size);
     assert(r == 0 || r == -CV_CONFIG_BAD);
     assert((r == 0) == (*config_errors(c) == 0)); /* refused is said, said is refused */
     (void)config_check(c);
@@ -45,5 +45,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buf_fini(&text);
     config_free(again);
     config_free(c);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    load_as("fuzz", data, size);
+    load_as("fuzz.toml", data, size);
     return 0;
 }
