@@ -138,16 +138,17 @@ static int refuse(struct cli *cli, const struct grammar *g, const char *word, bo
     const char letter[] = {'-', (char)optopt, 0}, *typed = is_name ? word : letter;
     if (lacks_value)
         return cli_usage(cli, "%s needs a value", typed);
+    const int n = is_name ? (int)strcspn(typed, "=") : 2; /* without the value, which may be a secret */
     const char *advice = cli_option_advice(cli->command, typed);
     if (advice)
-        return cli_usage(cli, "unknown option %s; %s", typed, advice);
+        return cli_usage(cli, "unknown option %.*s; %s", n, typed, advice);
     if (is_name && optopt)
-        return cli_usage(cli, "%.*s takes no value", (int)strcspn(typed, "="), typed);
+        return cli_usage(cli, "%.*s takes no value", n, typed);
     struct nearest near = {.wanted = {typed + 2, (uint32_t)strcspn(typed + 2, "=")}};
     for (unsigned i = 0; is_name && i < g->count; i++)
         nearest_offer(&near, g->names[i].name);
-    return near.word ? cli_usage(cli, "unknown option %s, did you mean --%s?", typed, near.word)
-                     : cli_usage(cli, "unknown option %s", typed);
+    return near.word ? cli_usage(cli, "unknown option %.*s, did you mean --%s?", n, typed, near.word)
+                     : cli_usage(cli, "unknown option %.*s", n, typed);
 }
 
 static int take_global(struct cli *cli, const struct flag *f)
