@@ -48,7 +48,7 @@ struct curvine_options {
     /* For read-ahead and writes, all files together; writes take half at most. 0: 128 MiB, and more with over two busy data threads. */
     uint64_t memory_bytes;
     /* Without masters: the curvine.yaml that names them. NULL: $CURVINE_MASTERS, else the file that cv reads: $CURVINE_CONFIG,
-     * the installed one, that of cv local up. */
+     * the installed one, that of cv local up, $CURVINE_CONF_FILE. */
     const char *config;
     uint64_t features; /* enum curvine_feature */
     /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both NULL: $CURVINE_KEY,
@@ -237,7 +237,7 @@ enum curvine_condition {
 
 /* Paths are absolute in the namespace ("/data/x") and may contain ".", ".." and repeated '/'. Symlinks within a path are
  * followed (at most 40: -ELOOP), one at its end only with CURVINE_FOLLOW. OPEN, CREATE and GET follow that one, too, unless
- * their flags have O_NOFOLLOW. */
+ * their flags have O_NOFOLLOW. ":/data/x" and "cv:///data/x" mean "/data/x", except in a symlink's target. */
 enum curvine_path_flag {
     CURVINE_FOLLOW = 1,
     CURVINE_NO_SYMLINKS = 2, /* -ELOOP instead of following any */
