@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
+#include "base/namespace_path.h"
 #include "cli/fs/copy.h"
 #include "cli/progress/interrupt.h"
 #include "cli/rpc/connect.h"
@@ -377,7 +378,7 @@ int cmd_fs_cp(struct cli *cli, int argc, char **argv)
     if (n < 2)
         return cli_usage(cli, "expected what to copy and where to");
     for (int i = 0; i < argc; i++)
-        if (argv[i][0] != ':')
+        if (argv[i][0] != ':' && !namespace_url_rest(argv[i]))
             return cli_usage(cli, "'%s' is local: cv fs put copies into the namespace, cv fs get out of it", argv[i]);
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = namespace_paths(cli, argv, n);

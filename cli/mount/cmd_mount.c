@@ -19,6 +19,7 @@
 #include "attachment/tier.h"
 #include "base/error.h"
 #include "base/list.h"
+#include "base/namespace_path.h"
 #include "base/printable.h"
 #include "base/thread.h"
 #include "cli/host/mounts.h"
@@ -196,6 +197,8 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
         return cli_usage(cli, "takes what to mount and where: two arguments");
     for (int i = 0; i < n; i++) {
         const char *a = arguments[i], **to = &w->point;
+        if (namespace_url_rest(a)) /* cli_translate() has left it, because it has a host */
+            return cli_path(cli, a, &w->path);
         if (strstr(a, "://") && a[0] != ':' && a[0] != '/')
             to = &w->uri;
         else if (a[0] == ':' && a[1] == '/')

@@ -268,18 +268,23 @@ static bool has_uri(const struct line *l)
     return false;
 }
 
+static bool is_rust_user(const struct line *l)
+{
+    const char *file = getenv("CURVINE_CONF_FILE");
+    return l->is_rust || (file && *file);
+}
+
 /* Does this path without a colon mean the namespace? */
 static bool lacks_colon(struct line *l, const struct line_row *row, const char *path)
 {
     char local[PATH_MAX];
-    const char *file = getenv("CURVINE_CONF_FILE");
-    const bool is_rust_user = l->is_rust || (file && *file);
     switch (row->overlap) {
-    case READS: return is_rust_user || is_foreign(path) || strcmp(path, "/") == 0;
-    case CHANGES: return is_rust_user || is_foreign(path);
-    case TAKES_LOCAL: return is_foreign(path) || (is_rust_user && !cli_begins_in_mount(format_word(l, "%s/.", path)));
+    case READS: return is_rust_user(l) || is_foreign(path) || strcmp(path, "/") == 0;
+    case CHANGES: return is_rust_user(l) || is_foreign(path);
+    case TAKES_LOCAL:
+        return is_foreign(path) || (is_rust_user(l) && !cli_begins_in_mount(format_word(l, "%s/.", path)));
     case ATTACHES: return l->is_rust && has_uri(l);
-    case DETACHES: return is_rust_user && mounts_absolute(path, local, sizeof(local)) == -ENOENT;
+    case DETACHES: return is_rust_user(l) && mounts_absolute(path, local, sizeof(local)) == -ENOENT;
     default: return true;
     }
 }
@@ -287,10 +292,10 @@ static bool lacks_colon(struct line *l, const struct line_row *row, const char *
 /* Gives the paths their colon. Returns whether one of them was spelled as in the Rust Curvine. */
 static bool translate_paths(struct line *l, const struct line_row *row)
 {
-    /* cv fs ln and cv fs setxattr store some arguments as typed. They read their URLs through cli_path(). */
+    /* cv fs setxattr stores its VALUE as typed, and reads its URL through cli_path(). */
     const bool takes_paths =
         row || (l->command && (strstr(l->command->args, "PATH") || strstr(l->command->args, ":/")) &&
-                !strstr(l->command->args, "NAME"));
+                !strstr(l->command->args, "VALUE"));
     bool found = false, is_first = true;
     for (struct token *t = NULL; takes_paths && (t = next_argument(l, t));) {
         if (t->is_command)
@@ -371,6 +376,7 @@ static int rewrite(struct line *l)
     for (size_t i = 0; i < l->n; i++)
         l->is_rust |= is_rust_option(l, &l->tokens[i]);
     const bool has_rust_path = translate_paths(l, row);
+    const bool has_rust_uri = is_rust_user(l) && has_uri(l);
     bool has_command = false;
     int status = CLI_OK;
     for (const struct token *t = l->tokens; status == CLI_OK && t < l->tokens + l->n; t++) {
@@ -380,7 +386,7 @@ static int rewrite(struct line *l)
             status = put_token(l, t);
         } else if (row && !has_command) {
             put_words(l, row->ours ?: row->typed, "");
-            if (row->implied && (has_rust_path || (l->is_rust && row->overlap == TAKES_LOCAL)))
+            if (row->implied && (has_rust_path || (row->overlap == TAKES_LOCAL && (l->is_rust || has_rust_uri))))
                 put_words(l, row->implied, "");
             has_command = true;
         }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # The command lines, URLs and TOML file of the Rust Curvine. The rows come from docs/guides/rust-curvine.md.
-# run-bats: 20 s
+# run-bats: 30 s
 # shellcheck disable=SC2154
 load ../lib
 load ../s3
@@ -38,9 +38,19 @@ filled() { # LINE
          s|ACCESS|$s3_access|; s|SECRET|$s3_secret|; s|USER:GROUP|$(id -u):$(id -g)|" <<<"$1"
 }
 
-# Types one column in a new cluster. Prints each status and the first word of each result, and then the cluster's state.
+# The attachments with their parameters, and the files with their modes.
+state() {
+    local path
+    cv mount --json | jq -c '.[] | select(.kind == "attached") | [.path, .where, .mode]'
+    for path in $(cv mount --json | jq -r '.[] | select(.kind == "attached").path'); do
+        cv mount show "$path" --json | jq -r '.[] | "\(.name)=\(.value)"' | sed 's/3600000ms/1h/; s/=ssd/=SSD/'
+    done
+    cv fs ls -R :/ --json | jq -c '.[] | [.path // .name, .mode]'
+}
+
+# Types one column in a new cluster. Prints each status, the first word of each result, and the state after each change.
 type_column() { # NUMBER
-    local line status path words
+    local line status words
     begin --workers 2
     while read -r line; do
         status=0
@@ -50,10 +60,8 @@ type_column() { # NUMBER
         cat out err >>all.log
         echo "$status $(grep -m1 -o '[A-Za-z_]\{3,\}' out | head -n 1)"
         [[ $status == 0 || $line =~ cancel|retry ]] || { echo "$line: $status" && cat err; } >>failed
+        [[ ! $line =~ mount|refresh|mkdir|put|touch|mv|chmod|" rm " ]] || state
     done < <(rows "Lines that work" | cut -f "$1")
-    cv mount --json | jq -c '.[] | select(.kind == "attached") | [.path, .where, .mode]'
-    cv fs find :/lake
-    for path in :/lake/a :/lake/p; do cv mount show "$path" --json | sed 's/3600000ms/1h/'; done
     cluster_remove >/dev/null
     CLUSTER=
 }
@@ -74,6 +82,37 @@ type_column() { # NUMBER
     diff theirs ours
 }
 
+# Attaches with these options, which replace the parameters of the same name in OURS. Prints the result, and detaches.
+attach_with() { # OURS WORD...
+    local ours=$1 param params=()
+    for param in "endpoint=$s3_endpoint" "region=$s3_region" "access_key=$s3_access" "secret_key=$s3_secret"; do
+        [[ $ours == *" ${param%%=*}="* ]] || params+=(-p "$param")
+    done
+    cv "${@:2}" "${params[@]}" 2>&1 </dev/null || return 0
+    state
+    cv umount -y :/o
+}
+
+@test "each option of the page does what our option beside it does" {
+    s3_start bucket
+    begin
+    [ "$(rows "Options of cv mount" | wc -l)" -gt 15 ]
+    while IFS=$'\t' read -r theirs ours; do
+        echo "$theirs"
+        # shellcheck disable=SC2046
+        attach_with "$ours" --conf "$toml" mount s3://bucket/p /o $(filled "$theirs") >theirs
+        # shellcheck disable=SC2046
+        attach_with "$ours" --config "$toml" mount s3://bucket/p :/o --mode fs $(filled "$ours") >ours
+        diff theirs ours
+        if [[ $theirs == *hdfs* ]]; then # S3 refuses this parameter by its name
+            name=${ours#-p }
+            grep -F "${name%%=*}" theirs
+        else
+            grep "^attached" theirs
+        fi
+    done < <(rows "Options of cv mount")
+}
+
 @test "each refused line of the page names our form" {
     begin
     [ "$(rows "Lines that cv refuses" | wc -l)" -gt 10 ]
@@ -89,7 +128,8 @@ type_column() { # NUMBER
     key=s3.credentials.secret=hid/den
     for line in "mount -c $key" "-c $key fs ls" "load -c$key /x" "mount file://$PWD /x --config=$key" "mount :/x -c $key" \
         "mount s3://b /b -c s3.secrt=hid/den" "mount s3://b /b --update --config $key" "fs ls -lc $key" "fs ls --conf $key" \
-        "mount s3://b /b /c -c $key" "nothing -c $key"; do
+        "mount s3://b /b /c -c $key" "nothing -c $key" "mount s3://b /b --confg=$key" \
+        "-v mount file://$PWD /x -c $key"; do
         # shellcheck disable=SC2086
         run ! cv $line
         lacks hid/den
@@ -110,6 +150,10 @@ type_column() { # NUMBER
     run -1 cv mount "file://$PWD/store" /no-lake
     has "cv mount URI :/PATH"
     cv mount "file://$PWD/store" :/no-lake
+    run -1 cv load "file://$PWD/store"
+    has "add -r"
+    touch store/f
+    CURVINE_CONF_FILE=$toml cv load "file://$PWD/store"
     run -1 cv umount /no-lake
     cv mount --mode scratch ":$PWD/here"
     run -1 cv --conf "$toml" umount "$PWD/here"
@@ -143,11 +187,15 @@ type_column() { # NUMBER
     cv copy -r cv:///data cv:///default
     [ "$(cv cat :/:/f cv:///default/f | xargs)" = "object object" ]
     cv fs ln -s cv:///data cv:///link
-    cv fs stat :/link | grep -F cv:///data
+    [ "$(cv cat :/link/f)" = object ]
+    cv verify -r cv:///data --against cv:///default
     cv fs setxattr cv:///:/f user.from cv:///data
     cv fs xattr :/:/f | grep -F cv:///data
-    run -2 cv fs ls cv://data/f
-    has "cv:///data/f"
+    for line in "fs ls cv://data/f" "fs cp cv://data/f :/g" "mount cv://data/f store" "load cv://data/f"; do
+        # shellcheck disable=SC2086
+        run -2 cv $line
+        has "cv:///data/f"
+    done
     cv umount cv:///data
 }
 
