@@ -95,6 +95,7 @@ attach_with() { # OURS WORD...
 
 @test "each option of the page does what our option beside it does" {
     s3_start bucket
+    echo object | s3_put bucket p/f -
     begin
     [ "$(rows "Options of cv mount" | wc -l)" -gt 15 ]
     while IFS=$'\t' read -r theirs ours; do
@@ -108,7 +109,7 @@ attach_with() { # OURS WORD...
             name=${ours#-p }
             grep -F "${name%%=*}" theirs
         else
-            grep "^attached" theirs
+            grep "^attached" theirs || { cat theirs; false; }
         fi
     done < <(rows "Options of cv mount")
 }
