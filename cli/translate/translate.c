@@ -198,10 +198,13 @@ static void read_key(struct token *t)
 {
     const bool is_config =
         text_equal(t->name, TEXT("-c")) || (t->name.n > 5 && strncmp("--config", t->name.p, t->name.n) == 0);
-    const size_t n = is_config && t->value ? strcspn(t->value, "=/") : 0;
-    if (n && t->value[n] == '=' && access(t->value, F_OK) < 0) {
-        t->name = (struct text){t->value, (uint32_t)n};
-        t->value += n + 1;
+    if (!is_config || !t->value)
+        return;
+    const char *key = t->value + (*t->value == '='); /* of -c=KEY=VALUE */
+    const size_t n = strcspn(key, "=/");
+    if (n && key[n] == '=' && access(t->value, F_OK) < 0) {
+        t->name = (struct text){key, (uint32_t)n};
+        t->value = key + n + 1;
         t->is_key = true;
     }
 }
