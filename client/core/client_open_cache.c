@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reuses the handles of files that are opened again and again: see client_open_cache.h. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -93,7 +94,7 @@ bool client_open_cache_take(struct client_call *call)
         if (!o->idle || !same_caller || o->flags != q->flags || !is_current(call->cv, q->inode, o->version))
             continue;
         o->idle = false;
-        call->sent_ns = o->requested_ns; /* its layout is that old */
+        call->sent_ns = o->requested_ns; /* the cached layout is that old */
         client_call_on_response(
             call, 0,
             &(struct rpc_frame){.header = {.index = o->index, .body_len = o->response_bytes}, .body = o->response});
