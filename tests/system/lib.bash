@@ -33,7 +33,7 @@ if [ ! -d "${BATS_RUN_TMPDIR:?}/bin" ]; then
 fi
 PATH=$CV_BIN:$BATS_RUN_TMPDIR/bin:$PATH
 # Nothing of who runs them: neither a cluster of theirs nor their buckets.
-unset CURVINE_CONFIG CURVINE_MASTERS CURVINE_KEY CURVINE_KEY_FILE NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"
+unset CURVINE_CONFIG CURVINE_CONF_FILE CURVINE_MASTERS CURVINE_KEY CURVINE_KEY_FILE NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"
 unset "${!AZURE_@}" "${!GOOGLE_@}" "${!GCE_@}" "${!OSS_@}" "${!ALIBABA_@}" "${!IDENTITY_@}" "${!KRB5@}"
 export LC_ALL=C.UTF-8 CURVINE_LOCAL=${BATS_RUN_TMPDIR:?}/no-cluster
 # Nor their keys; and no test asks the instance it may run on for its own.

@@ -18,7 +18,8 @@ teardown() {
 begin() {
     cluster_new
     cluster_start --capacity 512MiB "$@" >up.log 2>&1
-    export CURVINE_CONFIG=$CLUSTER/curvine.yaml AWS_EC2_METADATA_DISABLED=true
+    : "${s3_endpoint:=http://127.0.0.1:$(free_port)}" # a line that cv wrongly accepts must not leave this host
+    export CURVINE_CONFIG=$CLUSTER/curvine.yaml AWS_ENDPOINT_URL=$s3_endpoint
     master=$(cv node list --json | jq -r '.[] | select(.role == "master").address')
     worker=$(cv node list --json | jq -r 'first(.[] | select(.role == "worker").address)')
     toml=$CLUSTER/curvine-cluster.toml
@@ -35,7 +36,7 @@ filled() { # LINE
     local id=
     [[ $1 != *" ID"* ]] || id=$(cv jobs list --json | jq -r '.[] | select(.kind == "load").id')
     sed "s|TOML|$toml|; s|MASTERS|$master|; s|WORKER|$worker|; s|DIR|$PWD|; s|ID|$id|; s|URL|$s3_endpoint|; s|REGION|$s3_region|
-         s|ACCESS|$s3_access|; s|SECRET|$s3_secret|; s|USER:GROUP|$(id -u):$(id -g)|" <<<"$1"
+         s|NAMENODE|${s3_endpoint#*//}|; s|ACCESS|$s3_access|; s|SECRET|$s3_secret|; s|USER:GROUP|$(id -u):$(id -g)|" <<<"$1"
 }
 
 # The attachments with their parameters, and the files with their modes.
@@ -118,8 +119,8 @@ attach_with() { # OURS WORD...
     begin
     [ "$(rows "Lines that cv refuses" | wc -l)" -gt 10 ]
     while IFS=$'\t' read -r theirs ours; do
-        # shellcheck disable=SC2086
-        run -2 $theirs
+        # shellcheck disable=SC2046
+        run -2 $(filled "$theirs")
         has "$ours"
     done < <(rows "Lines that cv refuses")
 }
