@@ -178,7 +178,8 @@ async fn urls_options_and_denied_paths() {
     store_at(&directory).await.put(&"a b".into(), "in /default".into()).await.unwrap();
     let toml = std::path::Path::new(&config).with_file_name("rust.toml");
     std::fs::write(&toml, "").unwrap();
-    let masters = format!("unix:{}", toml.with_file_name("run/master.sock").display());
+    let yaml = std::fs::read_to_string(&config).unwrap();
+    let masters = yaml.lines().find_map(|line| line.strip_prefix("  masters: ")).unwrap().replace(['[', ']', '"', ' '], "");
     for (file, size) in [(config.as_str(), 11), (toml.to_str().unwrap(), 1)] {
         let url = format!("cv://default{home}/a%20b").parse().unwrap();
         let mut options = vec![("curvine.conf.path", file)];
