@@ -59,7 +59,7 @@ struct rpc_client {
     struct rpc_conn *conn;
     struct rdma_caller rdma;
     char reason[256];
-    struct list waiting, note_sent; /* calls */
+    struct list waiting, sent; /* calls */
     struct place *places;
     uint32_t place_count, free_place, late_count;
     uint64_t last_contact_ns; /* when a frame last arrived */
