@@ -28,10 +28,9 @@ struct space {
     bool closed;    /* it takes no data, though it may have room */
 };
 
-/* Free is what df says of a mount: what can still be written. What is cached of an under file system makes room. */
 static struct space space_of(const struct rec_worker *w)
 {
-    return (struct space){w->capacity, w->used, w->dirty, w->free_space, w->uncounted, w->draining || !w->up};
+    return (struct space){w->capacity, w->used, w->dirty, volumes_free_space(w), w->uncounted, w->draining || !w->up};
 }
 
 static void add_space(struct out *o, const char *name, const char *state, const struct space *s)
