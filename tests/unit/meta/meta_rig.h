@@ -188,6 +188,7 @@ struct rig {
     uint64_t committed;        /* log entries committed */
     uint64_t wall_ns;
     uint64_t as_of_ns;       /* of requests sent */
+    bool has_dates;          /* the test responds to requests for the dates of directories. Else the bucket has none */
     struct rec_op_head head; /* given to requests that have none */
     uint64_t sequence;       /* counted up for each of them; 0: leave it alone */
     struct prng prng;
@@ -236,6 +237,10 @@ static int rig_run(struct rig *g, struct meta_request *q)
     for (;;) {
         rig_shake(g);
         int r = q->op_class == META_READ ? meta_read(g->m, q) : meta_prepare(g->m, q);
+        if (r == -CV_NOT_LISTED && q->unlisted.undated.n && !g->has_dates) {
+            meta_unlisted_requested(q);
+            continue;
+        }
         if (r == -CV_NOT_LISTED || r == -CV_OWNED)
             return r;
         ck_assert(r == 0 || r == -CV_NOT_PREPARED);

@@ -820,6 +820,7 @@ TEST(meta_import_replaces_the_time_that_an_older_version_has_invented)
     invent_time(d, 5 * HOUR);
 
     g.as_of_ns = HOUR;
+    g.has_dates = true;
     ck_assert_int_eq(SEND(&g, getattr, .inode = d), -CV_NOT_LISTED);
     struct undated_directory undated;
     ck_assert(undated_next(&g.q.unlisted.undated, &undated));
