@@ -52,10 +52,11 @@ bool date_is_lacking(const struct run *u, const struct meta_inode *i)
 
 /* ---- requests that show times ---- */
 
-/* Jobs and the S3 gateway show no time of a directory. */
+/* Jobs, the S3 gateway and the lookups before a write show no time of a directory. */
 static bool may_request(const struct run *u, const struct meta_inode *i)
 {
-    return is_undated(u, i) && u->q->as_of_ns && !(u->q->message.head.flags & (OP_KNOWN | OP_FRESH | OP_AS_OBJECT)) &&
+    return is_undated(u, i) && u->q->as_of_ns &&
+           !(u->q->message.head.flags & (OP_KNOWN | OP_FRESH | OP_AS_OBJECT | OP_MAY_BE_OLD)) &&
            !attachment_of(u, i)->freeze_state;
 }
 

@@ -36,7 +36,7 @@ static const struct key_rules *rules_of(struct text uri)
 {
     const struct key_rules *rules = all_rules;
     while (uri.n < strlen(rules->scheme) ||
-           (*rules->scheme && strncasecmp(uri.p, rules->scheme, strlen(rules->scheme))))
+           (*rules->scheme && strncasecmp(uri.p, rules->scheme, strlen(rules->scheme)) != 0))
         rules++;
     return rules;
 }
