@@ -22,6 +22,7 @@
 #include "base/namespace_path.h"
 #include "base/printable.h"
 #include "base/thread.h"
+#include "attachment/attachment_staleness.h"
 #include "cli/host/mounts.h"
 #include "cli/mount/first_cluster.h"
 #include "cli/mount/left_out.h"
@@ -43,6 +44,14 @@ static void add_caching(struct out *o, const struct wire_list *params)
             (void)buf_printf(&words, "%s" TEXT_FMT "=" TEXT_FMT, words.n ? " " : "", TEXT_ARG(p.name),
                              TEXT_ARG(p.value));
     out_text(o, words.n ? (const char *)words.p : NULL);
+}
+
+static void add_staleness(struct out *o, const struct wire_list *params)
+{
+    rec_for_each (attachment_param, p, params)
+        if (text_equal(p.name, TEXT(ATTACHMENT_STALENESS)) && p.value.n)
+            return out_text_of(o, p.value);
+    out_text(o, NULL);
 }
 
 static int list_attached(struct cli *cli, struct out *o)
@@ -77,6 +86,7 @@ static int list_attached(struct cli *cli, struct out *o)
         out_text(o, NULL);
         out_number(o, left_out_count(&m, "/"));
         add_caching(o, &m.params);
+        add_staleness(o, &m.params);
     }
     left_out_say(cli, &list.attachments, "/");
     return CLI_OK;
@@ -139,6 +149,7 @@ static void add_mounted(struct out *o, const struct mounted *m)
         out_text(o, NULL);
     out_text(o, NULL);
     out_text(o, NULL);
+    out_text(o, NULL);
 }
 
 static int list_attachments(struct cli *cli)
@@ -153,6 +164,7 @@ static int list_attachments(struct cli *cli)
         {"pid", OUT_NUMBER, .wide = true},
         {"left_out", OUT_NUMBER, .wide = true},
         {"caching", OUT_TEXT, .wide = true},
+        {"max_staleness", OUT_TEXT, .wide = true},
     };
     struct out *o = out_table(columns, array_size(columns));
     struct listing l = {cli, LIST_INIT(l.mounted)};
