@@ -63,7 +63,8 @@ static bool allocate_begin(struct client_io *io)
     io->end = q->offset + q->size;
     if (in->layout.flags & LAYOUT_READ_ONLY)
         io->error = -EROFS;
-    else if (io->end > INT64_MAX || io->end >> in->layout.shift >= UINT32_MAX)
+    else if (io->end > INT64_MAX || io->end >> in->layout.shift >= UINT32_MAX ||
+             (extends_file(io) && exceeds_object(q->file->saves.flags, io->end)))
         io->error = -EFBIG;
     if (io->error)
         return true;

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/write/client_writer.h"
+#include "wire/objects.h"
 
 static bool appends(const struct curvine_request *q)
 {
@@ -81,6 +82,11 @@ static int place_write(struct client_io *io)
     uint64_t at = start_of(io);
     if (at > (uint64_t)INT64_MAX - q->value.n || (at + q->value.n) >> in->layout.shift >= UINT32_MAX)
         return -EFBIG;
+    if (exceeds_object(q->file->saves.flags, at + q->value.n)) { /* the store must not get the start of this file */
+        in->writer->grant_handle = q->file->handle;
+        client_note_written(in, at, at + q->value.n, -EFBIG);
+        return -EFBIG;
+    }
     io->position = at;
     io->end = at + q->value.n;
     in->pending.size_next = max(in->pending.size_next, io->end);

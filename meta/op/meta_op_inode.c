@@ -9,6 +9,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
+#include "wire/objects.h"
 
 #define PROTECTIONS ((uint32_t)(INODE_IMMUTABLE | INODE_APPEND))
 
@@ -89,6 +90,8 @@ static int check_size(struct run *u, const struct msg_setattr *msg, const struct
     if (read_only(u, i->attachment))
         return -CV_READ_ONLY_MOUNT;
     if (msg->size >> block_shift_of(i) >= UINT32_MAX) /* blocks have numbers of 32 bits */
+        return -EFBIG;
+    if (msg->size > i->size && exceeds_object(writeback_attr_flags(u, i->attachment), msg->size))
         return -EFBIG;
     /* a handle opened for writing lets its owner truncate, whatever the mode has become (ftruncate(2)) */
     return write_handle(u, msg->handle, i->id) ? 0 : may(&u->q->caller, i, MAY_WRITE);

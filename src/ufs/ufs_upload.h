@@ -15,8 +15,9 @@
 
 #include "ufs/ufs_sent.h"
 #include "ufs/ufs_write.h"
+#include "wire/objects.h"
 
-#define UFS_OBJECT_MAX (5ull << 40) /* above it: -EFBIG */
+#define UFS_OBJECT_MAX OBJECT_BYTES_MAX /* above it: -EFBIG */
 
 /* Embed it, zero it, fill the input. What the input points to stays until done. */
 struct ufs_upload {

@@ -37,6 +37,14 @@
 #define ATTR_PUBLISHES 0x04000000u /* attr.flags: its attachment writes back, and takes MSG publish */
 #define ATTR_IN_BUCKET 0x02000000u /* and its store has objects with headers, and no real directories */
 
+#define OBJECT_BYTES_MAX (5ull << 40) /* write-back uploads no larger file */
+
+/* Is this size too large for the store of a file with these attr.flags? An own directory's files lack ATTR_PUBLISHES. */
+static inline bool exceeds_object(uint32_t attr_flags, uint64_t size)
+{
+    return size > OBJECT_BYTES_MAX && attr_flags & (ATTR_PUBLISHES | ATTR_IN_BUCKET);
+}
+
 /* op_head.flags. An older master ignores them. */
 #define OP_MAY_BE_OLD  (1u << 25) /* the bucket will judge what follows, so a listing of any age will do */
 #define OP_QUERY_STORE (1u << 26) /* lookup with --rw: as the store has this one name now */

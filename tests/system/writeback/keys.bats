@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A name that the store cannot hold is refused by the call that makes it.
+# A name or a size that the store cannot hold is refused by the call that makes it.
 # run-bats: 10 s
 load ../lib
 load ../s3
@@ -68,6 +68,49 @@ END
 
 @test "with --rw" {
     refuses_keys --rw
+}
+
+refuses_sizes() { # OPTION...
+    s3_start data
+    attach "$@"
+    mkdir m/own
+    for dir in m/own m; do
+        python3 - "$dir" <<'END'
+import errno, os, sys
+limit = 5 << 40
+def refused(call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as e:
+        assert e.errno == errno.EFBIG, (call, e)
+    else:
+        raise AssertionError(call)
+def create(name):
+    return os.open(f"{sys.argv[1]}/{name}", os.O_WRONLY | os.O_CREAT)
+written, sized = create("written"), create("sized")
+os.write(written, b"start")
+refused(os.pwrite, written, b"xx", limit - 1)
+refused(os.posix_fallocate, sized, limit, 1)
+refused(os.ftruncate, sized, limit + 1)
+assert (os.fstat(written).st_size, os.fstat(sized).st_size) == (5, 0)
+os.ftruncate(sized, limit)
+os.pwrite(sized, b"x", limit - 1)
+os.ftruncate(sized, 0)
+END
+    done
+    until_ok 60 count_is blocked 2
+    until_ok 60 keys_are "own/sized sized" # nobody gets the start of a file whose write has failed
+    echo whole | tee m/written m/own/written
+    saved
+    keys_are "own/sized own/written sized written"
+}
+
+@test "in mode fs, a file cannot grow beyond the largest object" {
+    refuses_sizes --mode fs
+}
+
+@test "with --rw, a file cannot grow beyond the largest object" {
+    refuses_sizes --rw
 }
 
 @test "a directory as the store takes any bytes" {
