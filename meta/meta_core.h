@@ -270,6 +270,7 @@ struct run {
     struct meta_slot_row result;     /* stored in the slot, to respond to a retry */
     uint64_t called_root;            /* the last delegated directory that it has recalled */
     uint64_t paused;                 /* the file whose writers it has paused, to truncate it; 0: none */
+    bool has_met_vacant;             /* it may have changed rows although it fails (meta_vacant.h) */
     const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
 
     /* meta_provisional.h */

@@ -375,7 +375,7 @@ static void respond_after_holders(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
     struct meta_request *m = &q->base.meta;
-    if (m->error || lease_post_settled(&n->post, &m->barrier, now))
+    if ((m->error && !m->changed) || lease_post_settled(&n->post, &m->barrier, now))
         return net_respond(q, m->error, now);
     COUNT(n, lease_waits, 1);
     rpc_request_park(q->rpc);
@@ -396,7 +396,7 @@ static void respond_to_settled(struct master_net *n)
         hops_note(&q->hops, HOP_leases, now);
         COUNT(n, leases_run_out, settled && q->base.meta.barrier.called.n);
         list_remove(&q->link);
-        net_respond(q, settled ? 0 : -CV_UNKNOWN_OUTCOME, now);
+        net_respond(q, settled ? q->base.meta.error : -CV_UNKNOWN_OUTCOME, now);
     }
     if (!list_empty(&n->calling))
         return loop_timer_start(n->loop, &n->calls_timer, now + CALLS_MS * NS_PER_MS);

@@ -145,7 +145,7 @@ static enum catalog_left_out left_out_reason(struct run *u, const struct meta_in
         return CATALOG_NOT_OBJECT;
     if (!i->nlink || i->flags & INODE_ORPHAN || (S_ISREG(i->mode) && i->nlink != 1) || check_name(name_by_key(i)) < 0)
         return CATALOG_OTHER_NAME;
-    if (S_ISDIR(i->mode) && (is_vacant(u, i) || (is_for_mount(u) && date_is_lacking(u, i))))
+    if (S_ISDIR(i->mode) && (is_vacant(i) || (is_for_mount(u) && date_is_lacking(u, i))))
         return CATALOG_OTHER_NAME;
     if (handle_shared(&u->m->sessions, i->id, 0) || delegation_may_exist(u, i))
         return CATALOG_IN_USE;

@@ -19,10 +19,10 @@
  * A directory that is replaced or removed goes with its whole tree, unless its attachment was ever written here. Then
  * it stays, since searching its tree for changes has no bound. cv sync removes it if nothing at all is unsaved.
  *
- * In a read-only attachment, a directory that a mount may have becomes *vacant* instead of being removed. It loses its
- * names, and lookups and listings hide it. But it keeps its inode, so mounts of it, bind mounts and working directories
- * show the objects that come later. No kernel tells us which directories it needs. So a vacant one goes only after a
- * week, and only if it was not used lately.
+ * A directory that a mount may have becomes *vacant* instead of being removed. It loses its names, and lookups and
+ * listings hide it. But it keeps its inode, so mounts of it, bind mounts and working directories show the objects that
+ * come later, in mode fs too. No kernel tells us which directories it needs. So a vacant one goes only after a week,
+ * and only if it was not used lately. meta_vacant.h says what changes do to it.
  *
  * A directory with a quota or a key stays, with its parents. With over 1,024 of those, any directory stays until its
  * subdirectories were listed again.
@@ -40,6 +40,7 @@
 #include "meta/step/meta_forget.h"
 #include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/writeback_item.h"
 #include "attachment/store_time.h"
 #include "attachment/change_stamp.h"
@@ -108,20 +109,27 @@ static bool gives_way(const struct meta_inode *i, const struct meta_import_name 
 static bool may_go(const struct import *m, const struct meta_inode *i, const struct meta_import_name *n)
 {
     const bool is_truth = m->truth && !(n && gives_way(i, n));
-    if (!i->ufs_at.n || i->flags & INODE_DIRTY || is_truth || !writeback_is_settled(m->u, i, m->what->requested_ns))
-        return false;
-    return !S_ISDIR(i->mode) || !i->entries || !m->written ||
-           (m->what->changes && writeback_is_idle(m->u, i->attachment, m->what->requested_ns));
+    return i->ufs_at.n && !(i->flags & INODE_DIRTY) && !is_truth &&
+           writeback_is_settled(m->u, i, m->what->requested_ns);
+}
+
+/* Returns 1 if i must stay for what may be below it. */
+static int check_tree(const struct import *m, const struct meta_inode *i)
+{
+    const bool is_saved = !m->written || ((m->what->changes || is_vacant(&m->dir)) &&
+                                          writeback_is_idle(m->u, i->attachment, m->what->requested_ns));
+    if (!S_ISDIR(i->mode) || is_saved || (is_vacant(i) && i->entries == i->nlink - 2ull))
+        return reserved_check(m->u, i);
+    const int r = i->entries > VACANT_PAGE ? -ENOTEMPTY : vacant_check_empty(m->u, i);
+    return r == -ENOTEMPTY ? 1 : r ?: reserved_check(m->u, i);
 }
 
 static bool stays_vacant(const struct import *m, const struct meta_inode *i)
 {
     const struct meta *meta = m->u->m;
-    if (!S_ISDIR(i->mode) || !m->what->vacated || !read_only(m->u, i->attachment) ||
-        !forget_mount_may_have(meta, i->id))
+    if (!S_ISDIR(i->mode) || !m->what->vacated || !forget_mount_may_have(meta, i->id))
         return false;
-    return !is_vacant(m->u, i) || date_of(m->u) < i->ufs_mtime_ns + VACANT_NS ||
-           used_lately(&meta->forgetting.used, i->id);
+    return !is_vacant(i) || date_of(m->u) < i->ufs_mtime_ns + VACANT_NS || used_lately(&meta->forgetting.used, i->id);
 }
 
 static int import_read_dir(struct import *m, uint64_t id)
@@ -130,7 +138,8 @@ static int import_read_dir(struct import *m, uint64_t id)
     if (r < 0)
         return r;
     const struct registry_row *k = registry_find(&m->u->m->attachments, m->dir.attachment);
-    m->truth = writes_back(m->u, m->dir.attachment) && !(m->what->changes && writeback_is_on(m->u, m->dir.attachment));
+    m->truth = writes_back(m->u, m->dir.attachment) && !is_vacant(&m->dir) &&
+               !(m->what->changes && writeback_is_on(m->u, m->dir.attachment));
     if (m->dir.nlink == 0 || !has_ufs(m->u, m->dir.attachment))
         return -ESTALE;
     m->was_unlisted = m->dir.flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN);
@@ -275,7 +284,7 @@ static int import_choose_action(struct import *m, uint32_t k)
     m->was_checked[k] = !(i.flags & INODE_UNCHECKED);
     const bool checks = !m->was_checked[k] && !n->unchecked;
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
-    const bool vacant = is_vacant(m->u, &i);
+    const bool vacant = is_vacant(&i);
     if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same)
                             : n->unchecked && S_ISDIR(i.mode) && (n->gone || !vacant)) {
         m->children[k] = 0; /* this result does not apply to the inode */
@@ -291,7 +300,7 @@ static int import_choose_action(struct import *m, uint32_t k)
     same &= !other_version || !version.n || !(freeze_is_closed(m->u, i.attachment) || is_change_stamp(version));
     if (!same)
         m->actions[k] = KEEP;
-    else if (i.ufs_flags & UFS_FLAG_VACANT)
+    else if (vacant)
         m->actions[k] = REVIVE;
     else if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth && writeback_is_settled(m->u, &i, m->what->requested_ns) &&
              take_owner(m, n, &i))
@@ -301,7 +310,7 @@ static int import_choose_action(struct import *m, uint32_t k)
     if (checks && m->actions[k] == LEAVE)
         m->actions[k] = CHECK;
     m->bytes += m->actions[k] >= REVIVE ? inode_text_bytes(&i) : 0;
-    r = !same && may_go(m, &i, n) ? reserved_check(m->u, &i) : 1;
+    r = !same && may_go(m, &i, n) ? check_tree(m, &i) : 1;
     if (r == 0) {
         m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
         m->bytes += 512 + inode_text_bytes(&i);
@@ -318,7 +327,8 @@ static int import_read(struct import *m)
         return r;
     for (uint32_t k = 0; k < m->what->count; k++) {
         r = m->children[k] ? import_choose_action(m, k) : 0;
-        bool is_news = r == 0 && (m->actions[k] == CREATE || (m->actions[k] == KEEP && m->what->changes));
+        bool is_news = r == 0 && (m->actions[k] == CREATE || m->actions[k] == REVIVE ||
+                                  (m->actions[k] == KEEP && m->what->changes));
         if (is_news && (r = writeback_hides(m->u, &m->dir, &m->what->names[k], m->what->requested_ns)) > 0)
             m->actions[k] = LEAVE;
         if (r == -CV_NOT_PREPARED)
@@ -409,8 +419,13 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
 /* Make a directory vacant. Clients get the same notices as for a removal. */
 static void vacate(struct import *m, struct text name, struct meta_inode *dir)
 {
+    m->dir.ufs_flags |= UFS_FLAG_HAD_VACANT;
     dir->ufs_flags |= UFS_FLAG_VACANT;
     dir->ufs_mtime_ns = date_of(m->u);
+    if (writeback_is_on(m->u, dir->attachment)) { /* its marker has gone, and its parent may be renamed */
+        dir->ufs_at = writeback_name_of(dir);
+        dir->ufs_etag = TEXT("");
+    }
     put_name(m->u, m->dir.id, name, dir->id, DT_DIR);
     notice_name_removed(m->u, m->dir.id, name, dir->id);
     put_inode(m->u, dir);
@@ -495,6 +510,14 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
     texts_release(m->u, mark);
 }
 
+static bool adds_names(const struct import *m)
+{
+    for (uint32_t k = 0; k < m->what->count; k++)
+        if (m->actions[k] == CREATE || m->actions[k] == REPLACE || m->actions[k] == REVIVE)
+            return !m->what->compare_only;
+    return false;
+}
+
 static bool is_here(struct import *m, struct text name)
 {
     struct meta_dentry d;
@@ -559,7 +582,7 @@ static void note_parents(const struct import *m)
     struct meta *meta = m->u->m;
     if (!w->count || w->names[0].gone || !origin_is_plain(m->u, m->dir.attachment))
         return;
-    for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment && !is_vacant(m->u, &i);) {
+    for (struct meta_inode i = m->dir; i.attachment == m->dir.attachment && !is_vacant(&i);) {
         fresh_note(&meta->looked_up, i.id, w->requested_ns);
         if (i.id == META_ROOT || !meta_path_inode(meta, i.parent, &i))
             return;
@@ -692,6 +715,8 @@ int inner_import(struct run *u)
     }
     if (r == 0)
         r = import_read(&m);
+    if (r == 0 && adds_names(&m))
+        r = vacant_revive_listed(u, &m.dir, w->requested_ns);
     if (r < 0 || u->dry)
         return r;
     uint32_t flags = m.dir.flags;
@@ -736,7 +761,7 @@ static bool may_sweep(const struct import *m, const struct meta_inode *i)
     const struct meta *meta = m->u->m;
     if (m->what->forgets && (S_ISDIR(i->mode) || handle_any(&meta->sessions, i->id) || !read_only(m->u, i->attachment)))
         return false;
-    return may_go(m, i, NULL) && !seen_later(m, i->id) && !(is_vacant(m->u, i) && stays_vacant(m, i));
+    return may_go(m, i, NULL) && !seen_later(m, i->id) && !(is_vacant(i) && stays_vacant(m, i));
 }
 
 /* Read one page of names, and collect those that the listing lacked and that may be removed. */
@@ -763,7 +788,7 @@ static int sweep_read(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t
         if (r < 0 || w->listed(w->arg, key_of(w->next, w->next_n)))
             continue;
         r = read_inode(u, d.child, &i);
-        if (r == 0 && may_sweep(m, &i) && (r = reserved_check(u, &i)) == 0) {
+        if (r == 0 && may_sweep(m, &i) && (r = check_tree(m, &i)) == 0) {
             lengths[m->made] = w->next_n;
             memcpy(names[m->made], w->next, w->next_n);
             m->actions[m->made] = d.type == DT_DIR;

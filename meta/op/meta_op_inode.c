@@ -7,6 +7,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
@@ -272,6 +273,8 @@ int op_setattr(struct run *u)
         r = quota_check_size(u, &i, msg->size);
     if (r == 0 && v & SETATTR_SIZE)
         r = truncation_read(u, &i, msg->size, &truncation);
+    if (r == 0 && v)
+        r = vacant_revive(u, &i);
     if (r < 0)
         return r;
     int capability = truncation.capability ? 0 : v & (SETATTR_UID | SETATTR_GID) ? read_capability(u, &i) : -ENOENT;

@@ -61,12 +61,12 @@ static int read_layout(struct listing *l, const struct meta_inode *i, struct buf
 static bool is_hidden(struct listing *l, uint64_t child, uint8_t type)
 {
     struct meta_inode i;
-    if (type != DT_DIR || !read_only(l->u, l->dir->attachment))
+    if (type != DT_DIR || !has_ufs(l->u, l->dir->attachment))
         return false;
     const int r = read_inode(l->u, child, &i);
     texts_release(l->u, 0);
     l->missing |= r == -CV_NOT_PREPARED;
-    return r == 0 && is_vacant(l->u, &i);
+    return r == 0 && is_vacant(&i);
 }
 
 /* Add an entry to the page. After a missing row, later calls only collect their own missing rows. `name` is invalid

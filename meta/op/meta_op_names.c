@@ -9,6 +9,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
@@ -138,13 +139,18 @@ static int make_here(struct run *u, struct meta_inode *dir, const struct new_nod
     int r = ids_left(u, 1);
     if (r == 0)
         r = put_reserve(u, NEW_NODE_ROWS, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES);
-    return r < 0 ? r : put_new_node(u, dir, n, ret);
+    if (r < 0 || !n->vacant)
+        return r ?: put_new_node(u, dir, n, ret);
+    const struct meta_inode model = new_node_inode(u, dir, n);
+    vacant_reuse(u, dir, n->name, n->vacant, &model);
+    *ret = *n->vacant;
+    return 0;
 }
 
 static int make_node(struct run *u, uint64_t parent, const struct new_node *n, enum redo_kind kind,
                      struct rec_attr *attr, struct rec_attr *parent_attr)
 {
-    struct meta_inode dir, i;
+    struct meta_inode dir, i, vacant = {0};
     int r = read_new_name(u, parent, n->name, &dir);
     if (r == 0 && S_ISDIR(n->mode) && dir.nlink >= META_NLINK_MAX)
         r = -EMLINK;
@@ -155,11 +161,16 @@ static int make_node(struct run *u, uint64_t parent, const struct new_node *n, e
     const bool staged = new_node_is_staged(u, &dir, n);
     if (!staged && (r = writeback_check_name(u, &dir, n->name, n->mode)) < 0)
         return r;
+    r = S_ISDIR(n->mode) && !staged ? vacant_read_reusable(u, &dir, n->name, &vacant)
+                                    : vacant_clear_name(u, &dir, n->name);
+    if (r < 0)
+        return r;
     struct new_node node = *n;
+    node.vacant = vacant.id ? &vacant : NULL;
     if (kind == REDO_mkdir && u->q->message.head.flags & OP_AS_OBJECT && !staged && writeback_may_imply(u, &dir))
         node.prefix = n->name;
     if (kind != REDO_mknod && writeback_goes_first(u, dir.attachment) && !staged && !node.prefix.n)
-        r = writeback_first_make(u, &dir, n, &i);
+        r = writeback_first_make(u, &dir, &node, &i);
     else if (staged || (r = writeback_first_admit_name(u, &dir, n->name)) == 0)
         r = make_here(u, &dir, &node, &i);
     if (r < 0 || u->dry)
@@ -262,6 +273,8 @@ int op_link(struct run *u)
         return r < 0 ? r : -CV_STORE_FIRST;
     subtree_reached(u, dir.id, &i);
     r = origin_pin(u, &i, key); /* its first name, and the directory of that name, may be removed */
+    if (r == 0)
+        r = vacant_clear_name(u, &dir, msg->name);
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 4, 2 * PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);

@@ -20,6 +20,7 @@
 #include "meta/step/meta_provisional.h"
 #include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -230,6 +231,8 @@ int op_create(struct run *u)
         r = msg->name.n ? writeback_first_admit_name(u, &dir, msg->name) : read_credit(u, msg, &dir, &credit);
     if (r == 0 && !exists && !credit)
         r = quota_check_new(u, &dir);
+    if (r == 0 && !exists && msg->name.n)
+        r = vacant_clear_name(u, &dir, msg->name);
     if (r == 0)
         r = writeback_delays_open(u, dir.attachment, msg->flags);
     if (r < 0 || u->dry)

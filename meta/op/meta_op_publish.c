@@ -13,6 +13,7 @@
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
@@ -249,18 +250,24 @@ static void complete_draft(struct publishing *p)
     put_op(p->u, REDO_setattr, p->draft.id, SETATTR_MODE, 0);
 }
 
+static struct new_node missing_directory(const struct publishing *p, struct text name)
+{
+    const bool implied = goes_first(p) || writeback_may_imply(p->u, &p->dir);
+    return (struct new_node){.name = name,
+                             .mode = S_IFDIR | (0777 & ~p->msg->umask),
+                             .masked = 0777 & p->msg->umask,
+                             .prefix = implied ? component_of(p, name) : TEXT("")};
+}
+
 static void put_directories(struct publishing *p)
 {
     struct run *u = p->u;
     for (; p->missing; p->missing--) {
-        struct new_node n = {
-            .name = take_name(&p->rest), .mode = S_IFDIR | (0777 & ~p->msg->umask), .masked = 0777 & p->msg->umask};
+        const struct new_node n = missing_directory(p, take_name(&p->rest));
         struct meta_inode made;
-        const bool implied = goes_first(p) || writeback_may_imply(u, &p->dir);
-        n.prefix = implied ? component_of(p, n.name) : TEXT("");
         put_reserve_surely(u, NEW_NODE_ROWS + 2, 3 * PUT_INODE_BYTES + 3 * PUT_NAME_BYTES);
         put_new_node(u, &p->dir, &n, &made);
-        if (!implied) {
+        if (!n.prefix.n) {
             made.writeback_name = component_of(p, n.name);
             object_record_put(u, &made, TEXT(TAG_IMPLICIT "\n"), false);
             put_inode(u, &made);
@@ -396,11 +403,24 @@ static int query_bucket(struct publishing *p)
     return r == -CV_BUSY ? -CV_STORE_FIRST : r;
 }
 
+/* A vacant directory on the path becomes the directory that put_directories() would create. */
+static int clear_place(struct publishing *p)
+{
+    struct run *u = p->u;
+    struct text rest = p->rest;
+    struct meta_inode vacant;
+    const struct new_node n = missing_directory(p, take_name(&rest));
+    if (!p->missing)
+        return vacant_clear_name(u, &p->dir, n.name);
+    const int r = vacant_read_reusable(u, &p->dir, n.name, &vacant);
+    return r < 0 || !vacant.id ? r : vacant_reuse_first(u, &p->dir, &n, &vacant);
+}
+
 static int name_draft(struct publishing *p)
 {
     struct run *u = p->u;
     uint64_t bytes = 0;
-    int r = check_place(p);
+    int r = check_place(p) ?: clear_place(p);
     if (r == 0 && p->msg->flags & PUBLISH_KEEPS)
         r = writeback_overwrite_read(u, &p->replaced, &p->draft);
     p->inherits_later = r > 0;

@@ -12,6 +12,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/writeback.h"
 #include "wire/objects.h"
@@ -22,8 +23,9 @@ static bool is_managed(struct run *u, const struct meta_inode *dir)
     return quota_on(u->m, dir) || subtree_begins_at(u->m, dir->id);
 }
 
-/* only_here: the store has no object to delete. */
-static int put_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i, bool only_here)
+/* only_here: the store has no object to delete. is_last: the directory has no other visible name. */
+static int put_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i, bool only_here,
+                       bool is_last)
 {
     const bool is_dir = S_ISDIR(i->mode);
     int r = put_reserve(u, 2 + DROP_LINK_ROWS + TRASH_ROWS, TRASH_BYTES + 2 * PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);
@@ -32,8 +34,7 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
     directory_changed(u, dir, -1, -is_dir);
     put_name(u, dir->id, name, 0, 0);
     notice_name_removed(u, dir->id, name, i->id);
-    if (!(u->q->message.head.flags & OP_AS_OBJECT) || !writeback_is_implied(u, dir) || dir->entries ||
-        is_managed(u, dir))
+    if (is_last && (!(u->q->message.head.flags & OP_AS_OBJECT) || !writeback_is_implied(u, dir) || is_managed(u, dir)))
         writeback_emptied(u, dir);
     put_inode(u, dir);
     if (!only_here)
@@ -93,6 +94,7 @@ static int remove_one_name(struct run *u, uint64_t parent, struct text name, boo
 {
     struct meta_inode dir, i;
     char key[META_ORIGIN_KEY_MAX];
+    bool is_last = false;
     int r = read_name_to_remove(u, parent, name, &dir, &i);
     if (r == 0 && same) /* the caller has named the inode, so it knows its type */
         is_dir = S_ISDIR(i.mode);
@@ -100,14 +102,16 @@ static int remove_one_name(struct run *u, uint64_t parent, struct text name, boo
         r = may_delete(&u->q->caller, &dir, &i, is_dir);
     if (r == 0 && same)
         r = check_same(u, &i, same);
-    if (r == 0 && is_dir && i.entries)
+    if (r == 0 && is_dir && (r = vacant_check_empty(u, &i)) == -ENOTEMPTY)
         r = writeback_first_not_empty(u, &i);
     if (r == 0 && u->q->message.head.flags & (OP_IF_IMPLICIT | OP_IF_UNUSED))
         r = check_tidying(u, &i);
     if (r == 0 && is_dir && u->q->message.head.flags & OP_IF_IMPLICIT)
         r = check_implicit(u, &i);
     if (r == 0 && is_dir) /* the store may have names in it */
-        r = require_listing(u, &i, true);
+        r = require_listing(u, &i, true) ?: vacant_drop_names(u, &i);
+    if (r == 0)
+        r = vacant_revive(u, &dir) ?: vacant_is_last(u, &dir, &i, &is_last);
     const uint32_t flags = u->q->message.head.flags;
     const bool only_here =
         r == 0 && is_dir && flags & OP_IF_IMPLICIT && writeback_is_implied(u, &i) && !writeback_is_kept_parent(u, &i);
@@ -117,7 +121,7 @@ static int remove_one_name(struct run *u, uint64_t parent, struct text name, boo
         r = writeback_first_remove(u, &i, same ? KEY_SAME : flags & OP_AS_OBJECT && !is_dir ? KEY_ANY : KEY_AS_KNOWN);
     if (r < 0 || u->dry)
         return r;
-    r = put_removal(u, &dir, name, &i, only_here);
+    r = put_removal(u, &dir, name, &i, only_here, is_last);
     if (r < 0)
         return r;
     if (flags & OP_IF_UNUSED)
@@ -201,6 +205,19 @@ static bool is_full(const struct step *s)
            (s->names && !s->u->dry && meta_batch_now(s->u->m).bytes > STEP_BYTES);
 }
 
+/* The store has nothing to delete for a vacant directory, and the trash must not keep it. */
+static int put_vacant_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i)
+{
+    const int r = put_reserve(u, 2 + DROP_LINK_ROWS, 2 * PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);
+    if (r < 0)
+        return r;
+    drop_imported(u, dir, name, i);
+    if (!dir->entries && !is_vacant(dir))
+        writeback_emptied(u, dir);
+    put_inode(u, dir);
+    return 0;
+}
+
 /* Remove one name. The names below it are gone already, unless the run is dry. */
 static int remove_child(struct step *s, uint64_t parent, struct text name, uint64_t child)
 {
@@ -213,7 +230,7 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
         r = read_inode(u, child, &i);
     if (r == 0)
         r = delegation_check(u, &i) ?: catalog_recall(u, &i);
-    if (r == 0)
+    if (r == 0 && !is_vacant(&i))
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
     if (r == 0 && i.entries && !u->dry)
         r = -ENOTEMPTY;
@@ -221,7 +238,9 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
         r = writeback_read_leaving(u, &i, key);
     if (r == 0 && !u->dry) {
         u->now_ns++; /* write-back orders removals by their time */
-        r = put_removal(u, &dir, name, &i, false);
+        r = is_vacant(&i) && !i.writeback_due_ns
+                ? put_vacant_removal(u, &dir, name, &i)
+                : put_removal(u, &dir, name, &i, false, dir.entries == 1 && !is_vacant(&dir));
     }
     s->names += r == 0;
     return r == -CV_NOT_PREPARED ? note_missing(s, 1) : r;

@@ -9,6 +9,7 @@
 #include "meta/step/meta_quota.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/writeback.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/task/writeback_first.h"
@@ -23,6 +24,7 @@ struct rename {
     struct meta_inode *new_parent; /* &parent when the same */
     char *moved_at, *other_at;     /* buffers for their ufs_at */
     bool has_other, exchange;
+    bool is_last; /* the old directory has no other visible name */
 };
 
 /* Has the rename gone to the bucket already? Then that decides NOREPLACE, since the target's object was there first. */
@@ -145,9 +147,10 @@ static int check_rights(struct rename *n)
 static int check_target(struct rename *n)
 {
     bool is_dir = S_ISDIR(n->moved.mode), other_dir = n->has_other && S_ISDIR(n->other.mode);
-    if (!n->exchange && other_dir && n->other.entries)
+    int r =
+        !n->exchange && other_dir ? vacant_check_empty(n->u, &n->other) ?: require_listing(n->u, &n->other, true) : 0;
+    if (r == -ENOTEMPTY)
         return writeback_first_not_empty(n->u, &n->other);
-    int r = !n->exchange && other_dir ? require_listing(n->u, &n->other, true) : 0;
     if (r < 0)
         return r;
     if (n->new_parent == &n->parent)
@@ -169,6 +172,12 @@ static int check_keys(struct rename *n)
 {
     int r = writeback_check_move(n->u, &n->moved, n->new_parent, n->msg->new_name);
     return r == 0 && n->exchange ? writeback_check_move(n->u, &n->other, &n->parent, n->msg->name) : r;
+}
+
+static int clear_vacant(struct rename *n)
+{
+    const int r = vacant_revive(n->u, &n->parent) ?: vacant_clear_name(n->u, n->new_parent, n->msg->new_name);
+    return r == 0 && n->has_other && !n->exchange ? vacant_drop_names(n->u, &n->other) : r;
 }
 
 /* Under another parent, ufs_at must hold the whole key. */
@@ -243,7 +252,8 @@ static int rename_put(struct rename *n)
         directory_changed(u, &n->parent, -1, -is_dir);
         directory_changed(u, n->new_parent, n->has_other ? 0 : 1, is_dir - other_dir);
         put_name(u, n->parent.id, msg->name, 0, 0);
-        writeback_emptied(u, &n->parent);
+        if (n->is_last)
+            writeback_emptied(u, &n->parent);
         if (n->has_other)
             left = trash_drop_replaced(u, &n->other, n->new_parent->id, msg->new_name);
     }
@@ -290,7 +300,9 @@ int op_rename(struct run *u)
     if (!same && r == 0)
         r = check_quotas(&n) ?: check_keys(&n);
     if (!same && r == 0)
-        r = pin_origins(&n);
+        r = clear_vacant(&n) ?: pin_origins(&n);
+    if (!same && r == 0 && n.new_parent != &n.parent)
+        r = vacant_is_last(u, &n.parent, &n.moved, &n.is_last);
     if (!same && r == 0 && writeback_goes_first(u, n.parent.attachment)) /* a bucket cannot exchange keys */
         r = n.msg->flags & (EXCHANGE | WHITEOUT)
                 ? -EINVAL

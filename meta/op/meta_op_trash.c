@@ -7,6 +7,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_eviction.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
@@ -160,7 +161,7 @@ int op_trash_restore(struct run *u)
     if (r == 0)
         r = quota_check_link(u, &i, &dir) ?: writeback_check_name(u, &dir, msg->name, i.mode);
     if (r == 0)
-        r = origin_pin(u, &i, key);
+        r = origin_pin(u, &i, key) ?: vacant_clear_name(u, &dir, msg->name);
     if (r != 0 || u->dry)
         return r;
     r = put_reserve(u, NEW_NODE_ROWS + TRASH_ROWS + 1, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES + TRASH_BYTES);

@@ -9,6 +9,7 @@
 #include "meta/access/meta_acl.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/writeback.h"
 #include "meta/writeback/writeback_xattr.h"
 #include "wire/meta_flags.h"
@@ -126,7 +127,7 @@ static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text v
     if (r == 0 && (i.acl.n || i.default_acl.n) && u->m->level < META_LEVEL_POSIX)
         r = -CV_LEVEL_TOO_LOW;
     u->result.inode = id;
-    if (r < 0 || u->dry ||
+    if (r < 0 || (r = vacant_revive(u, &old)) < 0 || u->dry ||
         (i.mode == old.mode && text_equal(i.acl, old.acl) && text_equal(i.default_acl, old.default_acl)))
         return r;
     r = put_reserve(u, 1, PUT_INODE_BYTES);
@@ -253,7 +254,7 @@ int op_setxattr(struct run *u)
     r = object    ? object_record_check(u, &i, msg->value)
         : is_same ? 0
                   : change_read(u, &i, msg->name, has ? &old : NULL, &msg->value, &change);
-    if (r < 0 || u->dry)
+    if (r < 0 || (r = vacant_revive(u, &i)) < 0 || u->dry)
         return r;
     r = put_reserve(u, 4,
                     PUT_INODE_BYTES + PUT_RECORD_BYTES(msg->value) + PUT_NAME_BYTES +
@@ -295,7 +296,7 @@ int op_removexattr(struct run *u)
     struct change change cleanup(change_fini) = {0};
     if (r == 0 && !is_object(msg->name))
         r = change_read(u, &i, msg->name, &old, NULL, &change);
-    if (r < 0 || u->dry)
+    if (r < 0 || (r = vacant_revive(u, &i)) < 0 || u->dry)
         return r;
     r = put_reserve(u, 4, PUT_INODE_BYTES + 2 * PUT_NAME_BYTES + change_bytes(&change));
     if (r < 0)

@@ -351,7 +351,7 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
     }
     if (must_run_again(r) || r == -CV_BUSY)
         return r;
-    assert(r == 0 || !q->changed || q->op->type == 0 || writeback_goes_first(&u, q->attachment));
+    assert(r == 0 || !q->changed || q->op->type == 0 || u.has_met_vacant || writeback_goes_first(&u, q->attachment));
     q->error = error_for_client(q, r);
     if (r == 0)
         notice_names_shown(&u);

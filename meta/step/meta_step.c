@@ -444,7 +444,7 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
         r = read_inode(u, d.child, ret);
     if (r == 0 && ret->flags & INODE_UNCHECKED)
         r = check_file(u, parent->id, name, d.child) ?: read_inode(u, d.child, ret);
-    if (r == 0 && is_vacant(u, ret)) /* reading the child may have overwritten the parent's texts */
+    if (r == 0 && is_vacant(ret)) /* reading the child may have overwritten the parent's texts */
         return read_inode(u, parent->id, ret) ?: confirm_absent(u, ret, name);
     if (r == 0)
         note_concerned(u, ret);
@@ -453,6 +453,20 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
     if (r == 0)
         r = delegation_check(u, ret) ?: catalog_recall(u, ret);
     return r == -ENOENT ? -CV_BAD_FORMAT : r; /* a name without an inode is damage */
+}
+
+int read_vacant(struct run *u, const struct meta_inode *dir, struct text name, struct meta_inode *ret)
+{
+    struct meta_dentry d;
+    const uint32_t mark = texts_mark(u);
+    int r = dir->nlink > 2 && has_ufs(u, dir->attachment) ? read_name(u, dir->id, name, &d) : -ENOENT;
+    if (r == 0)
+        r = d.type == DT_DIR ? read_inode(u, d.child, ret) : -ENOENT;
+    if (r == 0 && is_vacant(ret))
+        return 1;
+    texts_release(u, mark);
+    ret->id = 0;
+    return r == -ENOENT ? 0 : r;
 }
 
 int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret)
@@ -466,7 +480,9 @@ int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_
     if (r < 0)
         return r;
     r = read_name(u, parent, name, &d);
-    if (r == -ENOENT)
+    if (r == 0)
+        r = read_vacant(u, ret, name, &(struct meta_inode){0});
+    if (r == -ENOENT || r > 0)
         r = confirm_absent(u, ret, name);
     if (r != -ENOENT)
         return r == 0 ? -EEXIST : r;
@@ -499,15 +515,14 @@ bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, co
                                             u->m->level >= META_LEVEL_GATEWAY);
 }
 
-int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret)
+struct meta_inode new_node_inode(const struct run *u, const struct meta_inode *parent, const struct new_node *n)
 {
     const struct meta_caller *c = &u->q->caller;
     bool directory = S_ISDIR(n->mode);
     uint32_t shift = u->logged     ? u->logged->block_shift
                      : u->replayed ? u->replayed->block_shift
                                    : u->m->options.block_shift;
-    *ret = (struct meta_inode){
-        .id = id_take(u),
+    struct meta_inode i = {
         .mode = n->mode,
         .uid = c->uid,
         .gid = parent->mode & S_ISGID ? parent->gid : c->gid,
@@ -522,18 +537,26 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
         .target = n->target,
         .block_shift = S_ISREG(n->mode) && shift != META_BLOCK_SHIFT ? (uint8_t)shift : 0,
     };
-    ret->mtime_ns = ret->atime_ns = ret->ctime_ns = ret->btime_ns = inode_time(u);
+    i.mtime_ns = i.atime_ns = i.ctime_ns = i.btime_ns = inode_time(u);
     if (parent->mode & S_ISGID && directory)
-        ret->mode |= S_ISGID;
-    else if ((n->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) && !is_root(c) && !in_group(c, ret->gid))
-        ret->mode &= ~(uint32_t)S_ISGID; /* only members of a group may create its set-gid programs */
+        i.mode |= S_ISGID;
+    else if ((n->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) && !is_root(c) && !in_group(c, i.gid))
+        i.mode &= ~(uint32_t)S_ISGID; /* only members of a group may create its set-gid programs */
+    acl_inherit(parent, n->masked, &i);
+    i.ufs_at = n->prefix;
+    i.ufs_etag = n->prefix.n ? TEXT(TAG_IMPLICIT) : TEXT(""); /* it is known to have no object */
+    return i;
+}
+
+int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret)
+{
+    const bool directory = S_ISDIR(n->mode);
+    *ret = new_node_inode(u, parent, n);
+    ret->id = id_take(u);
     if (u->logged)
         delegation_inherit(u, parent, ret);
     if (u->may_provide) /* a grant may be lost after workers acted on it, so the next one needs a later epoch */
         ret->epoch = next_epoch(u, ret);
-    acl_inherit(parent, n->masked, ret);
-    ret->ufs_at = n->prefix;
-    ret->ufs_etag = n->prefix.n ? TEXT(TAG_IMPLICIT) : TEXT(""); /* it is known to have no object */
     if (!n->prefix.n)
         writeback_made(u, ret, n->name);
     else if (fresh_at(&u->m->listed, parent->id) && !fresh_at(&u->m->guessed, parent->id))

@@ -7,17 +7,18 @@
 #include "attachment/attachment_commit.h"
 
 /* In the ufs_flags of a directory. No storage class has such a number. */
-#define UFS_FLAG_FINAL   (1u << 30) /* its names never change */
-#define UFS_FLAG_UNDATED (1u << 29) /* its time is to come from the bucket (meta_date.h) */
-#define UFS_FLAG_DATED   (1u << 28) /* its time has come from the bucket */
-#define UFS_FLAG_LARGE   (1u << 27) /* when dated, it had more than a page of names */
-#define UFS_FLAG_CROWDED (1u << 26) /* when dated, it had more than DATE_SIBLINGS_MAX subdirectories */
-#define UFS_FLAG_VACANT  (1u << 25) /* the store has lost it. Its ufs_mtime_ns says when we noticed that */
+#define UFS_FLAG_FINAL      (1u << 30) /* its names never change */
+#define UFS_FLAG_UNDATED    (1u << 29) /* its time is to come from the bucket (meta_date.h) */
+#define UFS_FLAG_DATED      (1u << 28) /* its time has come from the bucket */
+#define UFS_FLAG_LARGE      (1u << 27) /* when dated, it had more than a page of names */
+#define UFS_FLAG_CROWDED    (1u << 26) /* when dated, it had more than DATE_SIBLINGS_MAX subdirectories */
+#define UFS_FLAG_VACANT     (1u << 25) /* the store has lost it. Its ufs_mtime_ns says when we noticed that */
+#define UFS_FLAG_HAD_VACANT (1u << 24) /* a subdirectory has been vacant, and may still be */
 
 /* Lookups and listings hide a vacant directory. It stays for the mounts that may have it (meta_op_import.c). */
-static inline bool is_vacant(const struct run *u, const struct meta_inode *i)
+static inline bool is_vacant(const struct meta_inode *i)
 {
-    return i->ufs_flags & UFS_FLAG_VACANT && read_only(u, i->attachment);
+    return i->ufs_flags & UFS_FLAG_VACANT;
 }
 
 #define VACANT_STALENESS_NS 30000000000ull /* cv refresh does not reach a hidden directory */
@@ -51,8 +52,10 @@ void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode 
 int read_directory(struct run *u, uint64_t id, struct meta_inode *ret);
 /* Read an inode that a message names, and recall its delegation or catalogs if needed. Errors: -ESTALE it is gone. */
 int read_target(struct run *u, uint64_t id, struct meta_inode *ret);
-/* Check that the caller may create this name, and read its directory into *ret. Errors: -EEXIST, -EACCES and others, in
- * Linux's order. */
+/* Does a vacant directory have this name? Returns 1 and reads it, or returns 0 and sets ret->id to 0. */
+int read_vacant(struct run *u, const struct meta_inode *dir, struct text name, struct meta_inode *ret);
+/* Check that the caller may create this name, and read its directory into *ret. A vacant directory may still have the
+ * name, so call vacant_clear_name() later. Errors: -EEXIST, -EACCES and others, in Linux's order. */
 int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret);
 /* Look up a name, and read its inode. It checks only the right to search the directory. Errors: -ENOENT. */
 int read_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret);
@@ -80,11 +83,14 @@ struct new_node {
     uint32_t mode;   /* with the type, and with the umask applied */
     uint32_t masked; /* the bits that the umask took */
     uint64_t rdev;
-    struct text prefix; /* the ufs_at of an implicit directory, which gets no object */
-    bool opened;        /* the create also opens it for writing */
+    struct text prefix;        /* the ufs_at of an implicit directory, which gets no object */
+    bool opened;               /* the create also opens it for writing */
+    struct meta_inode *vacant; /* a directory that mkdir reuses instead (meta_vacant.h), or NULL */
 };
 #define NEW_NODE_ROWS 3
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);
+/* Only the attributes that it would have. It has no id yet. */
+struct meta_inode new_node_inode(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
 /* Will it be INODE_STAGED? */
 bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
 

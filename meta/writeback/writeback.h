@@ -32,7 +32,7 @@ void writeback_committed(struct run *u, struct meta_inode *i,
                          bool preallocated); /* after that, for a commit: a close may follow */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed); /* after that: is a failed write not mended? */
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
-void writeback_emptied(struct run *u, struct meta_inode *dir); /* a name has left it, perhaps the last */
+void writeback_emptied(struct run *u, struct meta_inode *dir); /* its last visible name has left it */
 /* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
 int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);

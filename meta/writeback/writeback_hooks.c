@@ -185,8 +185,8 @@ static void needs_object(struct run *u, struct meta_inode *dir)
 void writeback_emptied(struct run *u, struct meta_inode *dir)
 {
     bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
-    if (u->m->level >= META_LEVEL_MARKS && !dir->entries &&
-        (has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) && writeback_has_place(u, dir))
+    if (u->m->level >= META_LEVEL_MARKS && (has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) &&
+        writeback_has_place(u, dir))
         needs_object(u, dir);
 }
 

@@ -19,6 +19,7 @@
 
 #include "meta/lease/meta_pause.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/task/writeback_task.h"
 
@@ -487,6 +488,17 @@ static void put_named(struct run *u, struct meta_inode *dir, struct text name, s
     u->result.other = dir->id;
 }
 
+/* The vacant directory takes over the new one's object. The new one stays without a name, and leaves the queue. */
+static void put_reused(struct change *c, struct meta_inode *dir, const struct new_node *n, struct meta_inode *i)
+{
+    struct writeback_item *t = c->coming;
+    vacant_reuse(c->u, dir, n->name, n->vacant, i);
+    writeback_unclaim(c->u, &t->inode, t->at.key);
+    writeback_forget_object(&t->inode);
+    writeback_item_hurry(t);
+    *i = *n->vacant;
+}
+
 int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new_node *n, struct meta_inode *ret)
 {
     const uint64_t what[] = {dir->id, n->mode, u->q->caller.uid, u->q->caller.gid,
@@ -503,6 +515,6 @@ int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new
     if (r == 0)
         r = change_names(&c, ret, NULL);
     if (r == 0 && !u->dry)
-        put_named(u, dir, n->name, ret);
+        n->vacant ? put_reused(&c, dir, n, ret) : put_named(u, dir, n->name, ret);
     return r;
 }

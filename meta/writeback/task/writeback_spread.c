@@ -73,6 +73,8 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
         r = read_inode(u, child, &i);
     if (r < 0 || (!S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode)) || i.flags & INODE_STAGED)
         return r == -ENOENT ? 0 : r;
+    if (is_vacant(&i)) /* it has no object, and its key follows its parent's */
+        return 0;
     r = origin_pin(u, &i, key);
     if (r == -ENAMETOOLONG) {
         dir->writeback_flags |= MARK_TOO_DEEP;

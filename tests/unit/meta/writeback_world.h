@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <setjmp.h>
 
+#include "meta/attachment/meta_changes.h"
 #include "meta/writeback/writeback_item.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "wire/check.h"
@@ -72,8 +73,9 @@ struct world {
     bool renames;                                             /* the store does, like a directory */
     bool (*refuses)(struct world *w, const struct task *t);   /* the bucket; NULL: it takes everything */
     uint32_t (*clash)(struct world *w, const struct task *t); /* its error; NULL: it can have "x" and "x/" */
-    const char *unlistable;                                   /* a prefix */
-    uint32_t upgrades_in; /* so many requests for work come before the upgrade to a ledger; 0: there is none */
+    bool vacates, compares; /* a listing keeps directories for mounts; is cv refresh */
+    const char *unlistable; /* a prefix */
+    uint32_t upgrades_in;   /* so many requests for work come before the upgrade to a ledger; 0: there is none */
     jmp_buf broken;
     char why[256];
 };
@@ -163,9 +165,19 @@ static void list(struct world *w, struct thing *bucket, uint64_t directory, cons
                                                       .directory = rest[name.n] == '/', .size = size_of(o)};
         page.total = ++page.count;
     }
+    struct buf vacated cleanup(buf_fini) = {0};
+    struct meta_changes changes cleanup(meta_changes_fini) = {0};
+    page.vacated = w->vacates ? &vacated : NULL;
+    page.changes = w->compares ? &changes : NULL;
     meta_request_init(&q);
     meta_request_import(&q, &page);
-    if (rig_run(&w->rig, &q) == 0 && page.more_here) {
+    for (bool sweeps = rig_run(&w->rig, &q) == 0 && page.more_here; sweeps || vacated.n; sweeps = false) {
+        if (!sweeps) {
+            page =
+                (struct meta_import){.requested_ns = asked_ns, .listed = was_listed, .arg = &page, .vacated = &vacated};
+            vacated.n -= sizeof(page.directory);
+            memcpy(&page.directory, vacated.p + vacated.n, sizeof(page.directory));
+        }
         meta_request_reset(&q);
         meta_request_sweep(&q, &page);
         rig_run(&w->rig, &q);
@@ -180,7 +192,8 @@ static int ask(struct world *w, uint16_t type, void *message)
     g->as_of_ns = g->wall_ns;
     int r = rig_send(g, type, message);
     while (r == -CV_NOT_LISTED) {
-        list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
+        if (!g->q.unlisted.undated.n) /* this bucket has no times */
+            list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
         meta_unlisted_requested(&g->q);
         r = rig_run(g, &g->q);
     }

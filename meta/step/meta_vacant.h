@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Vacant directories (meta_op_import.c) in writable attachments.
+ *
+ * A vacant directory is hidden, but it has a name and counts in its parent's entries. So changes can meet it:
+ *
+ *   a change in it, or of its attributes      *revives* it and the vacant directories above it
+ *   mkdir of its name                         *reuses* its inode, so that its mounts show the new directory
+ *   another inode takes its name              drops it
+ *   its parent is removed or replaced         drops it
+ *   a directory above it is renamed           takes it along, and sends nothing for it
+ *
+ * A revived directory of a bucket is implicit: it gets no marker. Dropping sends nothing to the store.
+ *
+ * An operation calls these functions after its checks, and before it puts a row. If one of them has changed rows, it
+ * returns -CV_STORE_WORKS. The client then retries, and the operation meets no vacant directory.
+ */
+#pragma once
+
+#include "meta/step/meta_step.h"
+
+/* Revive i, if it is vacant. */
+int vacant_revive(struct run *u, const struct meta_inode *i);
+/* The same for an import that has found names in dir. It returns 0, and reads *dir again. */
+int vacant_revive_listed(struct run *u, struct meta_inode *dir, uint64_t requested_ns);
+
+/* Prepare for a new name in dir: revive dir, and drop a vacant directory that has the name. */
+int vacant_clear_name(struct run *u, const struct meta_inode *dir, struct text name);
+/* The same for a new directory. *ret is the vacant directory to reuse, or has id 0. */
+int vacant_read_reusable(struct run *u, const struct meta_inode *dir, struct text name, struct meta_inode *ret);
+/* Give *vacant the attributes and the object of `model`, and show it. This puts it and dir. Reserve: 2 rows. */
+void vacant_reuse(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *vacant,
+                  const struct meta_inode *model);
+/* Reuse it as the directory n on the path of a new file, before that file is created. */
+int vacant_reuse_first(struct run *u, struct meta_inode *dir, const struct new_node *n, struct meta_inode *vacant);
+
+#define VACANT_PAGE 256u /* names */
+
+/* Does the first page of dir have only vacant names? Errors: -ENOTEMPTY. */
+int vacant_check_empty(struct run *u, const struct meta_inode *dir);
+/* Is the name of i the only visible one on that page? */
+int vacant_is_last(struct run *u, const struct meta_inode *dir, const struct meta_inode *i, bool *ret);
+/* Drop that page, after vacant_check_empty(). */
+int vacant_drop_names(struct run *u, const struct meta_inode *dir);
