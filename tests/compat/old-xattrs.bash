@@ -1,4 +1,4 @@
-# What make-old-xattrs and make-headers share with their tests in tests/system/compat/gateway.bats.
+# What make-old-xattrs, make-headers and make-local-sums share with their tests in tests/system/compat/gateway.bats.
 # shellcheck source=tests/system/mock.bash
 . "$CV_ROOT/tests/system/mock.bash"
 
@@ -14,6 +14,11 @@ start_gateway() {
     address=127.0.0.1:$(free_port)
     start gateway cv-gateway -c curvine.yaml -s "gateway.listen=$address" -s gateway.http_port=0
     until_ok 20 grep ': ready$' gateway.log
+}
+
+gateway_case() { # NAME [ARGUMENT...] of tests/external/gateway/cases
+    AWS_ENDPOINT_URL=http://$address AWS_ACCESS_KEY_ID=$(cut -d: -f1 mirrored/s3.key) AWS_SECRET_ACCESS_KEY=$(cut -d: -f2 mirrored/s3.key) \
+        PYTHONDONTWRITEBYTECODE=1 "$CV_ROOT/tests/external/gateway/cases" "$@"
 }
 
 ask_gateway() { # KEY [OPTION of curl...]

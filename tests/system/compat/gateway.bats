@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What tests/compat/make-level8-gateway, make-old-xattrs and make-headers stored opens with the programs of today.
+# What tests/compat/make-level8-gateway, make-old-xattrs, make-headers and make-local-sums stored opens with the programs of today.
 # run-bats: 10 s, once
 load ../lib
 load ../../compat/cluster
@@ -15,8 +15,19 @@ load ../../compat/old-xattrs
     address=127.0.0.1:$(free_port)
     start gateway cv-gateway -c curvine.yaml -s "gateway.listen=$address" -s gateway.http_port=0 -s gateway.upload_expiry_ms=3650d
     until_ok 20 grep ': ready$' gateway.log
-    AWS_ENDPOINT_URL=http://$address AWS_ACCESS_KEY_ID=$(cut -d: -f1 mirrored/s3.key) AWS_SECRET_ACCESS_KEY=$(cut -d: -f2 mirrored/s3.key) \
-        PYTHONDONTWRITEBYTECODE=1 "$CV_ROOT/tests/external/gateway/cases" open_example flushed logged
+    gateway_case open_example flushed logged
+}
+
+@test "a stored record with .local-sums gives the checksums of its parts" {
+    needs_root "its files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/local-sums.tar.xz"
+    grep -rqaF .local-sums master journal
+    mv mirrored/cluster.key .
+    config
+    up
+    start_gateway
+    gateway_case open_local_sums
+    c fsck
 }
 
 @test "a record with .old-xattrs opens, and no copy brings the removed attribute back" {

@@ -49,6 +49,24 @@ load ../../compat/cluster
     [ "$(c fs cat :/data/both/below)" = both/below ]
 }
 
+@test "stored directories keep their times from the bucket, and a vacant one returns with its inode" {
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/directories.tar.xz"
+    config
+    up
+    # The attachment still names the bucket that has stopped.
+    [ "$(c fs ls -1 :/data | xargs)" = "dated undated" ]
+    c fs stat -o json :/data/dated | jq -c 'flatten[0].modified' | diff mirrored/dated.time -
+    run -1 c fs stat :/data/vacant
+
+    printf '%s\t{"time": %d}\n' dated/f 1600000000 undated/f 1700000000 vacant/new 1700000000 >keys
+    mock_start s3 --objects keys
+    c mount update :/data --param endpoint="$s3_endpoint"
+    c refresh :/data
+    c fs stat -o json :/data/vacant | jq 'flatten[0].inode' | diff mirrored/vacant.inode -
+    [ "$(c fs ls -1 :/data/vacant)" = new ]
+    c fsck
+}
+
 @test "at level 6 every change waits for the journal, and cv why promises no passthrough" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     config
