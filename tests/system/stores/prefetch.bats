@@ -97,3 +97,31 @@ read_all() { # FILE OF KEYS
     read_all keys
     at_most 200 GET
 }
+
+@test "all workers share one budget for the names that they prefetch by" {
+    far_start
+    objects set 60 10 >keys
+    CV_TEST_BOUNDS=worker_prefetch_pages=3 workers=3 attach
+    c fs ls -R :/s >/dev/null
+    began=$SECONDS
+    sed 's|^|:/s/|' keys | xargs -P8 -n75 cv --dir c fs cat >/dev/null
+    pages=$(CLUSTER=c requests_of master siblings)
+    [ "$pages" -ge 3 ]
+    [ "$pages" -le $((3 * (SECONDS - began + 3))) ]
+}
+
+@test "a walk is prefetched into the next directories, but a single directory is not" {
+    far_start
+    objects one 2 100 >both
+    objects set 60 5 >keys
+    attach
+    c fs ls -R :/s >/dev/null
+    grep /d000/ both >first
+    read_all first
+    before=$(worker_count prefetch_used_bytes)
+    read_all keys
+    # Without that, the first file of each directory misses: at most 240 are prefetched.
+    [ $(($(worker_count prefetch_used_bytes) - before)) -ge $((270 * $(head -1 keys | wc -c))) ]
+    cv local down --dir c 3>&-
+    diff <(sort first keys) <(s3_fetched | sort)
+}
