@@ -55,15 +55,16 @@ load ../../compat/cluster
     up
     # The attachment still names the bucket that has stopped.
     [ "$(c fs ls -1 :/data | xargs)" = "dated undated" ]
-    c fs stat -o json :/data/dated | jq -c 'flatten[0].modified' | diff mirrored/dated.time -
+    c fs stat -o json :/data/dated | jq -c '.modified' | diff mirrored/dated.time -
     run -1 c fs stat :/data/vacant
 
     printf '%s\t{"time": %d}\n' dated/f 1600000000 undated/f 1700000000 vacant/new 1700000000 >keys
     mock_start s3 --objects keys
     c mount update :/data --param endpoint="$s3_endpoint"
     c refresh :/data
-    c fs stat -o json :/data/vacant | jq 'flatten[0].inode' | diff mirrored/vacant.inode -
+    c fs stat -o json :/data/vacant | jq '.inode' | diff mirrored/vacant.inode -
     [ "$(c fs ls -1 :/data/vacant)" = new ]
+    c fs stat -o json :/data/undated | jq -r .modified | grep ^2023-11-14
     c fsck
 }
 
