@@ -10,7 +10,8 @@
  *   its parent is removed or replaced         drops it
  *   a directory above it is renamed           takes it along, and sends nothing for it
  *
- * A revived directory of a bucket is implicit: it gets no marker. Dropping sends nothing to the store.
+ * A revived directory of a bucket is implicit. It gets a marker only as any directory does: when a program empties it,
+ * sets its attributes, or has it moved by a rename. Dropping sends nothing to the store.
  *
  * An operation calls these functions after its checks, and before it puts a row. If one of them has changed rows, it
  * returns -CV_STORE_WORKS. The client then retries, and the operation meets no vacant directory.

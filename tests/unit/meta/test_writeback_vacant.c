@@ -15,6 +15,7 @@ static struct expected {
     char key[KEY];
     uint64_t inode; /* of a directory; 0: no program has it yet */
     bool is_used, is_vacant, may_have_marker;
+    bool is_moving; /* a rename above it may still be under way */
 } all[THINGS];
 
 static bool is_directory(const char *key)
@@ -72,6 +73,7 @@ static struct expected *show_name(const char *key)
             strcpy(e->key, key);
         }
     e->is_vacant = false;
+    e->may_have_marker |= e->is_moving;
     return e;
 }
 
@@ -130,6 +132,8 @@ static void check_bucket(struct world *w)
     }
     each_of (e, all)
         EXPECT(w, !is_visible(e) || !*e->key || bucket_has_below(w, e->key), "the bucket lacks '%.96s'", e->key);
+    each_of (e, all)
+        e->is_moving = false;
     check_fsck(w);
 }
 
@@ -203,7 +207,7 @@ static void remove_name(struct world *w, struct expected *e)
     note_departure(dir);
 }
 
-/* The simulated workers write a marker for each visible directory that they move. */
+/* A rename gives a marker to each directory that is visible when write-back moves it. */
 static void move_name(struct world *w, struct expected *moved, const struct expected *to, const char *key)
 {
     const struct expected was = *moved;
@@ -217,6 +221,7 @@ static void move_name(struct world *w, struct expected *moved, const struct expe
             const struct expected old = *e;
             strcpy(stpcpy(e->key, key), old.key + strlen(was.key));
             e->may_have_marker = !e->is_vacant;
+            e->is_moving = true;
         }
     note_departure(dir);
 }
