@@ -192,8 +192,7 @@ static int ask(struct world *w, uint16_t type, void *message)
     g->as_of_ns = g->wall_ns;
     int r = rig_send(g, type, message);
     while (r == -CV_NOT_LISTED) {
-        if (!g->q.unlisted.undated.n) /* this bucket has no times */
-            list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
+        list(w, w->bucket, g->q.unlisted.directory, string(prefix, g->q.unlisted.key), g->wall_ns);
         meta_unlisted_requested(&g->q);
         r = rig_run(g, &g->q);
     }
