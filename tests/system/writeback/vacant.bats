@@ -82,7 +82,8 @@ takes_writes() { # OPTION...
     objects_are "README a/b/new/"
 
     delete_below a/
-    mkdir -p -m 700 m/a/b/c
+    mkdir -p m/a/b
+    mkdir -m 700 m/a/b/c
     [ "$(stat -c %a top/c)" = 700 ]
     echo 3 >m/a/b/c/f
     [ "$(cat /dev/fd/7/f)" = 3 ]
