@@ -35,7 +35,7 @@ keys_file() {
 @test "buckets: the daemons get keys from a process, and an attachment gets new ones" {
     export AWS_CONFIG_FILE=$PWD/.aws/config
     begin
-    data
+    echo one | s3_put bucket data/one -
     keys_file
     cat >give-keys <<END
 #!/bin/sh
@@ -70,7 +70,8 @@ END
 
 @test "jobs, fsck, logs, settings and top" {
     begin
-    data
+    data --param prices=read:0.0004,write:0.005,download:0
+    yes :/data/one | head -5000 | xargs cv fs cat >/dev/null
     run -0 typed jobs
     cv verify -r :/data
     run -0 typed fsck
