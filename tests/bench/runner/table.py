@@ -68,7 +68,7 @@ class Table:
         """A virtual machine can be idle and still lose half its speed to its neighbours."""
         used, stolen = machine_cpu_s() - self.used_s, stolen_s() - self.stolen_s
         steal = f", {100 * stolen / (used + stolen):.0f} % steal time" if stolen > max(1, used / 20) else ""
-        return f"{os.cpu_count()} cores, Linux {platform.release()}{steal}"
+        return f"{os.cpu_count()} cores, Linux {'.'.join(platform.release().split('.')[:2])}{steal}"
 
     def __enter__(self) -> "Table":
         return self
