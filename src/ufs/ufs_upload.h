@@ -16,8 +16,9 @@
 
 #include "ufs/ufs_sent.h"
 #include "ufs/ufs_write.h"
+#include "wire/objects.h"
 
-#define UFS_OBJECT_MAX (5ull << 40) /* a larger object fails with -EFBIG */
+#define UFS_OBJECT_MAX OBJECT_BYTES_MAX /* a larger object fails with -EFBIG */
 
 /* The caller embeds this struct, zeroes it and fills the input. The input's pointers must stay valid until done. */
 struct ufs_upload {
