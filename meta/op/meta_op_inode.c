@@ -7,8 +7,10 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
+#include "meta/step/meta_vacant.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
+#include "wire/objects.h"
 
 #define PROTECTIONS ((uint32_t)(INODE_IMMUTABLE | INODE_APPEND))
 
@@ -89,6 +91,8 @@ static int check_size(struct run *u, const struct msg_setattr *msg, const struct
     if (read_only(u, i->attachment))
         return -CV_READ_ONLY_MOUNT;
     if (msg->size >> block_shift_of(i) >= UINT32_MAX) /* blocks have numbers of 32 bits */
+        return -EFBIG;
+    if (msg->size > i->size && exceeds_object(writeback_attr_flags(u, i->attachment), msg->size))
         return -EFBIG;
     /* a handle opened for writing lets its owner truncate, whatever the mode has become (ftruncate(2)) */
     return write_handle(u, msg->handle, i->id) ? 0 : may(&u->q->caller, i, MAY_WRITE);
@@ -269,6 +273,8 @@ int op_setattr(struct run *u)
         r = quota_check_size(u, &i, msg->size);
     if (r == 0 && v & SETATTR_SIZE)
         r = truncation_read(u, &i, msg->size, &truncation);
+    if (r == 0 && v)
+        r = vacant_revive(u, &i);
     if (r < 0)
         return r;
     int capability = truncation.capability ? 0 : v & (SETATTR_UID | SETATTR_GID) ? read_capability(u, &i) : -ENOENT;
