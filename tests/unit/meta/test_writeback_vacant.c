@@ -294,7 +294,7 @@ static void play_seeds(uint8_t mode)
 {
     const uint64_t first = getenv("SEED") ? strtoull(getenv("SEED"), NULL, 10) : 1;
     for (uint64_t seed = first; seed < first + amount_from("SEEDS", 60); seed++) {
-        const char *why = play_once(random_story, seed, mode, 0);
+        const char *why = play(random_story, seed, mode);
         ck_assert_msg(!*why, "seed %" PRIu64 ": %s", seed, why);
     }
 }
