@@ -30,11 +30,7 @@ struct space {
 
 static struct space space_of(const struct rec_worker *w)
 {
-    /* A master of version 0.1 reports neither. */
-    const bool old = w->up && w->in && !w->draining && !w->dirty && !w->free_space;
-    return (struct space){w->capacity,  w->used,
-                          w->dirty,     old ? w->capacity - min(w->capacity, w->used) : volumes_free_space(w),
-                          w->uncounted, w->draining || !w->up};
+    return (struct space){w->capacity, w->used, w->dirty, volumes_free_space(w), w->uncounted, w->draining || !w->up};
 }
 
 static void add_space(struct out *o, const char *name, const char *state, const struct space *s)

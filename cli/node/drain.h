@@ -20,7 +20,7 @@ struct drain_options {
 };
 
 /* Waits while blocks move, and shows progress and failures on stderr. ret_left is the data that the worker still holds.
- * Errors: as drain_count(); -CV_UNKNOWN_MESSAGE the leader is of a release whose workers do not move blocks. */
+ * Errors: as drain_count(). */
 int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o, const struct drain_count *expected,
               struct drain_count *ret_left);
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Access to records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however
- * often it is retried. Errors: those in wire/messages_record.def and of client_query(). A master that predates records
- * behaves as if its feature level were too low: it has none, and a put gets -CV_LEVEL_TOO_LOW.
+ * often it is retried. Errors: those in wire/messages_record.def and of client_query().
  */
 #pragma once
 

@@ -117,11 +117,11 @@ void applier_role_init(struct master_applier *s)
 
 /* ---- leading -------------------------------------------------------------------------------------------------------- */
 
-/* Serving begins once the root exists and the namespace's counters belong to this incarnation. */
+/* Serving begins once the root exists, the counters belong to this incarnation, and the migration is committed. */
 void applier_serve_if_formatted(struct master_applier *s)
 {
     if (s->core->leading || applier_state(s) != APPLIER_LEADING || !meta_is_formatted(s->core->meta) ||
-        meta_incarnation(s->core->meta) < s->core->incarnation)
+        meta_incarnation(s->core->meta) < s->core->incarnation || !meta_is_migrated(s->core->meta))
         return;
     atomic_store_explicit(&s->core->leading, s->term, memory_order_release);
     s->serves_anew = true;

@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which content is finished. A client seals a file when its program closes it (client/core/client_finalize.h). Until then the
+ * Which content is finished. A client finalizes a file when its program closes it (client/core/client_finalize.h). Until then the
  * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
- * The store then keeps its object until the next seal.
+ * The store then keeps its object until the file is finalized again.
  *
- * A ledger also records the sealed version (writeback_inbox.h). Without one, appends leave no mark, since any beginning of a
- * log is a good one. And a blocked file stops rounds, so there only a change that would damage an object leaves one.
+ * A ledger also records the finalized version (writeback_inbox.h). With --rw, appends leave no mark, since any beginning of a
+ * log is a good one.
  *
- * - S1. A file is sealed when the program that opened it closes it. A change without a handle seals it too. The leader seals an open file for
- *   --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close seals a file with its last
- *   release.
- * - S2. A crash or the end of a session does not seal a file, and makes no entry. The file is reported, and nothing waits for its unsealed
- *   bytes. An earlier entry stays (S4). max_dirty_age seals the file, unless it has replaced sealed bytes or a write() has failed. Writes that
- *   are lost with a mount's daemon count as failed, unless their handle has O_APPEND or the file has the name of a log.
- * - S3. A failed write() prevents seals until the program repeats it or truncates the file. If the file has no intact version, its close makes
- *   a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
+ * - S1. A file is finalized when the program that opened it closes it. A change without a handle finalizes it too. The leader finalizes an
+ *   open file for --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close finalizes a file
+ *   with its last release.
+ * - S2. A crash or the end of a session does not finalize a file, and makes no entry. The file is reported, and nothing waits for its
+ *   unfinalized bytes. An earlier entry stays (S4). max_dirty_age finalizes the file, unless it has replaced finalized bytes or a write()
+ *   has failed. Writes that are lost with a mount's daemon count as failed, unless their handle has O_APPEND or the file has the name of a
+ *   log.
+ * - S3. A failed write() prevents finalization until the program repeats it or truncates the file. If the file has no intact version, its
+ *   close makes a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
  *
  * To create a memmap, NumPy sets the file's size, maps it, and closes one descriptor while the array is still empty.
- * That close does not seal the file, unless the mount cannot tell who closes it. But open_memmap first writes a header
+ * That close does not finalize the file, unless the mount does not know who closes it. But open_memmap first writes a header
  * and closes the file. That is an ordinary close, so with --rw the object holds only the header until the array is
  * finished.
  */
@@ -27,10 +28,16 @@
 #include "meta/writeback/writeback_inbox.h"
 #include "wire/meta_flags.h"
 
+/* In mode fs, only an inode that the ledger has not adopted yet has such a mark. */
+static uint32_t unfinalized_mark(const struct run *u, const struct meta_inode *i)
+{
+    return is_cached(u, i->attachment) ? MARK_UNFINALIZED : OLD_MARK_UNFINALIZED;
+}
+
 static bool is_unfinalized(const struct run *u, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) && i->writeback_due_ns && writeback_is_on(u, i->attachment) &&
-           (i->writeback_flags & writeback_unfinalized_mark(u, i) || i->ledger_flags & LEDGER_UNFINALIZED);
+           (i->writeback_flags & unfinalized_mark(u, i) || i->ledger_flags & LEDGER_UNFINALIZED);
 }
 
 static bool has_writer_at_work(const struct run *u, const struct meta_inode *i)
@@ -53,12 +60,10 @@ bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i)
     return i->writeback_flags & MARK_FAILED || writeback_is_abandoned(u, i);
 }
 
-static bool needs_finalization(const struct run *u, const struct meta_inode *i, uint64_t handle, bool replaces)
+static bool has_append_flag(const struct run *u, uint64_t handle)
 {
     const struct handle *h = handle_find(&u->m->sessions, handle);
-    if (is_cached(u, i->attachment))
-        return replaces || !h || !(h->flags & O_APPEND);
-    return replaces && i->ufs_at.n;
+    return h && h->flags & O_APPEND;
 }
 
 void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces)
@@ -72,16 +77,15 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
         i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNFINALIZED |
                           (replaces ? LEDGER_REPLACED : 0) | (finalizes ? 0 : LEDGER_OLD_WRITER);
     else if (!finalizes)
-        i->writeback_flags &= ~writeback_unfinalized_mark(u, i);
-    else if (needs_finalization(u, i, handle, replaces))
-        i->writeback_flags |= writeback_unfinalized_mark(u, i);
+        i->writeback_flags &= ~(uint32_t)MARK_UNFINALIZED;
+    else if (replaces || !has_append_flag(u, handle))
+        i->writeback_flags |= MARK_UNFINALIZED;
 }
 
-/* A shard only grows, too. So without O_APPEND, only the name tells a log from the data of a marker. */
+/* A shard only grows, too. So without O_APPEND, only the name distinguishes a log from the data of a marker. */
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
-    const struct handle *h = handle_find(&u->m->sessions, handle);
-    return (h && h->flags & O_APPEND) || special_name_is(SPECIAL_LOG, i->writeback_name);
+    return has_append_flag(u, handle) || special_name_is(SPECIAL_LOG, i->writeback_name);
 }
 
 bool writeback_is_log(const struct run *u, const struct meta_inode *i)
@@ -98,7 +102,7 @@ static bool failure_holds_back(const struct run *u, const struct meta_inode *i, 
     return !writes_log(u, i, handle) && (i->ledger_flags & LEDGER_NEW || writeback_version_is_broken(i));
 }
 
-/* For FINALIZER_HURRY the planner seals, when the upload begins. For FINALIZER_USER the caller puts an item. */
+/* For FINALIZER_HURRY the planner finalizes, when the upload begins. For FINALIZER_USER the caller puts an item. */
 static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
     const bool release_finalizes = i->ledger_flags & LEDGER_OLD_WRITER;
@@ -128,7 +132,7 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
         return false;
     if (i->ledger_flags)
         return finalize_in_ledger(u, i, by, handle);
-    i->writeback_flags &= ~writeback_unfinalized_mark(u, i);
+    i->writeback_flags &= ~unfinalized_mark(u, i);
     return true;
 }
 

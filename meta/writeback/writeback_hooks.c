@@ -1,25 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What other operations tell write-back and ask of it (writeback.h). */
+/* The hooks through which other operations notify and query write-back (writeback.h). */
 #include <fcntl.h>
 
 #include "meta/writeback/writeback_inbox.h"
 #include "meta/writeback/writeback_record.h"
-#include "meta/writeback/writeback_rounds.h"
 #include "wire/meta_flags.h"
 
 #define UPLOADING_NS    (10000 * WRITEBACK_MS) /* since a worker last reported progress */
 #define READER_WAITS_NS (3000 * WRITEBACK_MS)
 #define FIRST_SCAN_NS   (600000 * WRITEBACK_MS) /* a later scan of the orphans has another cause */
-#define BACKLOG_MAX     128u                    /* inodes that are looked at */
+#define BACKLOG_MAX     128u                    /* inodes that are examined */
 
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {
     if (!writeback_is_on(u, attachment) || read_only(u, attachment))
         return 0;
-    return (is_cached(u, attachment) ? ATTR_CLOSE_SAVES : 0) |
-           (u->m->level >= META_LEVEL_PUBLISH ? ATTR_PUBLISHES : 0) |
+    return ATTR_PUBLISHES | (is_cached(u, attachment) ? ATTR_CLOSE_SAVES | ATTR_STORE_FIRST : 0) |
            (origin_is_bucket(u, attachment) ? ATTR_IN_BUCKET : 0) |
-           (writeback_goes_first(u, attachment) ? ATTR_STORE_FIRST : 0) |
            (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
 }
 
@@ -45,8 +42,7 @@ static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
         i->writeback_due_ns =
             marks & MARK_CARRIED && is_cached(u, i->attachment) ? u->now_ns | 1 : u->now_ns + WRITEBACK_DELAY_NS;
     i->writeback_name = writeback_name_of(i);
-    i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_SAVED | MARK_PLACED)) | marks;
-    rounds_queued(u, i);
+    i->writeback_flags = (i->writeback_flags & ~(uint32_t)MARK_SAVED) | marks;
 }
 
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
@@ -56,7 +52,7 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     writeback_account(u, &before, i);
 }
 
-/* New data leaves at once, so the workers hear of it. */
+/* New data leaves at once, so the workers are notified. */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders)
 {
     const struct meta_inode before = *i;
@@ -80,8 +76,7 @@ void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_n
 
 static bool is_large_and_staged(const struct run *u, const struct meta_inode *i)
 {
-    return i->flags & INODE_STAGED && S_ISREG(i->mode) && i->size >= WRITEBACK_LARGE_BYTES && i->attachment &&
-           u->m->level >= META_LEVEL_PUBLISH;
+    return i->flags & INODE_STAGED && S_ISREG(i->mode) && i->size >= WRITEBACK_LARGE_BYTES && i->attachment;
 }
 
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks)
@@ -114,8 +109,9 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
-    if (writeback_is_ordered(u, i->attachment))
-        i->writeback_since_ns = u->now_ns; /* a draft may have been queued at a cut, when another file had this name */
+    if (writeback_has_ledger(u, i->attachment))
+        i->writeback_since_ns =
+            u->now_ns; /* a draft may have been queued at a cutoff, when another file had this name */
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
         writeback_notify_ledger(u, i, true);
@@ -134,7 +130,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
-    if (is_cached(u, i->attachment)) /* no program has been told that this write has failed */
+    if (is_cached(u, i->attachment)) /* no program has got the error of this write */
         i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
@@ -144,7 +140,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
 {
     const struct meta_inode before = *i;
-    if (u->m->level < META_LEVEL_MARKS || !writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
+    if (!writeback_has_place(u, i) || failed == !!(i->writeback_flags & MARK_FAILED))
         return;
     if (!i->writeback_due_ns && (i->nlink || i->ufs_at.n || i->trashed_ns))
         return;
@@ -162,11 +158,10 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
         return;
     if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY)) /* perhaps since a lower feature level */
         changed |= writeback_changes(i);
-    uint32_t which = u->m->level >= META_LEVEL_MARKS ? MARK_CHANGES | changed << MARK_CHANGES_SHIFT : 0;
-    writeback_mark(u, i, MARK_ATTRIBUTES | which);
+    writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
         writeback_bring_forward(u, i, u->now_ns);
-    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* or they go with the next seal */
+    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* otherwise they go when the file is next finalized */
         writeback_notify_ledger(u, i, false);
 }
 
@@ -185,8 +180,7 @@ static void needs_object(struct run *u, struct meta_inode *dir)
 void writeback_emptied(struct run *u, struct meta_inode *dir)
 {
     bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
-    if (u->m->level >= META_LEVEL_MARKS && (has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) &&
-        writeback_has_place(u, dir))
+    if ((has_no_object(dir) || (as_listed && !dir->writeback_due_ns)) && writeback_has_place(u, dir))
         needs_object(u, dir);
 }
 
@@ -209,9 +203,7 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
 
 int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX])
 {
-    if (!writeback_has_place(u, i))
-        return 0;
-    return rounds_read_leaving(u, i) ?: origin_pin(u, i, key);
+    return writeback_has_place(u, i) ? origin_pin(u, i, key) : 0;
 }
 
 /* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
@@ -225,7 +217,7 @@ static void note_departure(struct run *u, struct meta_inode *i)
     i->writeback_flags &= ~(uint32_t)MARK_CARRIED;
 }
 
-/* The key is not deleted until the writer of `i` seals it. And whoever waits for `other` at that key now waits for `i` (G3). */
+/* The key is not deleted until the writer of `i` finalizes it. And whoever waits for `other` at that key now waits for `i` (G3). */
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other)
 {
     if (i->ledger_flags & LEDGER_NEW)
@@ -240,7 +232,7 @@ void writeback_name_taken(struct meta_inode *i)
         i->ledger_flags |= LEDGER_NAME_TAKEN;
 }
 
-/* It has lost its seal if it has left the queue. Then its old object would count as its last version. */
+/* A file that has left the queue has lost its finalized version. Then its old object would count as its last version. */
 void writeback_restored(struct run *u, struct meta_inode *i)
 {
     writeback_written(u, i);
@@ -262,7 +254,6 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
         return;
     }
     const struct meta_inode before = *i;
-    rounds_left(u, i, !new_name.n);
     if (i->nlink && writeback_has_ledger(u, i->attachment))
         note_departure(u, i);
     if (new_name.n) {
@@ -310,7 +301,7 @@ bool writeback_is_implied(const struct run *u, const struct meta_inode *dir)
     return has_no_object(dir) || (as_listed && !dir->ufs_etag.n && !writeback_keeps_parents(u, dir->attachment));
 }
 
-/* Azure's URIs do not tell whether the account has a hierarchical namespace. */
+/* Azure's URIs do not show whether the account has a hierarchical namespace. */
 bool writeback_keeps_parents(const struct run *u, uint32_t attachment)
 {
     static const char *const azure[] = {"az:", "abfs", "wasb"};
@@ -379,21 +370,20 @@ bool writeback_may_open_removed(const struct session *s, const struct meta_inode
 bool writeback_is_at_cutoff(const struct run *u, uint32_t attachment)
 {
     const struct meta_writeback_counters counters = writeback_counters(u, attachment);
-    return !writeback_paused(u, &counters) &&
-           ((counters.cutoff_wanted_ns && !counters.outdated) || rounds_is_at_cutoff(u, &counters));
+    return !writeback_paused(u, &counters) && counters.cutoff_wanted_ns && !counters.outdated;
 }
 
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
 {
-    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_is_ordered(u, i->attachment) &&
+    return !i->nlink && !i->trashed_ns && i->flags & INODE_HAS_EXTENTS && writeback_has_ledger(u, i->attachment) &&
            !writeback_keeps_name(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
 }
 
-/* An inode that has waited for long is looked at rarely, and a writer may need the room of its blocks. Returns 1. */
+/* An inode that has waited for long is visited rarely, and a writer may need the space of its blocks. Returns 1. */
 static int recheck_soon(struct run *u, struct meta_inode *i)
 {
     const struct meta_inode before = *i;
-    if (u->dry || !(i->flags & INODE_HAS_EXTENTS) || i->writeback_flags & (MARK_BUSY | MARK_BLOCKED | MARK_ROUND) ||
+    if (u->dry || !(i->flags & INODE_HAS_EXTENTS) || i->writeback_flags & (MARK_BUSY | MARK_BLOCKED) ||
         i->writeback_due_ns <= u->now_ns + WRITEBACK_DELAY_NS || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
         return 1;
     i->writeback_due_ns = u->now_ns;
@@ -431,8 +421,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
 uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, uint8_t key[META_KEY_MAX])
 {
     bool may_have_rows = i->writeback_due_ns || (i->ufs_at.n && i->ufs_at.p[0] == '/') || is_large_and_staged(u, i) ||
-                         (S_ISDIR(i->mode) && i->attachment && u->m->level >= META_LEVEL_LEDGER &&
-                          !registry_find(&u->m->attachments, i->attachment));
+                         (S_ISDIR(i->mode) && i->attachment && !registry_find(&u->m->attachments, i->attachment));
     if (!may_have_rows || has_ufs(u, i->attachment))
         return 0;
     writeback_key(i->attachment, KEYSPACE_ITEM, (struct writeback_place){0}, key);
@@ -445,8 +434,7 @@ void writeback_attached(struct run *u, uint32_t attachment)
         return;
     writeback_counters_put(u, attachment,
                            &(struct meta_writeback_counters){.incarnation = u->m->incarnation,
-                                                             .generation = writeback_gets_ledger(u, attachment)});
-    rounds_attached(u, attachment);
+                                                             .generation = writeback_has_ledger(u, attachment)});
 }
 
 void writeback_detached(struct run *u, uint32_t attachment)
@@ -470,7 +458,7 @@ bool writeback_has_fences(const struct run *u, uint32_t attachment)
     return !u->dry && u->now_ns < writeback_counters(u, attachment).fence_until_ns;
 }
 
-/* They stay for the sessions that have not told what they have open. After that, the first scan of the orphans finds them. */
+/* They stay for the sessions that have not reported their open files. After that, the first scan of the orphans finds them. */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment)
 {
     const struct meta *m = u->m;
@@ -581,7 +569,7 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes)
 bool writeback_makes_space(const struct run *u, uint32_t attachment, uint64_t *ret_bytes)
 {
     *ret_bytes = writeback_counters(u, attachment).pending_bytes;
-    return writeback_is_on(u, attachment) && u->m->level >= META_LEVEL_MARKS && !writeback_is_paused(u, attachment);
+    return writeback_is_on(u, attachment) && !writeback_is_paused(u, attachment);
 }
 
 bool writeback_spills(const struct meta_inode *i)

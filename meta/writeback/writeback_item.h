@@ -2,27 +2,27 @@
 /*
  * Inside write-back. Each line calls those below it:
  *
- *    the planners, which choose the next request: ledger/, rw/ and the frozen rounds/
+ *    the planners, which choose the next request: ledger/ for mode fs, and rw/ for --rw
  *    in task/:
  *      writeback_pass.c     the queue without a ledger  writeback_outcome.c its reports
  *      writeback_first.c    changes of names that go to the store first                 writeback_space.c    writers in a full cache
- *      writeback_offer.c    the response to a worker      writeback_commands.c     users' questions
+ *      writeback_offer.c    the response to a worker    writeback_commands.c users' commands
  *      writeback_step.c     a step and its report       writeback_early.c   uploads that begin before the close
- *      writeback_spread.c   renamed directories         writeback_tree.c    looks below a directory with an intent
+ *      writeback_spread.c   renamed directories         writeback_tree.c    checks below a directory with an intent
  *      writeback_content.c  what a task reads; written blocks become clean
  *    here, below meta/step:
  *      writeback_intent.c   begins and ends intents
  *      writeback_overwrite.c  a file inherits from the one that it has replaced
- *      writeback_finalize.c     which content is finished
+ *      writeback_finalize.c which content is finished
  *      writeback_names.c    refuses names that the store cannot hold
  *      writeback_hold.c     an upload sends one state of its file
- *      writeback_hooks.c    writeback.h                 writeback_fsck.c    what cv fsck asks
- *      writeback_inbox.c    what operations tell the ledger
+ *      writeback_hooks.c    writeback.h                 writeback_fsck.c    the checks of cv fsck
+ *      writeback_inbox.c    operations notify the ledger
  *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
  *      writeback_claims.c   who has a key               writeback_staging.c who owns a staging key
- *      writeback_inode.c    what an inode row tells
- *      writeback_keyspaces.c    rows
+ *      writeback_inode.c    properties of an inode row
+ *      writeback_keyspaces.c  rows
  */
 #pragma once
 
@@ -31,7 +31,7 @@
 #define WRITEBACK_MS        1000000ull
 #define WRITEBACK_DELAY_NS  (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
 #define WRITEBACK_EARLY_NS  (100 * WRITEBACK_MS)  /* the same for the files of writeback_early.c */
-#define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request looks at */
+#define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request examines */
 #define WRITEBACK_SCAN_PAGE 1024u                 /* the base still has the rows that were removed lately */
 
 /* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. */
@@ -44,14 +44,14 @@ enum writeback_keyspace {
     /* With writeback_goes_first() only. Before a and b, a *path key* has a be32 hash for each directory above the store's key. */
     KEYSPACE_BELOW,       /* the same as KEYSPACE_CLAIM */
     KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
-    KEYSPACE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes, from level 12 on */
-    KEYSPACE_INDEX,       /* in mode fs: rounds_index.h */
-    /* While a round runs. */
-    KEYSPACE_MEMBER = 16, /* stage and time of the last change, inode */
-    KEYSPACE_RESERVED,    /* two hashes of a key: the member that is to write it */
-    KEYSPACE_COPY,        /* 0, inode: a marker's bytes of the cut */
-    KEYSPACE_PAST,        /* 0, inode: its name of the cut */
-    KEYSPACE_DOUBT, /* 0, directory: when an unsaved file below it was last removed. It stays until a later round is whole */
+    KEYSPACE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes */
+    /* Only in mode fs below feature level 13. ledger_convert.c deletes their rows. */
+    KEYSPACE_INDEX,
+    KEYSPACE_MEMBER = 16,
+    KEYSPACE_RESERVED,
+    KEYSPACE_COPY,
+    KEYSPACE_PAST,
+    KEYSPACE_DOUBT,
     /* With writeback_has_ledger() only. */
     KEYSPACE_INBOX = 32, /* unrecorded_ns, inode */
     KEYSPACE_KEY,        /* two hashes of a key: its row ledger_key */
@@ -81,33 +81,28 @@ enum writeback_mark {
     MARK_HELD = 1 << 27,      /* its upload holds a state: writeback_hold.c */
     MARK_TRUNCATED = 1 << 16, /* a handle has emptied it, and may still be writing */
     /* With writeback_goes_first() only. */
-    MARK_INTENT = 1024,  /* its row has one */
-    MARK_DOUBTED = 8192, /* an intent was withdrawn: the store is to be listed again */
+    MARK_INTENT = 1024,             /* its row has one */
+    MARK_DOUBTED = 8192,            /* an intent was withdrawn: the store is to be listed again */
+    MARK_CONFLICT_REPORTED = 32768, /* a close or fsync has failed with the row's conflict: rw_conflict.c */
+    MARK_UNFINALIZED = 1 << 30,     /* its content has changed since it was last finalized: writeback_finalize.c */
     /* In all modes. */
     MARK_SAME = 2048,            /* its step writes nothing that its object lacks */
-    MARK_TWIN = 4096,            /* its spare equals its object, unless a failed delete has taken effect */
+    MARK_TWIN = 4096,            /* its obsolete object equals its object, unless a failed delete has taken effect */
     MARK_EMPTIED = 16384,        /* a directory that a bucket may show only because of keys that go now */
-    MARK_CLASHES = 32768,        /* its key is in the way of a file or directory, or has others below it */
     MARK_CHANGES = 1 << 17,      /* the next bits are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
-    /* With writeback_has_rounds() only. */
-    MARK_PLACED = 1 << 28,   /* the store has it under its name, and only its spare is left */
-    MARK_ROUND = 1 << 29,    /* it is a member of the round, and has not arrived */
-    MARK_REOPENED = 1 << 30, /* it was closed and opened again, and the store lacks the closed state */
 };
 #define MARK_CHANGES_SHIFT 18
-#define MARK_DESCRIBED     (1u << 31) /* its record has changed since it was queued. Only from level 12 on */
-/* With --rw: a close or fsync has failed with the row's conflict (rw_conflict.c). No bit is free, and only rounds need this one. */
-#define MARK_CONFLICT_REPORTED MARK_CLASHES
+#define MARK_DESCRIBED     (1u << 31) /* its record has changed since it was queued */
 
 /* ledger_flags of an inode row */
 enum ledger_flag {
     LEDGER_KNOWN = 1,                /* the ledger's fields are valid */
-    LEDGER_UNFINALIZED = 2,          /* its content has changed since the last seal */
-    LEDGER_NEW = 4,                  /* it was never sealed */
+    LEDGER_UNFINALIZED = 2,          /* its content has changed since it was last finalized */
+    LEDGER_NEW = 4,                  /* it was never finalized */
     LEDGER_REPLACED = 8,             /* it no longer begins with the bytes of its object */
     LEDGER_AWAITS_FINALIZATION = 16, /* others must wait for it, although it has no version to send */
-    LEDGER_OLD_WRITER = 32,          /* its last writer sends no seal */
+    LEDGER_OLD_WRITER = 32,          /* its last writer is a client that does not finalize */
     LEDGER_HAS_ENTRY = 64,           /* a write */
     LEDGER_MOVED = 128,              /* since it was last recorded */
     LEDGER_CLAIMS = 256,             /* its object, until it is recorded */
@@ -117,9 +112,10 @@ enum ledger_flag {
     LEDGER_XATTRS_STAY = 4096,       /* the user has accepted that the store lacks some of its extended attributes */
     LEDGER_TEMP_PREFIX =
         8192, /* a directory whose writeback_name is that of its temporary prefix: ledger_temp_prefix.c */
+    LEDGER_DOUBTFUL = 16384, /* a round before level 13 has found it a doubtful marker. Until it is recorded */
 };
 
-#define LEDGER_NEVER_FINALIZED 1u /* in place of a seal's time: content that was never sealed */
+#define LEDGER_NEVER_FINALIZED 1u /* in place of the time of a finalization: content that was never finalized */
 
 /* What the store has to do before the inode's name changes here. */
 enum writeback_intent {
@@ -136,9 +132,7 @@ struct writeback_item {
     struct meta_writeback_row row;
     struct rec_writeback_object at; /* its object */
     struct text path;      /* the key that its path stands for; empty: it has no name, or the path is too long */
-    struct text wanted;    /* path, the new_key of its intent, or a member's key of the cut */
-    uint8_t stage_before;  /* its place in KEYSPACE_MEMBER */
-    bool doubtful_before;  /* the same */
+    struct text wanted;    /* path, or the new_key of its intent */
     bool below_intent;     /* a directory above it has one */
     bool below_exclusive;  /* and that is an exclusive rename */
     bool below_spreading;  /* a directory above it has not queued all its names */
@@ -161,7 +155,7 @@ int writeback_row_read(struct run *u, const struct meta_inode *i,
 /* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
 int writeback_item_reserve(struct run *u, uint32_t rows);
 int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes);
-/* Put inode and row, to be looked at again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
+/* Put inode and row, to be visited again at due_ns; 0: it leaves the queue. news: somebody may wait for this. */
 void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news);
 /* Put it at the head of the queue without its error, but never past a lease or a fence. */
 void writeback_item_hurry(struct writeback_item *t);
@@ -169,7 +163,7 @@ void writeback_item_forget_errors(struct writeback_item *t);
 /* The due time of the head of the queue. */
 uint64_t writeback_item_front(const struct writeback_item *t);
 struct text writeback_item_staging(struct writeback_item *t);
-/* Its object or its spare, whichever has this key. */
+/* Its object or its obsolete object, whichever has this key. */
 struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key);
 struct rec_writeback_object writeback_item_obsolete(const struct writeback_item *t);
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o);
@@ -179,13 +173,13 @@ void writeback_item_put_blocker(struct writeback_item *t);
 bool writeback_is_fenced(const struct writeback_item *t);
 /* For how long the worker of its running step has not renewed its lease. */
 uint64_t writeback_silence_ns(const struct writeback_item *t);
-/* Has it reached max_dirty_age, or has `cv sync flush --open` asked for it? Then writers no longer hold it back. */
+/* Has it reached max_dirty_age, or has `cv sync flush --open` requested it? Then writers no longer hold it back. */
 bool writeback_is_overdue(const struct writeback_item *t);
 bool writeback_handles_unknown(const struct writeback_item *t);
 bool writeback_is_read(const struct run *u, const struct meta_inode *i);
 bool writeback_may_be_read(const struct run *u, const struct meta_inode *i); /* also by a session that is silent */
 bool writeback_is_staged(struct writeback_item *t);
-/* Can it be uploaded to its staging key now? Its object would become its spare. */
+/* Can it be uploaded to its staging key now? Its object would become its obsolete object. */
 bool writeback_may_stage(struct writeback_item *t);
 
 /* Does its content go to the worker within the task? */
@@ -211,7 +205,7 @@ static inline bool writeback_is_unsaved(const struct writeback_item *t)
 {
     return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
 }
-/* enum writeback_change. Below META_LEVEL_MARKS nothing records what was set. */
+/* enum writeback_change. Version 0.2 did not record what was set. */
 static inline uint8_t writeback_changes(const struct meta_inode *i)
 {
     return i->writeback_flags & MARK_CHANGES ? (uint8_t)((i->writeback_flags & MARK_CHANGE_BITS) >> MARK_CHANGES_SHIFT)
@@ -234,14 +228,10 @@ static inline bool writeback_is_leaving(const struct writeback_item *t)
 {
     return t->row.intent == INTENT_REMOVE || t->row.intent == INTENT_YIELD;
 }
-static inline bool writeback_is_member(const struct meta_inode *i)
-{
-    return i->writeback_flags & MARK_ROUND;
-}
 /* Is the store to get it under a name that it may have lost here? */
 static inline bool writeback_keeps_name(const struct meta_inode *i)
 {
-    return writeback_is_member(i) || i->ledger_flags & LEDGER_HAS_ENTRY;
+    return i->ledger_flags & LEDGER_HAS_ENTRY;
 }
 static inline bool writeback_has_name(const struct meta_inode *i)
 {
@@ -263,7 +253,7 @@ static inline bool writeback_is_draft(const struct run *u, const struct meta_ino
 {
     if (i->nlink || !S_ISREG(i->mode))
         return S_ISREG(i->mode) && i->flags & INODE_STAGED;
-    return !i->trashed_ns && !writeback_is_member(i) && handle_of_unnamed(&u->m->sessions, i->id);
+    return !i->trashed_ns && handle_of_unnamed(&u->m->sessions, i->id);
 }
 /* Does anybody need an upload of its content? */
 static inline bool writeback_content_is_wanted(const struct writeback_item *t)
@@ -276,7 +266,7 @@ static inline bool writeback_content_is_wanted(const struct writeback_item *t)
 /* May the store lack it, or have it in another state or place? */
 static inline bool writeback_is_lacking(const struct meta_inode *i)
 {
-    return i->writeback_due_ns && !(i->writeback_flags & (MARK_SAVED | MARK_PLACED));
+    return i->writeback_due_ns && !(i->writeback_flags & MARK_SAVED);
 }
 static inline bool writeback_key_begins(struct text key, struct text prefix)
 {
@@ -307,10 +297,8 @@ bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i);
 uint64_t writeback_changed_ns(const struct meta_inode *i);
 
 /* --- writeback_keyspaces.c --- */
-bool writeback_has_ledger(const struct run *u, uint32_t attachment);
-bool writeback_gets_ledger(const struct run *u, uint32_t attachment); /* by its mode and the feature level */
-bool writeback_is_ordered(const struct run *u, uint32_t attachment);  /* by a ledger or by rounds */
-/* Where a scan by time begins. Requests that overtake each other still ask for the same rows. */
+bool writeback_has_ledger(const struct run *u, uint32_t attachment); /* it writes back in mode fs */
+/* Where a scan by time begins. Requests that overtake each other still request the same rows. */
 static inline uint64_t writeback_scan_start(uint64_t ns)
 {
     return ns >> 24 << 24;
@@ -380,7 +368,7 @@ int writeback_key_row_read(struct run *u, uint32_t attachment, struct text key, 
                            struct meta_ledger_key *ret);
 
 /* --- writeback_hooks.c --- */
-/* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is looked at: the rest counts as coming. */
+/* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is examined: the rest counts as coming. */
 struct writeback_backlog {
     uint64_t coming;     /* will be cache soon */
     uint64_t open;       /* wait for their writers */
@@ -389,7 +377,7 @@ struct writeback_backlog {
     uint64_t done_bytes; /* by the steps that run, that of the one inode too */
 };
 int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
-/* Is it a removed file with written blocks that no program and no round can read any more? */
+/* Is it a removed file with written blocks that no program and no upload can read any more? */
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
 /* Add or remove its row in KEYSPACE_STAGED, if it is a staged file that could spill. */
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
@@ -397,18 +385,13 @@ bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
 /* In a ledger, after writeback_mark(): the inode enters the inbox. */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders);
-/* Before put_inode(): a queued inode without a step is due by then, and the workers hear of it. */
+/* Before put_inode(): a queued inode without a step is due by then, and the workers are notified. */
 void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_ns);
 /* Its path has changed at this time. Its ufs_at is a whole key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
 /* --- writeback_finalize.c --- */
-/* The mark of unsealed changes. No bit is free, so each mode uses one that only the other mode needs. Older masters ignore it. */
-static inline uint32_t writeback_unfinalized_mark(const struct run *u, const struct meta_inode *i)
-{
-    return is_cached(u, i->attachment) ? MARK_REOPENED : MARK_DOUBTED;
-}
-/* Has it unsealed changes, and no writer that could seal them? */
+/* Has it unfinalized changes, and no writer that could finalize them? */
 bool writeback_is_abandoned(const struct run *u, const struct meta_inode *i);
 /* That, or a write has failed: the store must not get this content. */
 bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i);
@@ -417,14 +400,14 @@ bool writeback_is_incomplete(const struct run *u, const struct meta_inode *i);
 enum writeback_writers {
     WRITERS_STILL,  /* an upload may begin */
     WRITERS_ACTIVE, /* they have to be paused first */
-    WRITERS_SILENT, /* one may be writing, and does not answer */
+    WRITERS_SILENT, /* one may be writing, and does not respond */
 };
 enum writeback_writers writeback_writers_read(const struct writeback_item *t);
 /* Is an upload that begins now worth holding? Otherwise the next change spoils it, which costs the writer nothing. */
 bool writeback_state_is_needed(const struct writeback_item *t);
 /* An attempt to upload a regular file begins. Puts no row. */
 void writeback_hold_begin(struct writeback_item *t, bool needed);
-/* Take from the worker's report what it has copied, and answer with what changes wait for. */
+/* Take the copied blocks from the worker's report, and respond with the blocks that changes wait for. */
 void writeback_hold_report(const struct writeback_item *t);
 /* Is the file as it was when its step began? */
 bool writeback_upload_is_current(const struct writeback_item *t);
@@ -438,13 +421,13 @@ bool writeback_waits_for_close(const struct writeback_item *t);
 void writeback_await_rewrite(const struct writeback_item *t);
 /* Has the handle a share in the content, or is another one still rewriting the file? */
 bool writeback_may_finalize(const struct run *u, const struct meta_inode *i, uint64_t handle);
-/* A close or fsync asks for the upload. Does it get the file as it is now? */
+/* A close or fsync requests the upload. Does it get the file as it is now? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the row has it */
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
-/* Has the store done all that its intent asks for? This does not look below a directory. These two put nothing. */
+/* Has the store done all that its intent requires? This does not check below a directory. These two put nothing. */
 bool writeback_intent_is_met(struct writeback_item *t);
 bool writeback_intent_needs_staging(struct writeback_item *t);

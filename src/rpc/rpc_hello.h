@@ -3,6 +3,7 @@
  * incarnation or version do not match. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "wire/message.h"
@@ -26,11 +27,18 @@ struct rpc_self {
 };
 
 /* Checks a client's HELLO. Returns 0, with the protocol version in response->version, or the code of the refusal, with
- * a static text in response->reason. Errors: -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT. */
+ * a static text in response->reason. Errors: -CV_WRONG_CLUSTER, -CV_WRONG_INCARNATION, -EPROTONOSUPPORT,
+ * -CV_DAEMON_TOO_OLD. */
 int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_response *response);
 
 /* The client's check of the response. Errors as above. */
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response);
+
+/* Will the peer refuse us, or we the peer, until somebody changes a key or a version? */
+bool rpc_hello_is_refusal(int error);
+
+/* When this process last refused a daemon with -CV_DAEMON_TOO_OLD, by clock_ns(); 0: never. Any thread. */
+uint64_t rpc_hello_old_daemon_ns(void);
 
 void rpc_hello_fill(const struct rpc_self *self, struct msg_hello *ret);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Turns the inodes in the inbox (writeback_inbox.h) into entries, and keeps the links between inodes, keys and entries.
- * - A file that was never sealed gets a write only if it is renamed over another file.
+ * - A file that was never finalized gets a write only if it is renamed over another file.
  * - A renamed directory also gets a *rename entry*. That has the directory listed, and puts its inodes into the inbox, a page at a time.
  * - A file is *sparse* if it has more holes than data, and over 1 GiB of holes. Any other file is *large* if it has at
  *   least 4 MiB of data, and otherwise *small*.
@@ -225,7 +225,7 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
 
 /* --- items ---------------------------------------------------------------------------------------------------------- */
 
-/* Only the planner of levels before 13 leaves a spare or a step in a row that is not in the ledger. */
+/* Only the planner of levels before 13 leaves an obsolete object or a step in a row that is not in the ledger. */
 static void take_over_keys(struct ledger *l, struct writeback_item *t)
 {
     struct meta_writeback_row *row = &t->row;
@@ -255,6 +255,8 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
             leave_key(l, t, keys[n]);
     if (!writeback_obsolete_is_original(t)) /* otherwise its next upload still inherits from that object */
         writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+    if (row->round_doubtful)
+        t->inode.ledger_flags |= LEDGER_DOUBTFUL;
     row->late_until_ns = row->blocker_ns = row->round_stage = 0;
 }
 
@@ -307,7 +309,7 @@ struct scratch {
     char key[META_UFS_AT_MAX], content[INLINE_MAX];
 };
 
-/* Nothing is ever written to this key. It lies where markers and deletions look for the files that they wait for. */
+/* Nothing is ever written to this key. It lies where markers and deletions search for the files that they wait for. */
 static struct text start_of_long_path(struct ledger *l, const struct writeback_item *t, char out[META_UFS_AT_MAX])
 {
     const uint32_t mark = texts_mark(l->u);
@@ -354,13 +356,19 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
            (!first || (first->id.inode == i->id && ledger_is(first, KINDS_WRITE)));
 }
 
-/* G1: a log must not be outdated, which would stop the cuts. So it leaves its closed generation, unless a marker there needs it. */
+/* G1: a log must not be outdated, which would stop the cutoffs. So it leaves its closed generation, unless a marker there needs it. */
 static void reopen_log(struct ledger *l, struct ledger_entry *old)
 {
     if (ledger_has_marker(l, old->row.key, l->counters.generation - 1))
         ledger_need(old);
     else
         old->row.generation = l->counters.generation;
+}
+
+/* Is the marker's scope its own directory, and is there one above that? */
+static bool may_widen_scope(const struct ledger_entry *marker)
+{
+    return ledger_parent(marker->row.key).n && marker->row.scope_bytes == ledger_parent(marker->row.key).n + 1;
 }
 
 static void add_write(struct ledger *l, struct writeback_item *t, struct scratch *s)
@@ -381,6 +389,8 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     }
     if (e->row.kind == KIND_MARKER && old && old->row.kind == KIND_UNMARK && old->row.flags & ENTRY_REMOVED)
         note_succession(l, t, e, old->row.version_ns);
+    if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_DOUBTFUL && may_widen_scope(e))
+        e->row.scope_bytes--; /* see doubt_marker() */
     e->row.flags |= (t->path.n ? 0 : ENTRY_TOO_LONG) | (t->guard ? ENTRY_GUARDED : 0);
     if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
@@ -424,8 +434,7 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
         return;
     struct ledger_entry *marker = ledger_entry(l, id);
     if (!marker || marker->row.order_ns <= removed->row.order_ns || marker->row.changed_ns > removed_ns ||
-        marker->row.scope_bytes != ledger_parent(marker->row.key).n + 1 ||
-        !ledger_key_peek(l, marker->row.key, false, &k) || k.row.has_object)
+        !may_widen_scope(marker) || !ledger_key_peek(l, marker->row.key, false, &k) || k.row.has_object)
         return;
     marker->row.scope_bytes--;
 }
@@ -484,7 +493,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         i->writeback_bytes = 0;
     l->counters.newest_ns = max(l->counters.newest_ns, i->changed_ns);
     i->unrecorded_ns = 0;
-    i->ledger_flags &= ~(uint32_t)(LEDGER_MOVED | LEDGER_NAME_TAKEN);
+    i->ledger_flags &= ~(uint32_t)(LEDGER_MOVED | LEDGER_NAME_TAKEN | LEDGER_DOUBTFUL);
     ledger_item_put(l, t, due_after_change(l, t, moved));
 }
 

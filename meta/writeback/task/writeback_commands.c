@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What users ask of write-back: the inodes that differ, one inode now, and cv sync pause, resume and retry. */
+/* Users' commands for write-back: list the unsaved inodes, save one inode now, and cv sync pause, resume and retry. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -45,8 +45,8 @@ static bool take_over(struct writeback_item *t)
 {
     const struct run *u = t->u;
     if (writeback_silence_ns(t) < DEAD_NS || u->q->as_of_ns < u->m->replays.since_ns + DEAD_NS ||
-        u->m->level < META_LEVEL_OLD_KEYS || !is_cached(u, t->inode.attachment) || t->row.step != WRITEBACK_UPLOAD ||
-        t->row.intent || !writeback_upload_is_current(t))
+        !is_cached(u, t->inode.attachment) || t->row.step != WRITEBACK_UPLOAD || t->row.intent ||
+        !writeback_upload_is_current(t))
         return false;
     t->row.late_until_ns = t->inode.writeback_due_ns + writeback_fence_ns(t);
     t->row.running = false;
@@ -61,7 +61,7 @@ static bool is_in_store(const struct writeback_item *t)
            text_equal(t->at.key, t->path) && !(t->inode.writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED));
 }
 
-/* The caller yields while this request is committed, and not only when a worker asks for the upload. */
+/* The caller yields while this request is committed, and not only when a worker polls for the upload. */
 static void call_writer(const struct writeback_item *t)
 {
     struct run *u = t->u;
@@ -208,7 +208,7 @@ static int save_open(struct run *u, const struct msg_writeback_control *msg)
 /* G3 of docs/internals/ledger.md. */
 static void begin_flush(const struct run *u, bool whole, struct meta_writeback_counters *counters)
 {
-    if (!counters->generation)
+    if (!counters->generation) /* --rw */
         return;
     counters->flush_ns = u->now_ns;
     counters->whole_ns = whole ? u->now_ns : counters->whole_ns;

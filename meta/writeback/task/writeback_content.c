@@ -2,8 +2,8 @@
 /*
  * The content of a queued file: what a worker must know to upload it, and how it becomes clean afterwards.
  *
- * A clean file looks like an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
- * So a worker that meets this base_version knows that its written block is no longer needed, even if nobody told it.
+ * A clean file resembles an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
+ * So a worker that meets this base_version knows that its written block is no longer needed, even without a notification.
  */
 #include "attachment/early_upload.h"
 #include "meta/meta_replica.h"
@@ -168,8 +168,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     task->mtime_ns = (uint64_t)i->mtime_ns;
     task->data = i->target;
     task->size = task->flags & WRITEBACK_CHECK && S_ISREG(i->mode) ? max(i->size, t->at.size) : 0;
-    if (task->step == WRITEBACK_UPLOAD && i->writeback_flags & MARK_SPILLS && writeback_is_staging_key(task->key) &&
-        t->u->m->level >= META_LEVEL_PUBLISH)
+    if (task->step == WRITEBACK_UPLOAD && i->writeback_flags & MARK_SPILLS && writeback_is_staging_key(task->key))
         task->flags |= WRITEBACK_SEGMENTS;
     if (task->step != WRITEBACK_DELETE)
         read_previous(t, task);
@@ -209,7 +208,7 @@ static int refuse_unreported_writer(const struct writeback_item *t, uint32_t blo
     return has_worker && extent_has_unreported_writer(t->u->m, t->inode.id, e) ? -EBUSY : 0;
 }
 
-/* A session that has stayed silent has lost its turn, and can change only the blocks that it was granted. */
+/* A session that has stayed silent has lost its write lease, and can change only the blocks that it was granted. */
 int writeback_content_has_unreported_writer(struct writeback_item *t)
 {
     if (!may_be_open_unreported(t->u->m, t->inode.id) || S_ISDIR(t->inode.mode))
@@ -229,14 +228,14 @@ static bool gets_base(const struct writeback_item *t)
     return t->at.key.n && t->inode.flags & INODE_DIRTY && !(t->inode.flags & INODE_HAS_INLINE);
 }
 
-/* The replicas that have the uploaded bytes become cache. The worker that is told passes that on. The target of a copy has the
+/* The replicas that have the uploaded bytes become cache. The worker that is notified passes that on. The target of a copy has the
  * row's version before it has its bytes. */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {
     const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};
     const struct meta_request *q = t->u->q;
     bool in_sync = q->type == MSG_writeback_take && extent_held_by(e, q->message.writeback_take.worker);
-    bool settled = e->replica_count == 1 || (replicas_are_tracked(t->u->m) && !extent_is_unsettled(t->u->m, e));
+    bool settled = e->replica_count == 1 || !extent_is_unsettled(t->u->m, e);
     bool same = settled && !e->stale_count && e->valid_length == base_length_of(&clean, block);
     uint8_t holders[8 * META_REPLICAS_MAX];
     const struct rec_saved_block b = {

@@ -4,15 +4,15 @@
  *
  *      the operation passes its checks --> its inodes get an *intent* --> the workers bring the store in line
  *                    ^                                                                   |
- *                    +------------------ the client asks again --------------------------+
+ *                    +------------------ the client retries -----------------------------+
  *
  * Only the request that finds the intents met changes the names. If it finds an error instead, it returns that, and the intents are
- * withdrawn. So are those whose caller has stopped asking. Intents are rows, so a new leader continues.
+ * withdrawn. So are those whose caller has stopped retrying. Intents are rows, so a new leader continues.
  *
  * An intent also is a lock. Other changes wait for its inode, its new key, and everything below or above them.
  * A new directory or symlink waits as an inode without a name.
  *
- * An intent may have a condition, which the store judges. If another object has won, it is imported before the caller hears of that.
+ * An intent may have a condition, which the store evaluates. If another object has won, it is imported before the caller gets the error.
  * The condition of a directory applies to each file below it.
  */
 #include <dirent.h>
@@ -309,7 +309,7 @@ static int lose(struct change *c)
     return key_condition_error(c->condition);
 }
 
-/* What is here may be old, so the store is asked before the caller is refused. */
+/* The cached names may be outdated, so the store is checked before the caller is refused. */
 static int refuse_here(struct change *c)
 {
     int r = read_fresh_name(c->u, c->dir, c->name);
@@ -350,7 +350,7 @@ int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_conditi
     if (!writeback_has_place(u, i))
         return 0;
     struct change c = {.u = u, .attachment = i->attachment, .wish = i->id, .leaving = c.items};
-    c.condition = writeback_judges(u, i->attachment) ? condition : KEY_AS_KNOWN;
+    c.condition = writeback_goes_first(u, i->attachment) ? condition : KEY_AS_KNOWN;
     int r = read_item(&c, i->id, c.leaving);
     return r < 0 ? r : change_names(&c, NULL, i);
 }
@@ -376,7 +376,8 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
     struct change c = {.u = u, .attachment = i->attachment, .coming = c.items};
     uint64_t heading;
     c.leaving = replaced && writeback_has_place(u, replaced) ? &c.items[1] : NULL;
-    c.condition = exclusive && !S_ISLNK(i->mode) && writeback_judges(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
+    c.condition =
+        exclusive && !S_ISLNK(i->mode) && writeback_goes_first(u, i->attachment) ? KEY_NOT_FOUND : KEY_AS_KNOWN;
     c.fails_here = exclusive && replaced;
     int r = read_new_key(&c, dir, name, i->id, &heading);
     if (r == 0)
@@ -432,7 +433,7 @@ int writeback_first_publish(struct run *u, const struct writeback_draft *d)
 
 int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, struct text name)
 {
-    if (!writeback_judges(u, dir->attachment) || dir->flags & INODE_STAGED ||
+    if (!writeback_goes_first(u, dir->attachment) || dir->flags & INODE_STAGED ||
         !writeback_counters(u, dir->attachment).queued)
         return 0;
     struct change c = {.u = u, .attachment = dir->attachment};

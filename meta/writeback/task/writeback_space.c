@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A writer has found the cache full, and asks whether uploads will make room.
+ * A writer has found the cache full, and queries whether uploads will free space.
  *
  * If no other file will, its own *spills*: while the writer holds still, what it has written is uploaded to a staging key and becomes
  * cache. The file goes on from there like one that was opened in the bucket. So it can grow beyond the cache, and still appears
@@ -52,17 +52,16 @@ static bool may_spill(const struct run *u, const struct meta_inode *i)
 {
     bool alone = write_handle(u, u->q->message.writeback_room.handle, i->id) &&
                  !handle_shared(&u->m->sessions, i->id, u->q->caller.session);
-    const bool is_draft = u->m->level >= META_LEVEL_PUBLISH && writeback_is_draft(u, i) &&
-                          (!i->ufs_at.n || writeback_is_staging_key(writeback_object_of(i).key));
-    return u->m->level >= META_LEVEL_MARKS && alone &&
-           (is_draft || (writeback_has_name(i) && i->nlink && i->writeback_due_ns)) &&
+    const bool is_draft =
+        writeback_is_draft(u, i) && (!i->ufs_at.n || writeback_is_staging_key(writeback_object_of(i).key));
+    return alone && (is_draft || (writeback_has_name(i) && i->nlink && i->writeback_due_ns)) &&
            writeback_is_on(u, i->attachment) && !writeback_is_paused(u, i->attachment) &&
            i->size >= WRITEBACK_LARGE_BYTES && (i->flags & (INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == INODE_HAS_EXTENTS;
 }
 
 bool writeback_is_stranded(const struct run *u, const struct meta_inode *i)
 {
-    return u->m->level >= META_LEVEL_LEDGER && writeback_has_name(i) && i->nlink && i->size >= WRITEBACK_LARGE_BYTES &&
+    return writeback_has_name(i) && i->nlink && i->size >= WRITEBACK_LARGE_BYTES &&
            (i->flags & (INODE_HAS_EXTENTS | INODE_HAS_INLINE)) == INODE_HAS_EXTENTS && !writeback_has_writers(u, i) &&
            writeback_is_incomplete(u, i);
 }
@@ -84,13 +83,14 @@ static int request_upload(struct writeback_item *t)
     t->before = t->inode;
     t->inode.writeback_bytes = t->inode.size;
     attachment_written(t->u, t->inode.attachment);
-    if (t->at.key.n && text_equal(t->at.key, t->path) && !t->inode.ledger_flags) /* it is going to be a spare */
+    if (t->at.key.n && text_equal(t->at.key, t->path) &&
+        !t->inode.ledger_flags) /* the object is going to be obsolete */
         writeback_claim(t->u, &t->inode, t->at.key);
     writeback_item_hurry(t);
     return 0;
 }
 
-/* Workers hear of it as of any upload that another worker made. */
+/* Workers are notified as for any upload that another worker made. */
 static int make_clean(struct writeback_item *t, struct wire_list blocks)
 {
     int r = writeback_item_reserve(t->u, blocks.count);
@@ -132,7 +132,7 @@ static int spill(struct run *u, uint64_t inode, bool idle)
 struct staged {
     uint64_t requester;
     bool put;
-    uint32_t spilling, pending; /* closed files; those that will make room in another way */
+    uint32_t spilling, pending; /* closed files; those that will free space in another way */
 };
 
 static int spill_staged_file(struct run *u, uint32_t attachment, struct writeback_place place, struct staged *s)
@@ -148,7 +148,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
             writeback_keyspace_remove(u, attachment, KEYSPACE_STAGED, place);
             put_op(u, REDO_writeback, place.b, 0, 0);
         }
-        s->pending++; /* its room is about to be free, or other rows follow */
+        s->pending++; /* its space is about to be free, or other rows follow */
         return 0;
     }
     if (i.id == s->requester || i.writeback_flags & MARK_BLOCKED)
