@@ -20,26 +20,32 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR
 
 /* Can the store hold a new name (writeback_names.c)? `path` lies in `dir`. Errors: those of attachment_key_check() and of read_*. */
 int writeback_check_name(struct run *u, const struct meta_inode *dir, struct text path, uint32_t mode);
-/* The same for a new name of `i`, and for the names below it. */
+/* Like writeback_check_name(), for a new name of `i` and for the names below it. */
 int writeback_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *dir, struct text name);
 /* How many bytes a key may have after that of this directory. 0: there is no limit, or it is not known. */
 uint32_t writeback_key_space(struct run *u, const struct meta_inode *dir);
 
-/* Call these before put_inode(i). They do nothing outside of such an attachment. */
+/* Call the following hooks before put_inode(i). They do nothing unless the inode's attachment writes back. */
 void writeback_made(struct run *u, struct meta_inode *i, struct text name);
-void writeback_written(struct run *u, struct meta_inode *i); /* with its new size */
+void writeback_written(struct run *u, struct meta_inode *i); /* `i` already has its new size */
+/* Call this after writeback_written() for a commit, which a close may follow. */
 void writeback_committed(struct run *u, struct meta_inode *i,
-                         bool preallocated); /* after that, for a commit: a close may follow */
-void writeback_failed(struct run *u, struct meta_inode *i, bool failed); /* after that: is a failed write not mended? */
+                         bool preallocated);
+/* Records whether the file has a failed write that no program has repeated. Call this after writeback_written(). */
+void writeback_failed(struct run *u, struct meta_inode *i, bool failed);
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
-void writeback_emptied(struct run *u, struct meta_inode *dir); /* its last visible name has left it */
-/* It loses its name, and gets new_name unless that is empty. See first; key must stay until the inode is put. */
+void writeback_emptied(struct run *u, struct meta_inode *dir); /* the directory has lost its last visible name */
+/*
+ * The inode loses its name, and gets new_name unless that is empty. Call writeback_read_leaving() first. `key` must
+ * stay valid until the inode is put.
+ */
 int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
 /* `i` has the name of `other` now. `other` is as it was before it left. */
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other);
-void writeback_name_taken(struct meta_inode *i);              /* another file has its name now */
-void writeback_restored(struct run *u, struct meta_inode *i); /* from the trash, with unsaved content */
+void writeback_name_taken(struct meta_inode *i);              /* another file has taken the inode's name */
+/* The file has returned from the trash with unsaved content. */
+void writeback_restored(struct run *u, struct meta_inode *i);
 
 /* Do changes of names go to the attachment's store first (task/writeback_first.h)? The store then evaluates their conditions, too. */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);
@@ -48,22 +54,27 @@ static inline int key_condition_error(enum key_condition c)
     return c == KEY_ABSENT || c == KEY_NOT_FOUND ? -EEXIST : -CV_CONFLICT;
 }
 bool writeback_has_intent(const struct meta_inode *i);
-/* Errors: -CV_STORE_FIRST such a change is about to remove it, so nobody may open it or make a name in it. */
+/* Errors: -CV_STORE_FIRST a change in the store is about to remove the inode, so nobody may open it or make a name in it. */
 int writeback_read_doomed(struct run *u, const struct meta_inode *i);
 int writeback_read_opening(struct run *u, const struct meta_inode *i, bool only_reads);
 
 /* Does a bucket show this directory because of the keys below it, without an object that we know of? */
 bool writeback_is_implied(const struct run *u, const struct meta_inode *dir);
-bool writeback_may_imply(const struct run *u, const struct meta_inode *parent); /* may a new one in it be so? */
+/* May a new directory in `parent` exist in the bucket only through the keys below it? */
+bool writeback_may_imply(const struct run *u, const struct meta_inode *parent);
 /* May a parent that the store makes by itself outlast its content? */
 bool writeback_keeps_parents(const struct run *u, uint32_t attachment);
-/* Have we implied this directory in such a store? Then we have to delete it there. */
+/* Has such a store made this directory by itself, as a parent of our keys? Then we have to delete it there. */
 bool writeback_is_kept_parent(const struct run *u, const struct meta_inode *dir);
 /* Has the store this content of a regular file, under an ETag? 1 or 0. */
 int writeback_is_saved(struct run *u, const struct meta_inode *i);
-/* The same of a file with a name that still has written blocks. Write-back drops them after the close, unless it is paused. */
+/*
+ * Like writeback_is_saved(), for a named file that still has written blocks. Write-back drops them after the close,
+ * unless it is paused.
+ */
 int writeback_has_obsolete_blocks(struct run *u, const struct meta_inode *i);
-void writeback_described(struct run *u, struct meta_inode *i, struct text record); /* before put_inode(i) */
+/* The inode has got a new record (wire/objects.h). Call this before put_inode(i). */
+void writeback_described(struct run *u, struct meta_inode *i, struct text record);
 bool writeback_record_is_unsaved(const struct meta_inode *i);
 bool writeback_is_paused(const struct run *u, uint32_t attachment);
 
@@ -71,15 +82,19 @@ bool writeback_is_paused(const struct run *u, uint32_t attachment);
  * which the caller puts with its change. Errors: -CV_STORE_WORKS means retry; those of read_*. */
 int writeback_admit_truncation(struct run *u, struct meta_inode *i, uint64_t size);
 int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg);
-/* patient: the client waits while there is progress. Returns 1 if the change spoils an upload. */
+/*
+ * Admits a change of these blocks. With `patient`, the client waits while the upload makes progress. Returns 1 if the
+ * change spoils an upload.
+ */
 int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient);
-void writeback_hold_drop(struct meta_inode *i); /* for any other change of content */
+/* Stops protecting the file's upload from writers. Call this for a change of content that no writeback_admit_*() covers. */
+void writeback_hold_drop(struct meta_inode *i);
 /* The caller has emptied the file through this handle, or by path (NULL). Call it after writeback_written(). */
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier);
 
 /* To *finalize* a file marks its content as a finished version (writeback_finalize.c). Call these after writeback_written(). */
 enum finalizer {
-    FINALIZER_HANDLE,  /* COMMIT_FINALIZES */
+    FINALIZER_HANDLE,  /* a commit with COMMIT_FINALIZES */
     FINALIZER_RELEASE, /* the last close of a client that does not finalize */
     FINALIZER_PATH,    /* a change without a handle */
     FINALIZER_PUBLISH, /* a draft gets its name */
@@ -89,8 +104,9 @@ enum finalizer {
 };
 /* Both return whether they have changed *i. */
 bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle);
-bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle); /* COMMIT_LOST */
-/* The caller has changed the content through this handle. replaces: also bytes that the file had. */
+/* Handles a commit with COMMIT_LOST: the handle's writes were lost. */
+bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle);
+/* The caller has changed the content through this handle. `replaces` says that the change overwrote existing bytes. */
 void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, bool replaces);
 
 /* An orphan is due to be purged. Returns 1 if its object has to be deleted first: then write-back requests the purge again. */
@@ -107,29 +123,39 @@ uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, ui
  * in the dry run, too. */
 int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags);
 int writeback_pushes_back(struct run *u, const struct meta_inode *i);
-bool writeback_may_delay(const struct run *u, uint32_t attachment); /* by the counter row alone */
-bool writeback_spills(const struct meta_inode *i);                  /* has it outgrown the cache since it was opened? */
-/* What is written there can leave the cache, so the cache's size is no limit. *ret_bytes: what is unsaved. */
+/* A cheap first check for writeback_delays_open(), which reads only the counter row. */
+bool writeback_may_delay(const struct run *u, uint32_t attachment);
+bool writeback_spills(const struct meta_inode *i);                  /* has the file outgrown the cache since it was opened? */
+/*
+ * Can written data leave the cache for the attachment's store? Then the cache's size is no limit. *ret_bytes gets the
+ * unsaved bytes.
+ */
 bool writeback_makes_space(const struct run *u, uint32_t attachment, uint64_t *ret_bytes);
-/* May a step be changing its object now? */
+/* May a worker's request be changing the inode's object now? */
 bool writeback_is_busy(const struct meta_inode *i);
-/* Its epoch has risen and its content is the same: an upload that runs or has ended still counts. See first; reserve a writeback row. */
+/*
+ * The file's epoch has risen without a change of content, so a running or finished upload stays valid. Call
+ * writeback_restamp_read() first, and reserve a writeback row.
+ */
 int writeback_restamp_read(struct run *u, const struct meta_inode *i);
 void writeback_restamp(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 void writeback_attached(struct run *u, uint32_t attachment);
 void writeback_detached(struct run *u, uint32_t attachment);
 bool writeback_has_pending(const struct run *u, uint32_t attachment);
-bool writeback_has_fences(const struct run *u, uint32_t attachment); /* a request of ours may still land */
+/* May a request that a worker has sent still take effect in the store? */
+bool writeback_has_fences(const struct run *u, uint32_t attachment);
 /* May removed files have staging keys that a new leader has yet to delete? They do not count as pending. */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment);
 
-/* Listings of the store, requested at requested_ns, may be behind us. May such a listing replace or remove this inode, or change the names
- * of this directory? */
+/*
+ * A listing of the store from requested_ns may predate our last upload. May such a listing replace or remove this
+ * inode, or change the names of this directory?
+ */
 bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t requested_ns);
-/* Has the store had all of the attachment since then? */
+/* Has the store had every change of the attachment since requested_ns? */
 bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t requested_ns);
-/* Does it show a name that is write-back's own work, such as one that was removed here? 1 or 0. */
+/* Does a listing show a name that only write-back's own work explains, such as one that was removed here? 1 or 0. */
 int writeback_hides(struct run *u, const struct meta_inode *dir, const struct meta_import_name *n,
                     uint64_t requested_ns);
 /* May a file of this cluster use this staging key, or segment of one? 1 or 0. */

@@ -2,9 +2,12 @@
 /* Which inode claims a key of the store or is on its way there, and when a key last changed. */
 #include "meta/writeback/writeback_item.h"
 
-#define PATH_HASHES 60u /* deeper directories count as one */
+#define PATH_HASHES 60u /* a path key has hashes for at most this many directories */
 
-/* The start of a path key: the directories that end within the first `end` bytes. The key's own end counts as a '/'. */
+/*
+ * Writes the prefix of a path key (writeback_item.h): a hash for each directory that ends within the first `end` bytes.
+ * The key's own end counts as a '/'.
+ */
 static uint32_t path_prefix(uint32_t attachment, enum writeback_keyspace keyspace, struct text key, uint32_t end,
                             uint8_t out[META_KEY_MAX])
 {

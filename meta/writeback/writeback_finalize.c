@@ -28,7 +28,7 @@
 #include "meta/writeback/writeback_inbox.h"
 #include "wire/meta_flags.h"
 
-/* In mode fs, only an inode that the ledger has not adopted yet has such a mark. */
+/* Returns the mark for unfinalized content. In mode fs, only an inode that the ledger has not adopted yet has such a mark. */
 static uint32_t unfinalized_mark(const struct run *u, const struct meta_inode *i)
 {
     return is_cached(u, i->attachment) ? MARK_UNFINALIZED : OLD_MARK_UNFINALIZED;
@@ -82,7 +82,10 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
         i->writeback_flags |= MARK_UNFINALIZED;
 }
 
-/* A shard only grows, too. So without O_APPEND, only the name distinguishes a log from the data of a marker. */
+/*
+ * Does the handle write a log? A shard only grows, too. So without O_APPEND, only the name distinguishes a log from a
+ * marker's data.
+ */
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     return has_append_flag(u, handle) || special_name_is(SPECIAL_LOG, i->writeback_name);
@@ -96,13 +99,19 @@ bool writeback_is_log(const struct run *u, const struct meta_inode *i)
     return writes_log(u, i, 0);
 }
 
-/* S3: a marker may name a file whose write has failed, unless that is a log or has an older version. */
+/*
+ * Must markers wait for this file? S3: a marker may name a file whose write has failed, unless that is a log or has an
+ * older version.
+ */
 static bool failure_holds_back(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     return !writes_log(u, i, handle) && (i->ledger_flags & LEDGER_NEW || writeback_version_is_broken(i));
 }
 
-/* For FINALIZER_HURRY the planner finalizes, when the upload begins. For FINALIZER_USER the caller puts an item. */
+/*
+ * Finalizes a file in mode fs. For FINALIZER_HURRY the planner finalizes, when the upload begins. For FINALIZER_USER
+ * the caller puts an item.
+ */
 static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
     const bool release_finalizes = i->ledger_flags & LEDGER_OLD_WRITER;
@@ -136,7 +145,10 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
     return true;
 }
 
-/* S2: a log that has lost its last lines is still a good log. It only has no writer any more. */
+/*
+ * Marks the file as failed, unless it is a log. S2: a log that has lost its last lines is still a good log. It only has
+ * no writer any more.
+ */
 bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle)
 {
     const uint32_t before = i->writeback_flags;

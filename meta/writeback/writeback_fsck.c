@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The checks and repairs of cv fsck for the write-back rows. */
 #include "meta/writeback/writeback_fsck.h"
 
 #include "meta/writeback/writeback_item.h"
 
 #define COUNTED_MAX 128
 
-/* For its numbers only: its texts are released. An inode that is gone or unreadable has mode 0. */
+/* Reads the inode that a row belongs to. Only its numeric fields stay valid. An inode that is gone or unreadable gets mode 0. */
 static int read_owner(struct run *u, uint64_t id, struct meta_inode *ret)
 {
     const uint32_t mark = texts_mark(u);
@@ -19,7 +20,7 @@ static int read_owner(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- from an inode to its rows -------------------------------------------------------------------------------------- */
 
-/* Returns a bit for each keyspace in which its row is missing or unreadable. */
+/* Returns a bit for each keyspace in which the inode's row is missing or unreadable. */
 static int read_missing(struct run *u, const struct meta_inode *i)
 {
     const enum writeback_keyspace last = i->writeback_flags & MARK_SPREADING ? KEYSPACE_MOVE : KEYSPACE_DUE;
@@ -94,7 +95,10 @@ static uint32_t attachment_of_counters(struct text key)
     return (uint32_t)get_be64(key.p + 1);
 }
 
-/* The counter row as it should be; as it is, if the queue is too long. It notes the needs of all inodes before it gives up. */
+/*
+ * Computes the correct counter row, or returns the stored one if the queue is too long. Requests the rows of all inodes
+ * before it fails.
+ */
 static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback_counters *ret)
 {
     struct writeback_place items[COUNTED_MAX + 1];

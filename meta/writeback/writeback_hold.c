@@ -32,7 +32,8 @@
 #include "meta/writeback/writeback_item.h"
 
 #define SILENCE_NS  (3000 * WRITEBACK_MS)  /* a worker or a client that has sent no request for this long is gone */
-#define PATIENCE_NS (10000 * WRITEBACK_MS) /* well below a client's default deadline */
+/* A change waits this long for a worker without progress. That is well below a client's default deadline. */
+#define PATIENCE_NS (10000 * WRITEBACK_MS)
 #define IDLE_NS     (5000 * WRITEBACK_MS)  /* a program that has not written for so long is not in the middle of a cp */
 
 /* --- changes that wait ---------------------------------------------------------------------------------------------- */
@@ -45,7 +46,7 @@ static struct hold_wait *wait_find(const struct run *u, uint64_t inode, uint64_t
     return NULL;
 }
 
-/* NULL: all entries are in use. */
+/* Finds or adds the record of the changes that wait for this upload. Returns NULL if all records are in use. */
 static struct hold_wait *wait_get(const struct run *u, uint64_t inode, uint64_t task_id)
 {
     struct hold_wait *w = wait_find(u, inode, task_id);
@@ -91,7 +92,7 @@ static bool is_idle(const struct run *u, const struct meta_inode *i)
     return age_of(u, i->ctime_ns) >= IDLE_NS;
 }
 
-/* Any handle of an earlier leader may be the one that emptied the file. */
+/* Returns when the handle emptied its file, or 0. Any writing handle from an earlier leader may have done so. */
 static uint64_t emptied_at(const struct run *u, const struct handle *h)
 {
     return h->emptied_ns ?: h->inherited && handle_writes(h) ? u->m->inherited_ns : 0;
@@ -159,7 +160,7 @@ bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_wri
     const struct run *u = t->u;
     if (msg->flags & WRITEBACK_HURRY && msg->handle)
         return takes_part(u, &t->inode, msg->handle);
-    if (msg->flags & WRITEBACK_HURRY) /* an older client, or a job */
+    if (msg->flags & WRITEBACK_HURRY) /* an older client or a job names no handle */
         return t->inode.size || caller_has_emptied(u, t->inode.id);
     return !t->row.step && !t->row.error && u->now_ns >= msg->hurried_ns + IDLE_NS && is_idle(u, &t->inode) &&
            writeback_is_rewritten(t);
@@ -204,7 +205,10 @@ enum writeback_writers writeback_writers_read(const struct writeback_item *t)
         return WRITERS_STILL;
     if (notice_inheriting(u) || active_writer(u, i->id, REACHABLE_NO_MORE))
         return WRITERS_SILENT;
-    /* A writer that spills cannot yield before its write has found space. It has given up its grants instead. */
+    /*
+     * A writer that spills to the store (task/writeback_space.c) cannot yield before its write has found space. It has
+     * given up its grants instead.
+     */
     const bool repeats = i->writeback_flags & MARK_SPILLS && t->row.step && writeback_is_staging_key(t->row.key);
     bool spills = (i->writeback_flags & MARK_FULL || repeats) && !handle_others_granted(&u->m->sessions, i->id, 0);
     return spills || !active_writer(u, i->id, REACHABLE_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
@@ -224,7 +228,10 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
     t->row.hold_epoch = held ? i->epoch + 1 : 0;
 }
 
-/* A leader below feature level 10 stored no hold_epoch, and may have ignored the mark. */
+/*
+ * Does the upload hold a state of the file (rule 3)? A leader below feature level 10 stored no hold_epoch, and may have
+ * ignored the mark.
+ */
 static bool is_held(const struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
 {
     return i->writeback_flags & MARK_HELD && (row->hold_epoch || row->task_id > u->m->inherited_ns);
@@ -232,8 +239,9 @@ static bool is_held(const struct run *u, const struct meta_inode *i, const struc
 
 bool writeback_upload_is_current(const struct writeback_item *t)
 {
+    /* An unchecked upload has let writers keep their grants. */
     bool of_older_leader =
-        t->row.unchecked && !writeback_fits_task(&t->inode); /* which let writers keep their grants */
+        t->row.unchecked && !writeback_fits_task(&t->inode);
     return t->row.stamp == writeback_stamp(&t->inode) && !of_older_leader;
 }
 
@@ -260,14 +268,14 @@ static bool has_hope(const struct run *u, const struct hold_wait *w, bool patien
            u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS;
 }
 
-/* The row of an upload that reads the file. Returns 1 if there is one. */
+/* Reads the writeback row of a file that an upload is reading. Returns 1 if there is such an upload. */
 static int reading_upload_read(struct run *u, const struct meta_inode *i, struct meta_writeback_row *row)
 {
     if (!writeback_is_busy(i) || !writeback_is_on(u, i->attachment))
         return 0;
     int r = writeback_row_read(u, i, row);
     if (r < 0)
-        return r == -CV_BAD_FORMAT ? 0 : r; /* then no report of the upload is accepted */
+        return r == -CV_BAD_FORMAT ? 0 : r; /* with a damaged row, no report of the upload is accepted */
     return row->step == WRITEBACK_UPLOAD && !row->unchecked && !writeback_is_early(row);
 }
 
@@ -341,7 +349,7 @@ void writeback_hold_report(const struct writeback_item *t)
     struct hold_wait *w =
         !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->task_id) : NULL;
     if (writeback_is_early(&t->row) && is_finished(t))
-        u->q->response.writeback_report.wanted_end = t->inode.size; /* attachment/early_upload.h */
+        u->q->response.writeback_report.wanted_end = t->inode.size; /* see attachment/early_upload.h */
     if (!w)
         return;
     const uint64_t progress = msg->done_bytes + msg->read_bytes;
@@ -357,7 +365,7 @@ void writeback_hold_report(const struct writeback_item *t)
 
 bool writeback_waits_for_close(const struct writeback_item *t)
 {
-    /* An early upload loses nothing, so it waits only for the clients that live. */
+    /* An early upload loses nothing, so it waits only for the clients that are still connected. */
     bool open = writeback_has_writers(t->u, &t->inode) || (writeback_handles_unknown(t) && notice_inheriting(t->u));
     return (open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t)) || writeback_is_rewritten(t);
 }

@@ -6,10 +6,12 @@
 #include "meta/writeback/writeback_record.h"
 #include "wire/meta_flags.h"
 
-#define UPLOADING_NS    (10000 * WRITEBACK_MS) /* since a worker last reported progress */
+/* uploads count as running for this long after a worker's last progress. */
+#define UPLOADING_NS    (10000 * WRITEBACK_MS)
 #define READER_WAITS_NS (3000 * WRITEBACK_MS)
-#define FIRST_SCAN_NS   (600000 * WRITEBACK_MS) /* a later scan of the orphans has another cause */
-#define BACKLOG_MAX     128u                    /* inodes that are examined */
+/* A new leader's first scan of the orphans ends within this time. A later scan has another cause. */
+#define FIRST_SCAN_NS   (600000 * WRITEBACK_MS)
+#define BACKLOG_MAX     128u                    /* writeback_backlog_read() examines this many inodes */
 
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {
@@ -20,8 +22,11 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
            (registry_find(&u->m->attachments, attachment)->writeback.fsync_bucket ? ATTR_FSYNC_SAVES : 0);
 }
 
-/* Pipes, sockets, devices and what is staged stay here, and the attachment's own directory has no object. A ledger queues a
- * whiteout, to report it. An attachment that has become read-only keeps changes of attributes here, too. */
+/*
+ * Does the inode belong in the store? Pipes, sockets, devices and staged files do not, and the attachment's own
+ * directory has no object. A ledger queues a whiteout, to report it. An attachment that has become read-only keeps
+ * changes of attributes here, too.
+ */
 bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 {
     return writeback_is_on(u, i->attachment) && !read_only(u, i->attachment) &&
@@ -31,7 +36,7 @@ bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 
 /* --- changes -------------------------------------------------------------------------------------------------------- */
 
-/* An inode that is queued keeps its place: the oldest goes first. */
+/* Queues the inode with these marks. An inode that is already queued keeps its place, so the oldest goes first. */
 static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
 {
     if (!i->writeback_due_ns || i->writeback_flags & MARK_SAVED)
@@ -52,7 +57,7 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     writeback_account(u, &before, i);
 }
 
-/* New data leaves at once, so the workers are notified. */
+/* Puts the inode into the inbox. New data is uploaded at once, so the first inode there notifies the workers. */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders)
 {
     const struct meta_inode before = *i;
@@ -90,7 +95,7 @@ void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_b
         writeback_keyspace_remove(u, i->attachment, KEYSPACE_STAGED, place);
 }
 
-/* A ledger counts no holes. */
+/* Returns the bytes that the file adds to the unsaved total. A ledger counts no holes. */
 static uint64_t bytes_to_send(const struct meta_inode *i)
 {
     return i->ledger_flags ? min(i->size, content_allocated(i)) : i->size;
@@ -105,7 +110,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     const struct meta_inode before = *i;
     i->writeback_name = name;
     i->flags |= INODE_LOCAL_ATTRS;
-    /* What a draft has spilled lacks its record. */
+    /* An object that was uploaded while the file was a draft lacks the file's record. */
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
@@ -130,7 +135,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
-    if (is_cached(u, i->attachment)) /* no program has got the error of this write */
+    if (is_cached(u, i->attachment)) /* with --rw, no program has got the error of an earlier write */
         i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
@@ -156,12 +161,13 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
 {
     if (!i->nlink || !writeback_has_place(u, i))
         return;
-    if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY)) /* perhaps since a lower feature level */
+    if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY)) /* a lower feature level may have left these marks */
         changed |= writeback_changes(i);
     writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
-    if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment)) /* calls below it wait for that */
+    /* Changes below the directory wait until the store has its new rights. */
+    if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment))
         writeback_bring_forward(u, i, u->now_ns);
-    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* otherwise they go when the file is next finalized */
+    if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* an unfinalized file's attributes go with its next version */
         writeback_notify_ledger(u, i, false);
 }
 
@@ -176,7 +182,10 @@ static void needs_object(struct run *u, struct meta_inode *dir)
     writeback_notify_ledger(u, dir, false);
 }
 
-/* A directory that is queued gets its marker object anyway. One that was queued before has it, and records its whole key since. */
+/*
+ * Queues an emptied directory, so that it gets an object of its own. A directory that is queued gets that object
+ * anyway. One that was queued before has it, and has recorded its whole key since.
+ */
 void writeback_emptied(struct run *u, struct meta_inode *dir)
 {
     bool as_listed = dir->ufs_at.n && dir->ufs_at.p[0] != '/';
@@ -189,7 +198,7 @@ void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns)
     const struct meta_inode before = *i;
     bool spreads = S_ISDIR(i->mode) && (i->entries || i->flags & (INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN));
     queue(u, i, spreads ? MARK_SPREADING : 0);
-    i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE; /* that was allowed for the old key */
+    i->writeback_flags &= ~(uint32_t)MARK_OVERWRITE; /* the user allowed an overwrite only at the old key */
     i->writeback_moved_ns = max(i->writeback_moved_ns, moved_ns);
     writeback_account(u, &before, i);
     writeback_notify_ledger(u, i, true);
@@ -206,7 +215,10 @@ int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_OR
     return writeback_has_place(u, i) ? origin_pin(u, i, key) : 0;
 }
 
-/* The ledger waits for quiet after this. If the file was new, the next ones may be temporary, too. */
+/*
+ * Records a removal or rename, after which the ledger waits for a pause in changes. If the file was new, the next ones
+ * may be temporary, too.
+ */
 static void note_departure(struct run *u, struct meta_inode *i)
 {
     struct meta_writeback_counters counters = writeback_counters(u, i->attachment);
@@ -232,7 +244,10 @@ void writeback_name_taken(struct meta_inode *i)
         i->ledger_flags |= LEDGER_NAME_TAKEN;
 }
 
-/* A file that has left the queue has lost its finalized version. Then its old object would count as its last version. */
+/*
+ * Queues a file that has returned from the trash. A file that has left the queue has lost its finalized version. Then
+ * its old object would count as its last version.
+ */
 void writeback_restored(struct run *u, struct meta_inode *i)
 {
     writeback_written(u, i);
@@ -245,12 +260,13 @@ void writeback_restored(struct run *u, struct meta_inode *i)
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
 {
     writeback_note_staged(u, i, new_name.n);
-    if (i->flags & INODE_STAGED && i->ufs_at.n && writeback_is_on(u, i->attachment)) /* it has spilled */
+    /* The staged file has an object, because the cache was full. */
+    if (i->flags & INODE_STAGED && i->ufs_at.n && writeback_is_on(u, i->attachment))
         writeback_mark(u, i, 0);
     if (!writeback_has_place(u, i))
         return;
     if (new_name.n && S_ISDIR(i->mode) && i->writeback_due_ns && writeback_goes_first(u, i->attachment)) {
-        i->writeback_name = new_name; /* all below it has moved already */
+        i->writeback_name = new_name; /* everything below the directory has moved already */
         return;
     }
     const struct meta_inode before = *i;
@@ -282,7 +298,8 @@ int writeback_read_opening(struct run *u, const struct meta_inode *i, bool only_
         return r;
     if (only_reads && row.publishes && u->now_ns > i->writeback_moved_ns + READER_WAITS_NS)
         return 0;
-    bool is_filled = S_ISDIR(i->mode) && row.intent == INTENT_YIELD; /* with the keys of another directory's files */
+    /* The directory is getting the keys of another directory's files. */
+    bool is_filled = S_ISDIR(i->mode) && row.intent == INTENT_YIELD;
     return is_filled || !writeback_intent_is_over(u, &row) ? -CV_STORE_FIRST : 0;
 }
 
@@ -345,7 +362,7 @@ void writeback_described(struct run *u, struct meta_inode *i, struct text record
 {
     if (S_ISDIR(i->mode) && writeback_is_implied(u, i) && record.n && record.p[0] != '\n' &&
         record.p[0] != TAG_IMPLICIT[0])
-        needs_object(u, i); /* it is an object now */
+        needs_object(u, i); /* the directory needs an object to carry its record */
     if (!S_ISREG(i->mode) || !i->nlink || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
         return;
     writeback_attributes(u, i, 0);
@@ -379,7 +396,10 @@ bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
            !writeback_keeps_name(i) && !handle_any(&u->m->sessions, i->id) && !is_kept_for_silent(u->m, i->id);
 }
 
-/* An inode that has waited for long is visited rarely, and a writer may need the space of its blocks. Returns 1. */
+/*
+ * Makes the inode due now, and returns 1. An inode that has waited for long is visited rarely, and a writer may need
+ * the space of its blocks.
+ */
 static int recheck_soon(struct run *u, struct meta_inode *i)
 {
     const struct meta_inode before = *i;
@@ -400,7 +420,7 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
         return 0;
     if (i->writeback_due_ns)
         return recheck_soon(u, i);
-    /* Only what a user removed has a claim. A listing drops inodes, too, and must not delete anything by that. */
+    /* Only an inode that a user removed claims its key. A listing drops inodes, too, and must not delete anything by that. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
     int r = writeback_number_read(u, i->attachment, KEYSPACE_CLAIM, claim, &holder);
     const bool is_staged =
@@ -443,7 +463,7 @@ void writeback_detached(struct run *u, uint32_t attachment)
     if (!writeback_is_on(u, attachment))
         return;
     put_no_row(u, META_TABLE_counters, key_of(key, meta_key_id(META_TABLE_counters, attachment, key)));
-    u->m->purge_scan = true; /* for the orphans that waited for write-back */
+    u->m->purge_scan = true; /* purge the orphans that waited for write-back */
     u->m->purge_cursor = 0;
 }
 
@@ -458,7 +478,10 @@ bool writeback_has_fences(const struct run *u, uint32_t attachment)
     return !u->dry && u->now_ns < writeback_counters(u, attachment).fence_until_ns;
 }
 
-/* They stay for the sessions that have not reported their open files. After that, the first scan of the orphans finds them. */
+/*
+ * The staging copies of removed files stay until all sessions have reported their open files. Then the first scan of
+ * the orphans finds them.
+ */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment)
 {
     const struct meta *m = u->m;
@@ -506,7 +529,7 @@ int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, str
                                          0};
     int count = writeback_keyspace_read(u, attachment, KEYSPACE_DUE, from, BACKLOG_MAX, due);
     int missing = count < 0 ? count : r == -CV_NOT_PREPARED ? r : 0;
-    for (int n = 0; n < count; n++) { /* a damaged inode counts as coming */
+    for (int n = 0; n < count; n++) { /* a damaged inode's bytes count in ret->coming */
         texts_release(u, mark);
         if (backlog_count(u, due[n].b, due[n].b != but, &b) == -CV_NOT_PREPARED)
             missing = -CV_NOT_PREPARED;
@@ -521,7 +544,7 @@ static uint64_t unsaved_max(const struct run *u, const struct registry_row *atta
     return min(attachment->writeback.max_dirty_bytes, u->m->cache_bytes ? u->m->cache_bytes / 2 : UINT64_MAX);
 }
 
-/* A dry run does not know the time. */
+/* A dry run does not know the time, so it assumes that uploads make progress. */
 bool writeback_may_delay(const struct run *u, uint32_t attachment)
 {
     if (!writeback_is_on(u, attachment))
@@ -532,7 +555,10 @@ bool writeback_may_delay(const struct run *u, uint32_t attachment)
            (u->dry || is_uploading(u, k));
 }
 
-/* Clients of version 0.1 do not know how to wait. A logged change only makes its mount give the directory back. */
+/*
+ * Clients of version 0.1 do not know how to wait. A change from a delegated directory only makes its mount return the
+ * delegation.
+ */
 int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
 {
     struct writeback_backlog b;
@@ -597,7 +623,10 @@ bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t reques
            !writeback_has_pending(u, attachment) && u->m->writeback_contact_ns <= requested_ns;
 }
 
-/* A bucket shows a directory as long as any key lies below it. Is one of ours there, or was it when the listing began? 1 or 0. */
+/*
+ * A bucket shows a directory as long as any key lies below it. Is one of our keys below this one, or was it when the
+ * listing began? 1 or 0.
+ */
 static int has_ours_below(struct run *u, uint32_t attachment, struct text key, uint64_t requested_ns)
 {
     uint64_t coming;
@@ -627,7 +656,7 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
     const struct text name = n->key.n ? n->key : n->name;
     struct text prefix;
     uint64_t holder;
-    if (attachment_key_is_staging(name)) /* also those of other attachments and clusters */
+    if (attachment_key_is_staging(name)) /* this also hides the staging keys of other attachments and clusters */
         return 1;
     if (!writeback_is_on(u, dir->attachment))
         return 0;

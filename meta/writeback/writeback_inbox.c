@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Puts changed inodes into the ledger's inbox, and adopts inodes that an older feature level has queued. */
 #include "meta/writeback/writeback_inbox.h"
 
-/* Times order the changes, and one request may make several. */
+/* The ledger orders changes by time, and one request may make several. So each call advances the request's clock. */
 void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders)
 {
     assert(i->ledger_flags & LEDGER_KNOWN);
@@ -20,16 +21,20 @@ void writeback_finalize_now(struct run *u, struct meta_inode *i)
     i->ledger_flags &= ~(uint32_t)(LEDGER_UNFINALIZED | LEDGER_NEW | LEDGER_AWAITS_FINALIZATION);
 }
 
-/* Its program may have closed an open file already, and nothing has recorded that. So the last release finalizes it. */
+/*
+ * Converts the marks of a file that was queued below feature level 13. A program may already have closed an open file,
+ * and nothing has recorded that. So the last release finalizes the file.
+ */
 static void convert_file(struct run *u, struct meta_inode *i)
 {
     const uint32_t marks = i->writeback_flags;
     const bool incomplete = marks & (MARK_FAILED | OLD_MARK_UNFINALIZED);
-    const bool may_be_open = notice_inheriting(u); /* ledger_may_finalize() decides once the leader knows */
+    /* ledger_may_finalize() decides once the leader knows the open files. */
+    const bool may_be_open = notice_inheriting(u);
     bool was_closed = marks & (OLD_MARK_REOPENED | MARK_FAILED) || may_be_open;
     handle_for_each (h, &u->m->sessions, i->id)
         was_closed |= h->reopened_ns > i->writeback_since_ns;
-    i->ledger_flags |= LEDGER_REPLACED; /* nothing has recorded whether it only grew */
+    i->ledger_flags |= LEDGER_REPLACED; /* nothing has recorded whether the file only grew */
     if (!incomplete && (marks & MARK_SAVED || !(may_be_open || writeback_has_writers(u, i))))
         return writeback_finalize_now(u, i);
     i->ledger_flags |= LEDGER_UNFINALIZED | (incomplete ? 0 : LEDGER_OLD_WRITER) |

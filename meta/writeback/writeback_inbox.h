@@ -19,12 +19,15 @@ enum writeback_old_mark {
         OLD_MARK_UNFINALIZED | OLD_MARK_REOPENED | MARK_IN_THE_WAY | MARK_TWIN | MARK_CONFLICT_REPORTED | 3 << 28,
 };
 
-/* Call it before any other change of the ledger's fields. An inode that was queued below level 13 is finalized, and enters the inbox. */
+/*
+ * Initializes the ledger's fields of an inode. Call this before any other change of the ledger's fields. An inode that
+ * was queued below level 13 is finalized, and enters the inbox.
+ */
 void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
-/* reorders: its key or version is new, so it goes after all earlier changes. */
+/* Puts the inode into the inbox. With `reorders`, its key or version is new, so it ranks after all earlier changes. */
 void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders);
 void writeback_finalize_now(struct run *u, struct meta_inode *i);
-/* By its name, or because a writer has it open with O_APPEND. Any beginning of a log is a good version. */
+/* Is the file a log, by its name or because a writer has it open with O_APPEND? Any prefix of a log is a good version. */
 bool writeback_is_log(const struct run *u, const struct meta_inode *i);
 
 /* Can the last finalized version be read from the file? If the file was never finalized, its version is its object. */
@@ -32,7 +35,7 @@ static inline bool writeback_version_is_intact(const struct meta_inode *i)
 {
     return !(i->ledger_flags & LEDGER_UNFINALIZED) || (i->finalized_ns && i->finalized_overwrites == i->overwrites);
 }
-/* Has a writer replaced bytes of that version? */
+/* Has a writer replaced bytes of the last finalized version? */
 static inline bool writeback_version_is_broken(const struct meta_inode *i)
 {
     return i->finalized_ns ? !writeback_version_is_intact(i)

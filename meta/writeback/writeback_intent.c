@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Begins and ends intents (writeback_first.c). Write-back works by state, so a withdrawal has little to undo: the inode wants its old key
- * again, and the rules bring its object back. Only a deleted or overwritten object cannot return. Then the bucket is the truth, as after
- * a change by another program, and the next listing corrects the names.
+ * Begins and ends intents: changes of names that go to the store first (task/writeback_first.h). Write-back works by
+ * state, so a withdrawal has little to undo: the inode wants its old key again, and the rules bring its object back.
+ * Only a deleted or overwritten object cannot return. Then the bucket is the truth, as after a change by another
+ * program, and the next listing corrects the names.
  */
 #include "meta/writeback/writeback_item.h"
 
@@ -44,8 +45,10 @@ void writeback_intent_fulfil(struct writeback_item *t)
     writeback_item_hurry(t);
 }
 
-/* Its object has replaced the partner's, or is a commit that others may have read, and must stay there.
- * The inode returns to what is left of its old one. */
+/*
+ * Returns the inode to what is left of its old object. Its new object has replaced the partner's, or is a commit that
+ * others may have read, and must stay there.
+ */
 static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
 {
     struct meta_inode *i = &t->inode;
@@ -68,7 +71,7 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
     put_inode_without_notice(t->u, partner);
 }
 
-/* The copy for its readers becomes the obsolete object. */
+/* Returns the inode to its former object. The staging copy for its readers becomes the obsolete object. */
 static void leave_staging(struct writeback_item *t)
 {
     const struct rec_writeback_object copy = t->at;
@@ -85,14 +88,14 @@ void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *
     else if (t->row.intent == INTENT_YIELD && i->writeback_flags & MARK_TWIN && t->row.partner &&
              text_equal(t->at.key, writeback_item_staging(t)))
         leave_staging(t);
-    else if (t->row.gone && !i->base_bytes) /* all of it is here, so it can be written again */
+    else if (t->row.gone && !i->base_bytes) /* the cache has the whole file, so it can be uploaded again */
         i->writeback_flags |= MARK_ATTRIBUTES, t->row.saved_stamp = 0;
     i->writeback_flags |= MARK_DOUBTED;
     intent_end(t);
     put_displaced(t);
 }
 
-/* After a conflict there is nothing to copy. */
+/* Must the object first be copied to a staging key, for its readers? After a conflict there is nothing to copy. */
 bool writeback_intent_needs_staging(struct writeback_item *t)
 {
     return writeback_may_be_read(t->u, &t->inode) && !t->row.doomed && !t->row.conflict && !writeback_is_staged(t) &&
@@ -103,7 +106,7 @@ bool writeback_intent_is_met(struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
     const bool keeps_obsolete =
-        row->intent == INTENT_MOVE && row->publishes; /* a withdrawn draft needs what it has spilled */
+        row->intent == INTENT_MOVE && row->publishes; /* a withdrawn draft still needs the data that it has uploaded */
     if (row->step || (row->obsolete_key.n && !keeps_obsolete && !text_equal(row->obsolete_key, t->wanted)))
         return false;
     if (row->intent == INTENT_MOVE)

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define RENEWAL_NS (3000 * WRITEBACK_MS) /* a worker that lives renews its lease sooner */
+#define RENEWAL_NS (3000 * WRITEBACK_MS) /* a running worker renews its lease within this time */
 #define ITEM_ROWS  32u
 
 /* --- keys ----------------------------------------------------------------------------------------------------------- */
@@ -28,7 +28,7 @@ int writeback_restamp_read(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
     int r = i->writeback_due_ns ? writeback_row_read(u, i, &row) : 0;
-    return r == -CV_BAD_FORMAT ? 0 : r; /* cv fsck names that; its blocks can be repaired all the same */
+    return r == -CV_BAD_FORMAT ? 0 : r; /* cv fsck reports a damaged row. The file's blocks can still be repaired. */
 }
 
 void writeback_restamp(struct run *u, const struct meta_inode *before, const struct meta_inode *after)
@@ -53,7 +53,7 @@ static void note_queued_above(struct writeback_item *t, const struct meta_inode 
         t->guard = dir->id;
 }
 
-/* The key of its path, put together on the way up. A directory above it that intends to move counts as moved. */
+/* Builds the key of the item's path from the inode upwards. A directory above it that intends to move counts as moved. */
 int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
                         char bytes[META_UFS_AT_MAX], struct text *ret)
 {
@@ -179,7 +179,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
     put_op(t->u, REDO_writeback, i->id, t->row.step, news);
 }
 
-/* With --rw the names of a renamed directory are due at odd times, so that a close can get before them. */
+/* With --rw the names of a renamed directory are due at odd times, so that a close can overtake them. */
 uint64_t writeback_item_front(const struct writeback_item *t)
 {
     const uint64_t hint_ns = registry_find(&t->u->m->counter_rows, t->inode.attachment)->hint_ns;
@@ -236,7 +236,7 @@ struct rec_writeback_object writeback_item_object_at(const struct writeback_item
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o)
 {
     t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
-    if (t->row.predecessor == t->inode.id) /* it was to inherit from the former obsolete object */
+    if (t->row.predecessor == t->inode.id) /* the inode was to inherit from its former obsolete object */
         t->row.predecessor = 0;
     t->row.obsolete_key = o.key;
     t->row.obsolete_etag = o.etag;
@@ -255,7 +255,7 @@ void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_ob
     t->at = o;
 }
 
-/* The gate of a large upload lasts as long as its step. */
+/* Keeps a row in KEYSPACE_BLOCKER for a large upload, as long as the upload's step lasts. */
 void writeback_item_put_blocker(struct writeback_item *t)
 {
     const struct writeback_place p = {t->row.blocker_ns, t->inode.id};

@@ -148,7 +148,10 @@ void writeback_counters_put(struct run *u, uint32_t attachment, const struct met
             key_of(value, meta_writeback_counters_encode(counters, value)));
 }
 
-/* A restored namespace is older than its store. It must not act on the store unasked. */
+/*
+ * Returns why write-back is paused, or 0. A restored namespace is older than its store, so it stays paused until a user
+ * resumes it.
+ */
 uint8_t writeback_paused(const struct run *u, const struct meta_writeback_counters *counters)
 {
     return counters->incarnation != u->m->incarnation ? WRITEBACK_RESTORED : counters->paused ? WRITEBACK_PAUSED : 0;

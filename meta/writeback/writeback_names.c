@@ -32,7 +32,7 @@ static bool has_keys(const struct run *u, const struct meta_inode *dir)
 /* The key of `path` in the directory. An empty path stands for the directory itself. */
 static int read_key(struct run *u, const struct meta_inode *dir, struct text path, struct key *ret)
 {
-    struct writeback_item t; /* large, so only the fields for the path are set */
+    struct writeback_item t; /* the struct is large, so only the fields for the path are set */
     struct text above;
     t.u = u;
     t.inode = *dir;
@@ -52,7 +52,7 @@ static int read_key(struct run *u, const struct meta_inode *dir, struct text pat
     return 0;
 }
 
-/* The masters have their own limit on the length of a key. */
+/* Returns how many bytes may follow this key, within the limits of the store and of the masters. */
 static uint32_t space_after(const struct run *u, const struct meta_inode *dir, struct text key)
 {
     return min(attachment_key_space(uri_of(u, dir), key), META_UFS_AT_MAX - 1 - key.n);
@@ -87,7 +87,7 @@ struct walk {
     uint32_t names, count;
     struct {
         uint64_t inode;
-        uint32_t space; /* that its key leaves */
+        uint32_t space; /* bytes that a key may have after the directory's key */
     } directories[CHECKED_DIRECTORIES_MAX];
 };
 
@@ -120,7 +120,10 @@ static int check_directory(struct walk *w, uint64_t inode, uint32_t space)
     return r == -ENODATA || r == -CV_BAD_FORMAT ? 0 : r;
 }
 
-/* It continues after a missing row, so that one round fetches the rows of a whole level. */
+/*
+ * Checks that the keys below a directory fit into `space`. The walk continues after a missing row, so that one fetch
+ * gets the rows of a whole level.
+ */
 static int check_tree(struct run *u, const struct meta_inode *top, uint32_t space)
 {
     struct walk w = {u, uri_of(u, top), .count = 1, .directories = {{top->id, space}}};

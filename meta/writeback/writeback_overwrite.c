@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Links a file to the one that it has replaced, so that its object inherits headers and attributes. */
 #include "meta/writeback/writeback_overwrite.h"
 
 #include "meta/writeback/writeback_record.h"
 
 /* --- links --- */
 
-/* A damaged row has no links. */
+/* Reads the row with the inode's predecessor and successor. A damaged row has neither. */
 static int read_links(struct run *u, const struct meta_inode *i, struct meta_writeback_row *ret)
 {
     int r = i->writeback_due_ns ? writeback_row_read(u, i, ret) : -ENOENT;

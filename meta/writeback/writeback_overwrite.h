@@ -17,7 +17,7 @@
 
 /* Has the draft something to inherit from the file that it replaces? 1 or 0. */
 int writeback_overwrite_read(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
-/* If so, once both are queued. Reserve two writeback rows. */
+/* Links the draft to the file that it replaces, once both are queued. Reserve two writeback rows. */
 void writeback_overwrite_put(struct run *u, const struct meta_inode *replaced, const struct meta_inode *draft);
 /* -CV_DIRTY: the file has returned from the trash, and its successor would inherit a new record. */
 int writeback_overwrite_check_record(struct run *u, const struct meta_inode *i);
@@ -25,22 +25,25 @@ int writeback_overwrite_check_record(struct run *u, const struct meta_inode *i);
 struct writeback_successor {
     uint64_t id; /* 0: nobody is going to inherit */
     bool is_open;
-    bool inherits_now; /* a worker may be looking at the original */
+    bool inherits_now; /* a worker may be reading the original object */
 };
 int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, struct writeback_successor *ret);
-/* Has it one other than itself? 1 or 0. */
+/* Reads the item's predecessor. Returns 1, or 0 if it has none other than itself. */
 int writeback_predecessor_read(const struct writeback_item *t, struct writeback_item *ret);
 
 static inline bool writeback_obsolete_is_original(const struct writeback_item *t)
 {
     return t->row.predecessor == t->inode.id;
 }
-/* What its successor would inherit from. No key: nothing, or not yet. */
+/* Returns the object that the item's successor would inherit from. The key is empty if there is none, or none yet. */
 struct rec_writeback_object writeback_original_of(const struct writeback_item *t);
-/* Does this step of an inode with a predecessor inherit? A spill does not. */
+/* Does this step of an inode with a predecessor inherit from the original object? An upload that only frees the cache does not. */
 bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key);
 /* Will the file's later objects inherit from the one that the item's step writes? After a copy to a staging key, the source may count. */
 bool writeback_step_lasts(const struct writeback_item *t);
 
-/* If rule 5 applies, it only passes its headers on, and stays. Without `put`, this only has the rows fetched. */
+/*
+ * Takes the inode out of its chain of overwrites. Under rule 5, the inode only passes its headers on, and stays.
+ * Without `put`, this only has the rows fetched.
+ */
 int writeback_leave_chain(struct run *u, uint64_t inode, bool put);

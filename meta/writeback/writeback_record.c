@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* While headers are owed, an append may drop Content-Encoding, as a rewrite does. */
+/*
+ * Tracks the headers that an upload still owes to the store. While they are owed, an append may drop Content-Encoding,
+ * as a rewrite does.
+ */
 #include "meta/writeback/writeback_record.h"
 
 #include "attachment/object_record.h"
@@ -12,7 +15,7 @@ static struct text record_key(const struct meta_inode *i, uint8_t key[META_KEY_M
     return key_of(key, meta_key_xattr(i->id, TEXT(OBJECT_XATTR), key));
 }
 
-/* Also one that has lapsed. Returns whether there is a row. */
+/* Reads the inode's record, even one that describes older content. Returns whether there is a row. */
 static int read_any_record(struct run *u, const struct meta_inode *i, struct text *ret)
 {
     uint8_t key[META_KEY_MAX];
@@ -53,7 +56,10 @@ void writeback_record_owe(struct run *u, const struct meta_inode *i)
     writeback_row_put(u, i, &row);
 }
 
-/* The worker takes bytes that it copies for those that the encoding was given with. What has spilled may be all new. */
+/*
+ * The worker assumes that the bytes it copies still have the record's encoding. But an object that a full cache has
+ * uploaded may be all new.
+ */
 int writeback_record_headers_read(const struct writeback_item *t, struct buf *out)
 {
     struct text record = {0};

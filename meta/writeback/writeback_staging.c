@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who owns a staging key. Its name has the attachment's time of creation, and the inode: writeback_item_staging(). */
+/*
+ * Finds the file that owns a staging key: a hidden key for a temporary object. The key has the attachment's time of
+ * creation, and the inode: writeback_item_staging().
+ */
 #include <stdio.h>
 
 #include "base/bound.h"
@@ -14,7 +17,7 @@ int writeback_owns_staging(struct run *u, struct text key)
     snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(key));
     const uint64_t created_ns = strtoull(name + strlen(WRITEBACK_STAGING), &end, 16);
     const uint64_t inode = *end == '-' ? strtoull(end + 1, NULL, 10) : 0;
-    for (uint32_t n = 0; n < u->m->attachments.count; n++) { /* a ledger may be about to delete it */
+    for (uint32_t n = 0; n < u->m->attachments.count; n++) { /* a ledger may be about to delete the key */
         const struct registry_row *k = u->m->attachments.rows[n];
         const struct text whole = {name, (uint32_t)strcspn(name, "/")};
         const int has_row = k->now && k->attachment.created_ns == created_ns
@@ -44,7 +47,10 @@ int writeback_orphans_read(struct run *u, uint64_t from, uint32_t most, struct w
     return r < 0 && r != -ENODATA ? r : (int)n;
 }
 
-/* Returns 1 or 0. A staging key does not reveal the name of its file, so anybody may know it. */
+/*
+ * Lists the staging key that the inode keeps, and returns 1 if there is one. A staging key does not reveal the name of
+ * its file, so anybody may know it.
+ */
 static int list_if_kept(struct run *u, uint64_t inode)
 {
     struct meta_inode i;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An SDK's overwrite of a file with hundreds of attributes waits until the store has them. It gets CV_SYNC_PAUSED or CV_DIRTY if that cannot
- * happen. If a file already has over 256 KiB of them, a program may remove or shrink some, and set values of up to 8 KiB,
- * until 256 KiB of changes wait. Above 4 MiB it may only remove or shrink them, in the order of their names.
+ * Tracks the changed extended attributes of an inode, and packs them into tasks. An SDK's overwrite of a file with
+ * hundreds of attributes waits until the store has them. It gets CV_SYNC_PAUSED or CV_DIRTY if that cannot happen. If a
+ * file already has over 256 KiB of them, a program may remove or shrink some, and set values of up to 8 KiB, until 256
+ * KiB of changes wait. Above 4 MiB it may only remove or shrink them, in the order of their names.
  */
 #include "meta/writeback/writeback_xattr.h"
 
@@ -12,14 +13,17 @@
 #include "base/hash.h"
 #include "base/xattr_changes.h"
 
-#define USER          TEXT("user.") /* the others mean something to this cluster alone */
+#define USER          TEXT("user.") /* other namespaces mean something to this cluster alone */
 #define ANY_NAME      TEXT("")
 #define SCAN_PAGE     64u
 #define SCAN_PAGE_MAX 512u
-#define SCAN_BYTES    (4u << 20)   /* more than an inode can import from a store */
-#define CHANGED_BYTES (256u << 10) /* in a task, and so the limit for all attributes of an inode */
+/* A scan reads this many bytes of attributes: more than an inode can import from a store. */
+#define SCAN_BYTES    (4u << 20)
+/* The most bytes of changed attributes in a task, and so the limit for all attributes of an inode. */
+#define CHANGED_BYTES (256u << 10)
 #define FRAME_BYTES   16u          /* more than a task needs for an attribute, besides its name and value */
-#define OTHER_BYTES   8192u        /* in a task, in case that the previous object is gone: more than any bucket takes */
+/* Bytes of unchanged attributes in a task, in case the previous object is gone. No bucket takes more. */
+#define OTHER_BYTES   8192u
 
 /* --- the row --- */
 
@@ -28,10 +32,10 @@
 enum { AT_FORMAT = 1, AT_INHERITED = 2, AT_DIGEST = 3, AT_STEP = 11, AT_SENT = 19, AT_NAMES = 23 };
 
 struct changes {
-    struct text names;   /* the latest change comes last */
-    uint64_t digest;     /* 0: not known */
+    struct text names;   /* the changed attributes, the latest change last */
+    uint64_t digest;     /* a hash of all attributes; 0: not known */
     uint64_t step_ns;    /* when the step began that ran at the latest change */
-    uint32_t sent_bytes; /* of the names that changed before that step */
+    uint32_t sent_bytes; /* the length of the part of `names` that changed before that step */
     bool inherited;      /* the other attributes are copies from the object that the inode replaces */
     bool has_row, counts;
 };
@@ -74,7 +78,7 @@ static int changes_encode(const struct changes *c, struct buf *row)
     return buf_append(row, head, sizeof(head)) ?: buf_append(row, c->names.p, c->names.n);
 }
 
-/* A row can outlast the inode's marks, and then it does not count. */
+/* Reads the row that lists the changed attributes. The row can outlast the inode's marks, and then it does not count. */
 static int changes_read(struct run *u, const struct meta_inode *i, struct changes *c)
 {
     uint8_t key[META_KEY_MAX];
@@ -86,8 +90,9 @@ static int changes_read(struct run *u, const struct meta_inode *i, struct change
         return r;
     if (r == 0 && (writeback_xattr_is_unsaved(i) || (c->inherited && !is_stored(i))))
         c->counts = true;
+    /* An unsaved inode lists ANY_NAME, a saved one no name. */
     else
-        *c = (struct changes){.names = {"", writeback_xattr_is_unsaved(i)}}; /* ANY_NAME, or none */
+        *c = (struct changes){.names = {"", writeback_xattr_is_unsaved(i)}};
     c->has_row = r == 0;
     return 0;
 }
@@ -114,12 +119,12 @@ void writeback_xattr_change_fini(struct writeback_xattr_change *c)
 
 /* --- the attributes --- */
 
-/* Those of users, as far as SCAN_BYTES reach. */
+/* The attributes of the user namespace, as far as SCAN_BYTES reach. */
 struct xattrs {
     struct buf found; /* struct rec_writeback_xattr, sorted by name */
     bool has_more;
-    struct text last; /* name */
-    uint32_t bytes;   /* that they need in a task */
+    struct text last; /* the last name that the scan has read */
+    uint32_t bytes;   /* the space that the attributes need in a task */
 };
 
 static void xattrs_fini(struct xattrs *all)
@@ -142,7 +147,7 @@ static bool xattrs_reach(const struct xattrs *all, struct text name)
     return !all->has_more || text_compare(name, all->last) <= 0;
 }
 
-/* 0: not known. */
+/* Returns a hash of all attributes, or 0 if the scan has not reached all. */
 static uint64_t xattrs_digest(const struct xattrs *all)
 {
     const struct rec_writeback_xattr *x = (void *)all->found.p;
@@ -189,7 +194,7 @@ static int xattrs_read(struct run *u, const struct meta_inode *i, struct xattrs 
 
 /* --- what no store gets --- */
 
-/* Without these, an overlay shows other files or other bytes. */
+/* Without these attributes, an overlay shows other files or other bytes. */
 static const char *const missed[] = {"trusted.overlay.metacopy", "trusted.overlay.opaque", "trusted.overlay.redirect",
                                      "trusted.overlay.whiteout"};
 
@@ -234,7 +239,7 @@ static int read_running_step(struct run *u, const struct meta_inode *i, struct c
     return r;
 }
 
-/* c->names then borrows from `names`. */
+/* Moves the name to the end of the changed names. c->names then borrows from `names`. */
 static int move_to_end(struct changes *c, struct text name, struct buf *names)
 {
     struct text before = {c->names.p, 0}, after = c->names;
@@ -247,8 +252,10 @@ static int move_to_end(struct changes *c, struct text name, struct buf *names)
     return r;
 }
 
-/* A store or an older master may have left the inode above the limit. Its values can still shrink, and be set to what 0.3 uploaded,
- * as long as a task has space for all that wait. */
+/*
+ * Does the change fit the limits of a task? A store or an older master may have left the inode above the limit. Its
+ * values can still shrink, and be set to what 0.3 uploaded, as long as a task has space for all that wait.
+ */
 static bool has_space(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
                       const struct text *value)
 {
@@ -293,7 +300,8 @@ int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struc
         return r;
     const bool is_new_file =
         S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n && !(i->writeback_flags & MARK_BUSY);
-    if (is_new_file && !c.has_row && value && all.bytes <= CHANGED_BYTES) /* its first upload sets all */
+    /* A new file's first upload sets all attributes. */
+    if (is_new_file && !c.has_row && value && all.bytes <= CHANGED_BYTES)
         return 0;
     if ((r = read_running_step(u, i, &c)) < 0)
         return r;
@@ -313,7 +321,10 @@ static int await_store(const struct run *u, const struct meta_inode *i)
     return i->writeback_flags & MARK_BLOCKED ? -CV_DIRTY : -CV_BUSY;
 }
 
-/* Has its object all attributes but the changed ones? What a new file has spilled need not. 1 or 0. */
+/*
+ * Has the inode's object all attributes but the changed ones? An object that a full cache uploaded for a new file need
+ * not. 1 or 0.
+ */
 static int object_has_others(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
@@ -340,8 +351,10 @@ int writeback_xattr_heir_read(struct run *u, const struct meta_inode *replaced, 
     return changes_encode(&(struct changes){.names = c.names, .inherited = true}, &change->row);
 }
 
-/* An inode can return to its previous object from a staging key, and while it has an intent. With a new record, each step begins
- * from the attributes in that. */
+/*
+ * An inode can return to its previous object from a staging key, and while it has an intent. With a new record, each
+ * step begins from the attributes in that record.
+ */
 int writeback_xattr_saved_read(const struct writeback_item *t, struct writeback_xattr_change *change)
 {
     struct changes c;
@@ -373,7 +386,7 @@ static void packing_fini(struct packing *p)
     buf_fini(&p->names);
 }
 
-/* A packed attribute loses its value, so that it is packed once. Returns whether it fits. */
+/* Adds the attribute to the task's list, and returns whether it fits. The attribute loses its value, so that it is packed once. */
 static int pack(struct packing *p, struct rec_writeback_xattr *x, size_t limit)
 {
     const bool fits = p->list->n + x->value.n <= limit;
@@ -411,7 +424,7 @@ static int pack_others(struct packing *p, const struct xattrs *all)
     return 0;
 }
 
-/* The list's own name only keeps it from being empty. */
+/* Adds the names of the changed attributes to the task. The name XATTR_CHANGES among them only keeps the list from being empty. */
 static int pack_names(struct packing *p, bool replaces_all)
 {
     int r = add_name(&p->names, p->sets_all ? ANY_NAME : TEXT(XATTR_CHANGES));
@@ -435,7 +448,7 @@ int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeba
     struct xattrs all cleanup(xattrs_fini) = {0};
     struct changes c;
     struct meta_inode i = t->inode;
-    i.writeback_flags |= MARK_BUSY; /* as it will be put */
+    i.writeback_flags |= MARK_BUSY; /* the inode will be put with this mark */
     int r = changes_read(t->u, &i, &c);
     if (r < 0 || (r = xattrs_read(t->u, &i, &all)) < 0)
         return r;
@@ -443,9 +456,10 @@ int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeba
     const bool is_put = removes && !task->record.n && !text_equal(task->previous.key, t->at.key);
     const bool is_outdated = c.digest && !all.has_more && c.digest != xattrs_digest(&all);
     p.sets_all = is_put || is_outdated || xattr_changes_have(c.names, ANY_NAME) || !builds_on_previous(t, task, &c);
-    p.left_out = removes && !is_put && (is_outdated || !c.counts); /* an older master has not said which */
+    /* An older master has not recorded which attributes were removed. */
+    p.left_out = removes && !is_put && (is_outdated || !c.counts);
     r = pack_changed(&p, &all, c.names) ?: pack_others(&p, &all);
-    if (p.removes) /* no mark says so if 0.2 has queued the change, or if it was inherited */
+    if (p.removes) /* no mark records a removal that 0.2 has queued, or that was inherited */
         task->changed |= WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR;
     if (r == 0 && (i.xattr_count || removes))
         r = pack_names(&p, is_put);

@@ -11,12 +11,12 @@
 #include "meta/writeback/writeback_item.h"
 
 bool writeback_xattr_is_unsaved(const struct meta_inode *i);
-/* Has it an attribute of an overlay that a reader of the store would miss? 1 or 0. */
+/* Has the inode an attribute of an overlay that a reader of the store would miss? 1 or 0. */
 int writeback_xattr_any_missed(struct run *u, const struct meta_inode *i);
 
-/* What becomes of the row. The functions that see it return the errors of read_row(). */
+/* A prepared update of the row of changed names. The functions that prepare it return the errors of read_row(). */
 struct writeback_xattr_change {
-    struct buf row; /* empty: nothing to put */
+    struct buf row; /* the new row; empty: nothing to put */
     bool had_row, all_saved;
 };
 void writeback_xattr_change_fini(struct writeback_xattr_change *c);
@@ -27,11 +27,13 @@ void writeback_xattr_change_put(struct run *u, struct meta_inode *i, const struc
  * -EOPNOTSUPP: with --rw, an overlay would show other files without it. */
 int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
                                 const struct text *value, struct writeback_xattr_change *c);
-/* For a draft that gets copies of the attributes of the file that it replaces. Until the store has those that the draft does not get:
- * -CV_BUSY, -CV_SYNC_PAUSED, or -CV_DIRTY if the file is blocked. */
+/*
+ * Prepares the row of a draft that gets copies of the attributes of the file that it replaces. Until the store has
+ * those that the draft does not get: -CV_BUSY, -CV_SYNC_PAUSED, or -CV_DIRTY if the file is blocked.
+ */
 int writeback_xattr_heir_read(struct run *u, const struct meta_inode *replaced, bool gets_all,
                               struct writeback_xattr_change *c);
-/* The item's step is done. */
+/* Prepares the row for when the item's step is done. */
 int writeback_xattr_saved_read(const struct writeback_item *t, struct writeback_xattr_change *c);
 
 /* Sets task->xattrs, which borrows from `list`. Returns how many changes the task cannot carry. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Polls the leader for the write-back tasks of each attachment, and starts them. */
 #include "worker/writeback/worker_writeback.h"
 
 #include <assert.h>
@@ -34,9 +35,10 @@ struct taker {
     struct worker_call call;
     struct loop_timer pause;
     uint64_t requested_ns, retry_ns;
-    uint64_t responded_ns; /* by the leader's clock */
+    uint64_t responded_ns; /* the time of the last response, by the leader's clock */
     struct io_op clean_op;
-    struct buf saved, cleaning; /* struct rec_saved_block: waiting, and with a file thread */
+    /* struct rec_saved_block: blocks that wait, and blocks that a file thread is making clean. */
+    struct buf saved, cleaning;
     bool requesting, detached;
 };
 
@@ -60,7 +62,10 @@ static int rebase(struct worker_volumes *v, void *arg)
     return r;
 }
 
-/* A block that fails here only loses its place in the cache: the leader notifies all workers, too. */
+/*
+ * Makes uploaded blocks clean, on a file thread. A block that fails here only loses its place in the cache: the leader
+ * notifies all workers, too.
+ */
 static int clean_work(void *arg)
 {
     struct taker *k = arg;
@@ -93,7 +98,7 @@ static void take_saved(struct taker *k, const struct wire_list *blocks)
     saved_blocks_announce(core->saved, core->peers, blocks);
     rec_for_each (saved_block, b, blocks) {
         (void)saved_blocks_note(core->saved, &b);
-        b.holders = TEXT(""); /* it borrows from the response */
+        b.holders = TEXT(""); /* the text borrows from the response */
         if (k->saved.n / sizeof(b) < bound(worker_saved_blocks))
             (void)buf_append(&k->saved, &b, sizeof(b));
     }
@@ -119,7 +124,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     go_on(k);
 }
 
-/* Any of the next tasks may be heavy. */
+/* Returns how many tasks may start. Any of them may be a heavy one (writeback_task.h). */
 static uint32_t free_slots(const struct taker *k)
 {
     return min((uint32_t)bound(worker_sync_tasks) - k->tasks.count, HEAVY_MAX - k->tasks.heavy);
@@ -144,7 +149,7 @@ static void request_tasks(struct taker *k)
                        k->requested_ns + REQUEST_NS);
 }
 
-/* Each question costs the leader a scan of the queue and a log entry. So a busy worker waits until it has several free slots. */
+/* Each poll costs the leader a scan of the queue and a log entry. So a busy worker waits until it has several free slots. */
 static void request_when_due(struct taker *k)
 {
     const uint64_t most = min(bound(worker_sync_tasks), (uint64_t)HEAVY_MAX);

@@ -27,7 +27,10 @@ struct worker_writeback_options {
 /* Errors: -ENOMEM. */
 int worker_writeback_new(const struct worker_writeback_options *o, struct worker_writeback **ret);
 
-/* Not on the loop. Stop cancels the tasks and gives them a moment to report. After worker_master_stop(), end waits for the rest. */
+/*
+ * Do not call these on the loop. The first cancels the tasks and gives them a moment to report. After
+ * worker_master_stop(), the second waits for the rest.
+ */
 void worker_writeback_stop(struct worker_writeback *m);
 void worker_writeback_end(struct worker_writeback *m);
 struct worker_writeback *worker_writeback_free(struct worker_writeback *m);

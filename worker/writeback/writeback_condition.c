@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Hadoop creates and renames every file exclusively, also where no two writers compete for a name. Such steps need no help from the
+ * Decides which steps need the store to evaluate their condition. Hadoop creates and renames every file exclusively, also where
+ * no two writers compete for a name. Such steps need no help from the
  * store. Any other exclusive step may be a commit.
  *
  * Outside AWS, Azure and Google, a server-side copy may ignore the condition. There a rename sends a file below 4 MiB again, and copies a
@@ -15,7 +16,7 @@
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
 
-/* The markers of tables lie in a directory below their scope. */
+/* Is the key the commit marker of a table format? Those markers lie in a directory below their scope. */
 static bool is_table_commit(struct text key)
 {
     struct text scope;

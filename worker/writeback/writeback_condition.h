@@ -8,5 +8,5 @@
 bool writeback_condition_is_atomic(const struct rec_writeback_task *w, unsigned abilities);
 /* Is it worth more than one request to have the store evaluate the condition of the copy of this step? */
 bool writeback_condition_guards_copy(const struct rec_writeback_task *w, unsigned abilities);
-/* Why the store cannot run the step, and what helps; NULL: it can. */
+/* Returns why the store cannot run the step and what helps, or NULL if it can. */
 const char *writeback_condition_refusal(const struct rec_writeback_task *w, unsigned abilities);

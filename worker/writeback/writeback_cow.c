@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Copies a file's blocks to a scratch file before writers change them, so that an upload reads one state. */
 #include "worker/writeback/writeback_cow.h"
 
 #include <assert.h>
@@ -35,7 +36,7 @@ static enum cow_state state_at(const struct writeback_cow *s, uint64_t offset)
 
 /* ---- reading ------------------------------------------------------------------------------------------------------- */
 
-/* How many of n bytes are in the state of the first. */
+/* Returns how many of the n bytes lie in blocks with the same state as the first. */
 static uint64_t run_length(const struct writeback_cow *s, uint64_t offset, uint64_t n)
 {
     uint64_t end = s->states ? offset : offset + n;
@@ -100,7 +101,7 @@ static void copy_failed(struct writeback_cow *s, int error)
     log_warn(error, "cannot copy blocks of inode %" PRIu64 " for its upload, so changes of that file wait", s->inode);
 }
 
-/* The report includes the neighbouring blocks, so that their changes need no request. */
+/* Reports the copied blocks. The range includes the copied neighbours, so that their changes need no request. */
 static void report_copied(struct writeback_cow *s)
 {
     const uint64_t count = block_count(s);
@@ -139,7 +140,7 @@ static void copy_next(struct writeback_cow *s)
                   .op = CURVINE_READ, .file = s->live, .offset = s->at, .length = n, .buffer = s->chunk});
 }
 
-/* Of a chunk of zeros only the last byte is written: holes take no space. */
+/* Writes a chunk to the copy. Of a chunk of zeros only the last byte is written, since holes take no space. */
 static void write_chunk(struct writeback_cow *s, uint32_t n)
 {
     const uint32_t skip = !s->chunk[0] && memcmp(s->chunk, s->chunk + 1, n - 1) == 0 ? n - 1 : 0;

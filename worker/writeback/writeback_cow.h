@@ -13,15 +13,15 @@
 #include "worker/writeback/writeback_reader.h"
 
 struct writeback_cow {
-    /* The owner sets these, and zeroes the rest. */
+    /* The owner sets the next fields, and zeroes the rest. */
     struct writeback_reader *reader;
     struct curvine_file *live;
     uint64_t inode, size;
     uint8_t block_shift;
     bool (*will_read)(struct writeback_cow *s, uint64_t offset, uint64_t n);
-    void (*copied)(struct writeback_cow *s); /* copied_first and copied_end have changed */
+    void (*copied)(struct writeback_cow *s); /* runs when copied_first and copied_end have changed */
 
-    uint64_t copied_first, copied_end; /* none of these blocks is LIVE */
+    uint64_t copied_first, copied_end; /* a range of blocks that writers may change: none is LIVE */
     uint64_t read_bytes;
 
     /* Private. */
@@ -39,7 +39,10 @@ void writeback_cow_want(struct writeback_cow *s, uint64_t first, uint64_t end);
 /* Delete the copy-on-write file. stopped() may run inside this call. No read may be running. */
 void writeback_cow_stop(struct writeback_cow *s, void (*stopped)(struct writeback_cow *s));
 
-/* Fill the first four. done runs once, perhaps inside the call. Errors: -ESTALE the state is gone; those of the library. */
+/*
+ * A read of the held state. The caller fills the first four fields. done runs once, perhaps inside the call. Errors:
+ * -ESTALE the state is gone; those of the library.
+ */
 struct cow_read {
     uint64_t offset, n;
     uint8_t *p;

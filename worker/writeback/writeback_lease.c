@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * If a worker dies, another one continues its uploads after twice the time of the parameter fence. If a close with --rw
- * is waiting for the upload, it continues after 8 s. It sends only the missing parts.
+ * Renews a task's lease, feeds its upload with the file's bytes, and reports to the leader. If a worker dies, another
+ * one continues its uploads after twice the time of the parameter fence. If a close with --rw is waiting for the
+ * upload, it continues after 8 s. It sends only the missing parts.
  */
 #include "worker/writeback/writeback_lease.h"
 
@@ -18,9 +19,9 @@
 #define REPORT_NS      (60 * NS_PER_S)
 #define RENEW_MAX_MS   2000u
 #define REQUEST_NS     (30 * NS_PER_S)
-#define RESPONSE_MS    30000u /* of silence end an attempt; a copy may take minutes */
+#define RESPONSE_MS    30000u /* a store's silence of this length ends an attempt; a copy may take minutes */
 #define WATCH_NS       (100 * NS_PER_MS)
-#define WATCH_BUSY_NS  (20 * NS_PER_MS) /* while changes come */
+#define WATCH_BUSY_NS  (20 * NS_PER_MS) /* between queries to the leader while writers are changing the file */
 #define PARTS_A_REPORT 256u
 
 /* ---- the store ----------------------------------------------------------------------------------------------------- */
@@ -87,7 +88,7 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
     char upload_id[UFS_UPLOAD_ID_MAX];
     const char *mark = t->began_early && *up->upload_id ? WRITEBACK_EARLY_ID : "";
     if (snprintf(upload_id, sizeof(upload_id), "%s%s", mark, up->upload_id) >= (int)sizeof(upload_id))
-        upload_id[0] = '\0'; /* the sweep finds it */
+        upload_id[0] = '\0'; /* writeback_sweep.c finds an upload whose id does not fit */
     const struct msg_writeback_report m = {
         .worker = t->tasks->o->core->worker,
         .attachment = t->tasks->attachment,
@@ -111,7 +112,7 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
         .in_doubt = up->in_doubt,
         .idle_ms = (uint32_t)((clock_ns() - max(progress_ns, t->began_ns)) / NS_PER_MS + 1),
     };
-    call->patient = true; /* a lost report would fail a close, or hold the object for a fence */
+    call->patient = true; /* A lost report would fail a close, or block the object until the fence ends. */
     worker_master_call(t->tasks->o->master, call, MSG_writeback_report, msg_writeback_report_desc(), &m,
                        clock_ns() + REPORT_NS);
 }
@@ -267,7 +268,7 @@ static bool store_has_part(struct task *t, uint64_t index)
     return t->copies_parts && task_is_unchanged(&t->upload, offset, min(t->part_bytes, t->what.size - offset));
 }
 
-/* A wrong "no" only ends the upload. */
+/* Will the upload still read these bytes? A wrong "no" only ends the upload. */
 static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
 {
     struct task *t = container_of(s, struct task, cow);
@@ -277,8 +278,10 @@ static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
     return false;
 }
 
-/* Otherwise the new parts of a growing file would wait for the slowest part of this attempt. A part that fits into the window always gets
- * an ETag that we recognise. */
+/*
+ * Extends a running upload to the file's new size. Otherwise the new parts would wait for the slowest part of this
+ * attempt. A part that fits into the window always gets an ETag that we recognise.
+ */
 static void follow_growth(struct task *t)
 {
     if (!t->in_upload || !t->upload.share_bytes || t->what.flags & WRITEBACK_HELD)
@@ -296,7 +299,7 @@ static void size_known(struct writeback_request *q)
     t->ending ? writeback_cow_stop(&t->cow, close_file) : follow_growth(t);
 }
 
-/* The library learns a new size only with a read, and all parts may be in memory. */
+/* Fetches the file's size with an empty read. The library learns a new size only with a read, and all parts may be in memory. */
 static void refresh_size(struct task *t)
 {
     if (t->refreshes_size)
@@ -376,7 +379,7 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     rd->done(rd, result);
 }
 
-/* The master vouches for a whole series at its end. */
+/* After a read, the leader has to confirm that the file is unchanged. One confirmation at the end covers a series of reads. */
 static void read_done(struct cow_read *read, int result)
 {
     struct reading *x = container_of(read, struct reading, read);
@@ -410,7 +413,7 @@ static void read_cancel(struct ufs_read *rd)
     x->waiter.bytes = 0;
 }
 
-/* NULL: the read has failed. */
+/* Returns NULL without memory, and then has failed the read. */
 static struct reading *reading_new(struct task *t, struct ufs_read *rd)
 {
     assert(t->in_upload && t->file);
@@ -438,7 +441,8 @@ static void source_read(struct ufs_source *source, struct ufs_read *rd)
     struct reading *x = reading_new(t, rd);
     if (!x)
         return;
-    t->copies_parts = t->copies_parts && !store_has_part(t, rd->offset / t->part_bytes); /* it has refused to */
+    /* A read of an unchanged part shows that the store has refused to copy it. */
+    t->copies_parts = t->copies_parts && !store_has_part(t, rd->offset / t->part_bytes);
     x->waiter = (struct writeback_waiter){
         .bytes = rd->n + rd->after, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};
     rd->state = x;
@@ -451,7 +455,7 @@ void task_source_start(struct task *t)
     assert(t->part_bytes && !t->cow.live);
     t->source.read = source_read;
     t->unpaced.read = unpaced_read;
-    t->source.is_near = t->unpaced.is_near = !t->what.base.key.n; /* or a read may cost a GET */
+    t->source.is_near = t->unpaced.is_near = !t->what.base.key.n; /* With a base object, a read may cost a GET. */
     t->cow = (struct writeback_cow){.reader = t->tasks->reader,
                                     .live = t->file,
                                     .inode = t->what.inode,
@@ -470,7 +474,7 @@ static bool is_awaited(struct ufs_watch *watch)
 
 void task_lease_start(struct task *t, uint64_t requested_ns)
 {
-    t->awaited = true; /* until the first renewal says otherwise */
+    t->awaited = true; /* assume that a program waits, until the first renewal says otherwise */
     t->store_watch.is_awaited = is_awaited;
     loop_timer_init(&t->watch_timer, watch);
     loop_timer_init(&t->renew_timer, renew_fired);

@@ -14,23 +14,23 @@
 #include "worker/writeback/writeback_cow.h"
 #include "worker/writeback/writeback_task.h"
 
-#define ORPHAN_UPLOADS_MAX 64u /* open uploads that one task aborts */
+#define ORPHAN_UPLOADS_MAX 64u /* one task aborts at most this many open multipart uploads */
 
 struct task {
     struct list link;
     struct writeback_tasks *tasks;
     struct buf bytes;
-    struct rec_writeback_task what; /* borrows from bytes */
+    struct rec_writeback_task what; /* the leader's task, which borrows from `bytes` */
     struct ufs_identity expect, base, previous;
     struct attachment_wait attachment_wait;
     void (*next)(struct task *t, struct ufs *u);
     struct ufs_op op;
     struct ufs_upload upload;
-    struct ufs_watch store_watch; /* of both */
-    bool awaited;                 /* by a program, says the leader */
+    struct ufs_watch store_watch; /* watches the progress of both `op` and `upload` */
+    bool awaited;                 /* the leader says that a program waits for this task */
     struct object_part_sums sums;
-    struct buf description;            /* of what.record */
-    struct ufs_source source, unpaced; /* the second for bytes that are only compared */
+    struct buf description;            /* the object's headers and metadata, from what.record */
+    struct ufs_source source, unpaced; /* `unpaced` reads bytes that are only compared, without a bandwidth limit */
     struct ufs_memory_source memory;
     struct writeback_request file_request;
     struct curvine_file *file;
@@ -40,27 +40,28 @@ struct task {
     uint64_t began_ns, renewal_ns, lease_until_ns;
     bool in_op, in_upload, renewing, watching, cancelled, ending, reporting, reported, large, heavy;
     bool copies_parts;   /* the store takes unchanged parts from the base */
-    bool checked;        /* at the key, just now */
+    bool checked;        /* the task has just checked what the key holds */
     bool moves;          /* the store renames the previous object, or changes it in place: no byte is copied */
-    bool read_failed;    /* then the last request was not sent, unless it was the only one and has read before */
-    bool began_early;    /* parts of its upload may differ from the file */
-    bool refreshes_size; /* with file_request */
+    /* A read of the file has failed. So the last request was not sent, unless it was the only one and has read before. */
+    bool read_failed;
+    bool began_early;    /* the upload began before the close, so parts may differ from the file */
+    bool refreshes_size; /* file_request is fetching the file's size */
     bool read_some, changed;
-    struct buf parts;      /* struct ufs_part: those that are done */
-    struct buf known;      /* likewise, of the early attempt before this one */
-    size_t parts_reported; /* reports go round and round them, so that a new leader learns all */
+    struct buf parts;      /* struct ufs_part: the uploaded parts */
+    struct buf known;      /* struct ufs_part: the parts of the previous early attempt */
+    size_t parts_reported; /* Reports cycle through `parts` from this index, so that a new leader learns all. */
     uint64_t part_bytes;
-    uint64_t closed_size; /* for an early attempt; 0: the file is open */
+    uint64_t closed_size; /* the file's final size, for an early attempt; 0: the file is open */
     struct task_segments {
-        uint64_t bytes, offset;            /* of each; of the one that is uploaded, in the file */
-        uint64_t sent_bytes, copied_bytes; /* by those before it */
+        uint64_t bytes, offset;            /* the size of each segment, and the file offset of the current one */
+        uint64_t sent_bytes, copied_bytes; /* the totals of the segments before the current one */
         char key[UFS_SEGMENT_KEY_SIZE], previous[UFS_SEGMENT_KEY_SIZE];
         void (*uploaded)(struct ufs_upload *up);
         void (*deleted)(struct task *t);
     } segments;
-    bool may_have_orphan_uploads; /* uploads of this step that no row names */
+    bool may_have_orphan_uploads; /* the step may have open uploads that no row names */
     unsigned orphan_uploads;
-    uint64_t orphan_uploads_until_ns; /* none of ours began later; since 1970 */
+    uint64_t orphan_uploads_until_ns; /* no upload of this step began later; since 1970 */
     char orphan_upload_id[UFS_UPLOAD_ID_MAX];
     uint8_t outcome;
     int error;
@@ -68,10 +69,10 @@ struct task {
     struct ufs_xattr xattrs[]; /* as many as what.xattrs */
 };
 
-/* next() starts one operation, whose done function calls task_op_ended(). */
+/* Opens the store, and calls next(). That starts one operation, whose done function calls task_op_ended(). */
 void task_with_store(struct task *t, void (*next)(struct task *, struct ufs *));
 struct task *task_op_ended(struct ufs_op *op);
-/* ufs_write() of something that changes a key. The report says if the store may still execute it. */
+/* Starts a ufs_write() that changes a key. The report says if the store may still execute it. */
 void task_change(struct task *t, struct ufs *u, const struct ufs_write *w, void (*done)(struct ufs_op *));
 
 /* Set up t->source, which reads t->file. */
@@ -82,15 +83,18 @@ bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n);
 void task_lease_start(struct task *t, uint64_t requested_ns);
 void task_renew(struct task *t);
 void task_cancel(struct task *t);
-/* For the report. A cancellation, or a file that has changed, is no error. */
+/* Notes an error for the report. A cancellation, or a file that has changed, is no error. */
 void task_note(struct task *t, int error, const char *message);
 /* Close the file, report, and free the task. */
 void task_end(struct task *t, enum writeback_outcome outcome);
 void task_fail(struct task *t, int error, const char *message);
 
-/* writeback_sweep.c: abort what is open of this step, then task_end(). */
+/* Aborts the step's open multipart uploads, and calls task_end() (writeback_sweep.c). */
 void task_sweep_and_end(struct task *t, enum writeback_outcome outcome);
 
-/* writeback_segments.c. The first takes the place of ufs_upload_start() for t->upload. A failure of the second ends the task. */
+/*
+ * Upload and delete the segments of a file (writeback_segments.c). The first replaces ufs_upload_start() for t->upload.
+ * A failed deletion ends the task.
+ */
 void task_segments_upload(struct task *t, struct ufs *u, void (*done)(struct ufs_upload *up));
 void task_segments_delete(struct task *t, struct ufs *u, void (*done)(struct task *t));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Limits the bandwidth of a worker's uploads with a leaky bucket. */
 #include "worker/writeback/writeback_pace.h"
 
 #include "base/clock.h"

@@ -17,7 +17,7 @@ struct writeback_pace {
 struct writeback_waiter {
     struct list link;
     uint64_t bytes;
-    bool at_once; /* its bytes only delay the others */
+    bool at_once; /* the waiter does not wait, but its bytes still delay the others */
     void (*go)(struct writeback_waiter *waiter);
 };
 

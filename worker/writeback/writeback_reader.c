@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the libcurvine requests with which uploads read their files. */
 #include "worker/writeback/writeback_reader.h"
 
 #include <assert.h>
@@ -16,7 +17,7 @@ static void done_run(struct loop_job *job)
     q->done(q);
 }
 
-/* On a thread of the library. */
+/* Runs on a thread of the library, and hands the request back to the loop. */
 static void request_done(struct curvine_request *request)
 {
     struct writeback_request *q = container_of(request, struct writeback_request, request);

@@ -14,11 +14,11 @@ struct writeback_reader {
     const struct cluster_options *cluster;
     struct curvine *cv;
     struct io_op opening;
-    struct list waiting; /* for the session */
+    struct list waiting; /* requests that wait for the session to open */
     struct list running;
 };
 
-/* Fill request and done, which runs once, later, on the loop. */
+/* The caller fills `request` and `done`. done() runs once, later, on the loop. */
 struct writeback_request {
     struct curvine_request request;
     void (*done)(struct writeback_request *q);
@@ -29,7 +29,7 @@ struct writeback_request {
 };
 
 void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const struct cluster_options *cluster);
-void writeback_reader_fini(struct writeback_reader *r); /* blocks; no request may run */
+void writeback_reader_fini(struct writeback_reader *r); /* This call blocks. No request may be running. */
 void writeback_reader_submit(struct writeback_reader *r, struct writeback_request *q);
 /* End a read or a write early. Other requests run on, so that no file stays open. */
 void writeback_reader_cancel(struct writeback_request *q);

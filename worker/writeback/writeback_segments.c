@@ -119,7 +119,7 @@ static void list_segments(struct task *t, struct ufs *u)
     ufs_list(u, &t->op, ufs_segments_prefix(t->what.key, prefix), TEXT(""), 1, false, segment_listed, segments_listed);
 }
 
-/* Not every key may list and abort uploads. */
+/* Some credentials may not list or abort uploads. The deletion then goes on with the segments. */
 static void upload_aborted(struct ufs_op *op)
 {
     task_with_store(task_op_ended(op), op->result == 0 ? list_uploads : list_segments);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be *strays*:
+ * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be *orphaned uploads*:
  * a worker died before it reported the id, or the response with the id was lost.
  *
- * A bucket does not say who began an upload, and other programs have some, too. So a stray is only an upload to the step's own key
+ * A bucket does not say who began an upload, and other programs have some, too. So the sweep aborts only an upload to the step's own key
  * that began between the step and its last attempt. The step ends after the sweep, so a new leader or worker repeats it.
  */
 #include <errno.h>
@@ -27,7 +27,7 @@ static void on_response(struct ufs_op *op)
         return go_on(t);
     if (r == -CV_UNREACHABLE || r == -CV_DEADLINE || r == -ECANCELED)
         return task_fail(t, r, op->message);
-    if (t->upload.upload_id[0] || t->what.flags & WRITEBACK_AGAIN) /* else there probably is none */
+    if (t->upload.upload_id[0] || t->what.flags & WRITEBACK_AGAIN) /* otherwise no upload is likely to be open */
         log_warn(r, "abort the uploads of inode %llu, leaving them", (unsigned long long)t->what.inode);
     task_end(t, t->outcome);
 }
@@ -38,7 +38,7 @@ static int upload_listed(struct ufs_op *op, const struct ufs_open_upload *upload
     if (!text_equal(upload->key, text_of(t->key)) || upload->begun_ns + SKEW_NS < t->what.begun_ns ||
         upload->begun_ns > t->orphan_uploads_until_ns + SKEW_NS)
         return 0;
-    t->may_have_orphan_uploads = t->orphan_upload_id[0]; /* there is more than one */
+    t->may_have_orphan_uploads = t->orphan_upload_id[0]; /* the step has more than one orphaned upload */
     snprintf(t->orphan_upload_id, sizeof(t->orphan_upload_id), TEXT_FMT, TEXT_ARG(upload->id));
     return 0;
 }

@@ -55,10 +55,10 @@ static void remember_parts(const struct task *t)
     struct early_parts *e = early_parts_of(t);
     buf_fini(&e->parts);
     e->name = upload_name(t);
-    (void)buf_append(&e->parts, t->parts.p, t->parts.n); /* or the next attempt lists them */
+    (void)buf_append(&e->parts, t->parts.p, t->parts.n); /* without memory, the next attempt lists the parts */
 }
 
-/* Each attempt takes them away, since it may replace parts. */
+/* Takes over the parts of the previous early attempt. They leave the table, since this attempt may replace parts. */
 static void recall_parts(struct task *t)
 {
     struct early_parts *e = early_parts_of(t);
@@ -74,7 +74,7 @@ static void recall_parts(struct task *t)
 
 static void stat_key(struct task *t, struct ufs *u);
 
-/* No object can have such a key. */
+/* Does the error say that no object can have this key? */
 static bool is_impossible(int error)
 {
     return error == -ENAMETOOLONG || error == -EILSEQ || error == -EINVAL || error == -ENOTDIR || error == -EISDIR;
@@ -103,8 +103,9 @@ static void written(struct task *t, int r, const char *message)
                    r == -EEXIST || r == -ENOENT || r == -CV_NO_PARTS;
     if (r == 0 && *message)
         log_warn(0, "write back inode %llu: %s", (unsigned long long)t->what.inode, message);
+    /* The store refused the directory's deletion, too. */
     if (r == 0 ||
-        (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING)) /* it refused the delete, too */
+        (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING))
         return task_sweep_and_end(t, WRITEBACK_DONE);
     if (t->what.step == WRITEBACK_DELETE && (r == -CV_STALE_IDENTITY || r == -ENOTEMPTY || is_impossible(r))) {
         t->error = r == -ENOTEMPTY ? r : -CV_SYNC_CONFLICT;
@@ -134,7 +135,7 @@ static void uploaded(struct ufs_upload *up)
     struct task *t = container_of(up, struct task, upload);
     assert(t->in_upload && !t->ending);
     t->in_upload = t->in_op = false;
-    if (t->segments.bytes && up->result < 0) { /* some of them may be there, so the step stays */
+    if (t->segments.bytes && up->result < 0) { /* some segments may be in the store, so the step stays */
         task_note(t, up->result, up->message);
         return task_end(t, t->read_failed ? WRITEBACK_FAILED : WRITEBACK_IN_DOUBT);
     }
@@ -143,7 +144,7 @@ static void uploaded(struct ufs_upload *up)
     if (up->result == 0)
         remember_parts(t);
     if (up->result < 0 || up->size % t->part_bytes)
-        up->parts = 0; /* the rest waits for the close */
+        up->parts = 0; /* the remaining parts wait for the close */
     task_end(t, WRITEBACK_FAILED);
 }
 
@@ -158,10 +159,11 @@ static void upload_begun(struct ufs_upload *up)
 
 static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
 {
-    (void)buf_append(&container_of(up, struct task, upload)->parts, part, sizeof(*part)); /* only sync.db needs it */
+    /* only sync.db needs the list of parts. */
+    (void)buf_append(&container_of(up, struct task, upload)->parts, part, sizeof(*part));
 }
 
-/* What overwrites another program's version of the file is ours in all respects. */
+/* Returns the attributes that the object inherits. An object that overwrites another program's version inherits none. */
 static unsigned unchanged_attributes(const struct rec_writeback_task *w)
 {
     if (!w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key)))
@@ -192,7 +194,10 @@ static struct ufs_attributes attributes_of(struct task *t)
     return a;
 }
 
-/* The object is as the gateway's client sent it. Only its mode and owner are added, and a time that somebody has set. */
+/*
+ * Sets the attributes of an object with a record. The object is as the gateway's client sent it. Only its mode and
+ * owner are added, and a time that somebody has set.
+ */
 static void describe(const struct task *t, struct ufs_attributes *a)
 {
     a->description = (struct text){(const char *)t->description.p, (uint32_t)t->description.n};
@@ -252,7 +257,7 @@ static void write_other(struct task *t, struct ufs *u)
 static void opened(struct writeback_request *q)
 {
     struct task *t = container_of(q, struct task, file_request);
-    t->changed = q->request.result == -ESTALE; /* removed meanwhile */
+    t->changed = q->request.result == -ESTALE; /* the file was removed after the task began */
     if (q->request.result < 0)
         return task_fail(t, q->request.result, "the worker cannot open the file");
     t->file = q->request.file;
@@ -279,7 +284,7 @@ static bool is_renamed(const struct task *t)
     return !text_equal(t->what.key, t->what.previous.key);
 }
 
-/* The previous object is gone or another file, or the new key is on another file system. */
+/* Falls back from a rename to a write: the previous object is gone or another file, or the new key is on another file system. */
 static void write_instead(struct task *t)
 {
     t->moves = false;
@@ -310,7 +315,10 @@ static void set_attributes(struct task *t, struct ufs *u)
     task_change(t, u, &w, attributes_set);
 }
 
-/* The key holds the previous object. It keeps its recorded identity, so that readers notice what others have written to it. */
+/*
+ * Continues once the key holds the previous object. It keeps its recorded identity, so that readers notice what others
+ * have written to it.
+ */
 static void placed(struct task *t)
 {
     t->upload.identity = t->previous;
@@ -331,7 +339,10 @@ static void renamed(struct ufs_op *op)
         written(t, op->result, op->message);
 }
 
-/* What another program has written moves with its file, but not to a staging key: there nobody would find it. */
+/*
+ * Renames the previous object to the key. Another program's changes move with the file, but not to a staging key: there
+ * nobody would find it.
+ */
 static void rename_previous(struct task *t, struct ufs *u)
 {
     assert(t->moves && is_renamed(t));
@@ -354,9 +365,9 @@ static bool was_placed(struct task *t, struct ufs *u, const struct ufs_identity 
     return true;
 }
 
-/* ---- looking first ------------------------------------------------------------------------------------------------- */
+/* ---- checks first ------------------------------------------------------------------------------------------------- */
 
-/* An earlier attempt may have left some, and no row names them. */
+/* Deletes the segments after a conflict. An earlier attempt may have left some, and no row names them. */
 static void abandon_segments(struct task *t, struct ufs *u)
 {
     task_segments_delete(t, u, conflict);
@@ -378,7 +389,7 @@ static void stat_base(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, t->what.base.key, on_base_stat);
 }
 
-/* Another program's object under the file's old name lends it nothing, least of all its ACL. */
+/* The file inherits nothing from another program's object under its old name, least of all the ACL. */
 static void on_old_key_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
@@ -396,7 +407,7 @@ static void stat_old_key(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, t->what.previous.key, on_old_key_stat);
 }
 
-/* The write itself checks its key and its base. */
+/* Does the step inherit from an object that nothing checks? The write itself checks only its key and its base. */
 static bool inherits_unchecked(const struct task *t)
 {
     const struct text old = t->what.previous.key, staging = TEXT(WRITEBACK_STAGING);
@@ -404,7 +415,10 @@ static bool inherits_unchecked(const struct task *t)
            !(old.n > staging.n && memcmp(old.p, staging.p, staging.n) == 0);
 }
 
-/* While a step runs, readers wait for an object that has changed. So our own read would not report a changed base. */
+/*
+ * Starts the step's next request. The base is checked first: while a step runs, readers wait for an object that has
+ * changed, so our own read would not report that.
+ */
 static void proceed(struct task *t)
 {
     if (t->moves && is_renamed(t))
@@ -433,7 +447,7 @@ static void on_previous_stat(struct ufs_op *op)
         return give_up(t, -CV_SYNC_CONFLICT,
                        "both names are one file in the store: it ignores case, or has a hard link");
     t->expect = op->entry.identity;
-    write_instead(t); /* a copy is another file, which that delete does not expect */
+    write_instead(t); /* a copy is another file, which the later deletion's condition spares */
 }
 
 static void stat_previous(struct task *t, struct ufs *u)
@@ -530,14 +544,14 @@ static void on_directory_stat(struct ufs_op *op)
         proceed(t);
 }
 
-/* With its '/', the key is the marker itself. MinIO refuses to list "dir//". */
+/* Checks a directory's key. With its '/', the key names the directory's own object. MinIO refuses to list "dir//". */
 static void stat_directory(struct task *t, struct ufs *u)
 {
     t->op.seek = ufs_abilities(u) & UFS_HAS_TREE ? UFS_SEEK_ANY : UFS_SEEK_OBJECT;
     ufs_stat(u, &t->op, text_of(t->key), on_directory_stat);
 }
 
-/* Only whole parts, and only while they have the size that they had at first. */
+/* Begins an upload before the close. It sends only whole parts, and only while they have the size that they had at first. */
 static void begin_early(struct task *t, const struct ufs *u)
 {
     t->in_op = false;
@@ -559,7 +573,10 @@ static void take_upload_id(struct task *t, struct text id)
     recall_parts(t);
 }
 
-/* With the client's own parts, the store computes the ETag that the client was given. But a PUT that has spilled is copied by parts. */
+/*
+ * Applies the record of a gateway's PUT. With the client's own parts, the store computes the ETag that the client was
+ * given. But a PUT that a full cache has already uploaded is copied by parts.
+ */
 static int take_record(struct task *t)
 {
     const struct rec_writeback_task *w = &t->what;
@@ -617,7 +634,7 @@ static bool changes_segments(const struct task *t)
     return w->flags & WRITEBACK_SEGMENTS && !(w->flags & WRITEBACK_INLINE);
 }
 
-/* What an abandoned upload has added to earlier segments is deleted with those. */
+/* Begins a step on a key with segments. Segments that an abandoned upload has added to earlier ones are deleted with those. */
 static void begin_segments(struct task *t, struct ufs *u)
 {
     const struct rec_writeback_task *w = &t->what;
@@ -628,7 +645,10 @@ static void begin_segments(struct task *t, struct ufs *u)
     w->flags &WRITEBACK_CHECK ? task_end(t, WRITEBACK_NOT_DONE) : proceed(t);
 }
 
-/* A bucket refuses even to look up an impossible key, so such a step would never end. */
+/*
+ * Begins the step once the store is open. An impossible key is refused here: a bucket refuses even to look it up, so
+ * the step would never end.
+ */
 static void begin(struct task *t, struct ufs *u)
 {
     bool bucket = !(ufs_abilities(u) & UFS_CAN_RENAME), deletes = t->what.step == WRITEBACK_DELETE;

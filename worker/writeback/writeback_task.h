@@ -17,14 +17,14 @@ struct writeback_tasks {
     struct early_parts {
         uint64_t name;    /* a hash of the step and the upload id */
         struct buf parts; /* struct ufs_part */
-    } early[64];          /* by inode: what the store had after the last early attempt */
+    } early[64];          /* the parts that the store had after the last early attempt, by inode */
     uint32_t attachment;
     struct list all;
-    uint32_t count, large, heavy;                 /* that have not begun their last report */
-    void (*ended)(struct writeback_tasks *tasks); /* after each one has left `all` */
+    uint32_t count, large, heavy;                 /* the tasks that have not begun their last report */
+    void (*ended)(struct writeback_tasks *tasks); /* runs after each task has left `all` */
 };
 
-/* Copies the task. requested_ns: its lease counts from then. Errors: -ENOMEM; the leader then waits for the lease to end. */
+/* Starts a copy of the task, whose lease counts from requested_ns. Errors: -ENOMEM; the leader then waits for the lease to end. */
 int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t requested_ns);
 void writeback_tasks_cancel(struct writeback_tasks *tasks);
-void writeback_tasks_fini(struct writeback_tasks *tasks); /* none runs */
+void writeback_tasks_fini(struct writeback_tasks *tasks); /* no task may be running */

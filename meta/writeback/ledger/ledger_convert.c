@@ -10,7 +10,7 @@
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-/* counters.converting counts down through these. */
+/* The conversion visits these keyspaces from the last to the first. counters.converting counts down through them. */
 static const enum writeback_keyspace keyspaces[] = {
     KEYSPACE_INBOX,  KEYSPACE_DOUBT, KEYSPACE_PAST,    KEYSPACE_COPY,  KEYSPACE_RESERVED,
     KEYSPACE_MEMBER, KEYSPACE_INDEX, KEYSPACE_BLOCKER, KEYSPACE_CLAIM, KEYSPACE_ITEM};
@@ -31,7 +31,10 @@ int ledger_begin_conversion(struct run *u, uint32_t attachment)
     return 0;
 }
 
-/* A removed inode whose object has to stay has left the queue, and keeps its claim. A newer claim ends with its inode's record. */
+/*
+ * Moves one inode of the old queue into the inbox. A removed inode whose object has to stay has left the queue, and
+ * keeps its claim. A newer claim ends with its inode's record.
+ */
 static int convert_inode(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place place, bool is_next)
 {
     uint64_t inode = place.b;
@@ -56,7 +59,7 @@ static int convert_inode(struct ledger *l, enum writeback_keyspace keyspace, str
     return ledger_commit(l);
 }
 
-/* These two return 1 if the keyspace may have more. */
+/* convert_inodes() and delete_rows() handle one page, and return 1 if the keyspace may have more. */
 static int convert_inodes(struct ledger *l, enum writeback_keyspace keyspace)
 {
     struct writeback_place page[LEDGER_PAGE], from = {0};
@@ -89,7 +92,10 @@ static int delete_rows(struct ledger *l, enum writeback_keyspace keyspace)
     return count ? ledger_commit(l) ?: 1 : r == -ENODATA ? 0 : r;
 }
 
-/* The old queue does not say which names a directory has had. So its renames are expanded before the first request. */
+/*
+ * Runs the next part of the conversion. The old queue does not say which names a directory has had. So its renames are
+ * expanded before the first request.
+ */
 int ledger_convert(struct ledger *l)
 {
     const enum writeback_keyspace keyspace = keyspaces[min((size_t)l->counters.converting, array_size(keyspaces)) - 1];

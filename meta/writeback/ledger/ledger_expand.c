@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Entries that stand for changes below a directory, which the ledger does not know yet: a rename, or the log of an own directory. */
+/*
+ * Entries that stand for changes below a directory, which the ledger does not know yet: a rename, or the log of a
+ * delegated directory.
+ */
 #include "meta/lease/meta_delegation.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define LISTING_NS (10000 * WRITEBACK_MS) /* a rename whose listing brings no name for so long lets others pass */
+/* A rename whose listing brings no name for this long lets other entries pass. */
+#define LISTING_NS (10000 * WRITEBACK_MS)
 #define LISTED_MS  10u                    /* between checks of a directory that is being listed */
-#define NAMES_MAX  256u                   /* that one request puts into the inbox, about */
+#define NAMES_MAX  256u                   /* one request puts about this many names into the inbox */
 
 static int entry_again(struct ledger *l, struct ledger_entry *e, uint64_t due_ns)
 {
@@ -23,7 +27,10 @@ static int stall_rename(struct ledger *l, struct ledger_entry *e, uint32_t error
     return entry_again(l, e, writeback_retry_ns(l->u, ++e->row.attempts));
 }
 
-/* The master lists in the background. The entry keeps its place meanwhile, so only the first few directories are listed at a time. */
+/*
+ * Waits while the master lists the directory in the background. The entry keeps its place in the queue, so only the
+ * first few directories are listed at a time.
+ */
 static int await_listing(struct ledger *l, struct ledger_entry *e, const struct meta_inode *dir,
                          struct ledger_expansion *x)
 {
@@ -32,9 +39,9 @@ static int await_listing(struct ledger *l, struct ledger_entry *e, const struct 
     const bool requested = e->row.requested_ns > l->u->m->inherited_ns, stalled = e->row.kind == KIND_RENAME_STALLED;
     const bool is_late = requested && now >= e->row.requested_ns + LISTING_NS;
     const bool advances = is_late && e->row.size != dir->entries;
-    if (advances && !l->u->dry) /* for the deadlines of programs that wait */
+    if (advances && !l->u->dry) /* note the progress, which extends the deadlines of waiting programs */
         registry_find(&l->u->m->attachments, l->attachment)->hint_ns = now;
-    if (is_late && !advances && q->being_listed >> dir->id % 64 & 1) { /* slow, which is no error */
+    if (is_late && !advances && q->being_listed >> dir->id % 64 & 1) { /* the listing is slow, which is no error */
         e->row.attempts = 0;
         return stall_rename(l, e, 0, TEXT(""));
     }
@@ -53,7 +60,10 @@ static int await_listing(struct ledger *l, struct ledger_entry *e, const struct 
     return stalled ? entry_again(l, e, now + WRITEBACK_DELAY_NS) : ledger_commit(l) ?: LEDGER_PASSED;
 }
 
-/* Names that left the directory before the last page are in the inbox, too. So the entry ends when that has been recorded. */
+/*
+ * Ends the entry of a renamed directory. Names that left the directory before the last page are in the inbox, too. So
+ * the entry ends when that has been recorded.
+ */
 static int end_rename(struct ledger *l, struct ledger_entry *e)
 {
     if (!(e->row.flags & ENTRY_EXPANDED)) {
@@ -69,7 +79,10 @@ static int end_rename(struct ledger *l, struct ledger_entry *e)
     return ledger_commit(l) ?: e->exists ? LEDGER_PASSED : LEDGER_HANDLED;
 }
 
-/* A closed rename would record open entries, which those that wait for it would overtake. So it waits for G2. */
+/*
+ * Queues the next names of a renamed directory. A closed rename would record open entries, which its waiters would
+ * overtake. So it waits until the generations are reopened (G2).
+ */
 int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x)
 {
     struct writeback_item *t = ledger_item(l, e->id.inode);
@@ -103,7 +116,10 @@ int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledge
     return writeback_spread_page(l->u, l->attachment, e->id.inode) ?: LEDGER_PASSED;
 }
 
-/* The log arrives before the directory is given back, so all its changes are in the inbox by then. */
+/*
+ * Ends the entry of a delegated directory once the mount has returned it. The mount's log arrives first, so all its
+ * changes are in the inbox by then.
+ */
 int ledger_advance_delegated(struct ledger *l, struct ledger_entry *e)
 {
     struct meta_inode dir;

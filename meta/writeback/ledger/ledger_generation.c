@@ -42,7 +42,10 @@ static bool may_end_generation(const struct ledger *l)
     return ledger_is_called_in(l) && (!ledger_quiet_at(l) || now >= counters->cutoff_wanted_ns + PATIENCE_NS);
 }
 
-/* A waiting entry counts as idle until its next visit. So all must have been visited since a closed entry last ended. */
+/*
+ * Are the closed generations stuck (G2)? A waiting entry counts as idle until its next visit. So all must have been
+ * visited since a closed entry last ended.
+ */
 static bool must_reopen(const struct ledger *l)
 {
     const uint32_t closed = closed_count(l);
@@ -56,7 +59,10 @@ static bool must_reopen(const struct ledger *l)
            ledger_count(l, KINDS_RENAME, l->counters.generation - 1);
 }
 
-/* The error was about a key that the file has left, so its next attempt need not wait. */
+/*
+ * Clears the error of a dropped write's file. The error was about a key that the file has left, so its next attempt
+ * need not wait.
+ */
 static void forget_failure(struct ledger *l, const struct ledger_entry *dropped)
 {
     struct writeback_item *t = ledger_is(dropped, KINDS_WRITE) ? ledger_item(l, dropped->id.inode) : NULL;
@@ -67,7 +73,10 @@ static void forget_failure(struct ledger *l, const struct ledger_entry *dropped)
     ledger_item_put(l, t, max(l->u->now_ns, t->row.fence_until_ns));
 }
 
-/* A flush that waited for an outdated entry now waits for its successor (G3). */
+/*
+ * Moves a closed entry to the open generation, or drops it if it is outdated. A flush that waited for an outdated entry
+ * now waits for its successor (G3).
+ */
 static void reopen_entry(void *ledger, struct ledger_entry *e)
 {
     struct ledger *l = ledger;
@@ -88,7 +97,10 @@ static void reopen_entry(void *ledger, struct ledger_entry *e)
     ledger_commit(l);
 }
 
-/* It goes by inode: a scan of a generation would cross the removed rows of all earlier pages. */
+/*
+ * Reopens a page of entries, in the order of their inodes. A scan by generation would cross the removed rows of all
+ * earlier pages.
+ */
 static int reopen_page(struct ledger *l)
 {
     uint64_t end = UINT64_MAX;

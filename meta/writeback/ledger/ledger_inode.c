@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Visits a queued inode. Its unfinished step comes first, then a spill, then its writes. After those it can leave the queue. */
+/*
+ * Visits a queued inode. Its unfinished step comes first, then an upload that frees a full cache, then its writes.
+ * After those it can leave the queue.
+ */
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/lease/meta_pause.h"
@@ -24,7 +27,7 @@ static int check_step(struct ledger *l, struct writeback_item *t)
     return ledger_give_step(l, t, (struct ledger_step){.checks = true});
 }
 
-/* An append replaces the entry, but the parts that were sent are still of use. */
+/* Should the unfinished step go on? An append replaces the entry, but the parts that were sent are still of use. */
 static bool step_is_wanted(const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_writeback_row *row = &t->row;
@@ -40,7 +43,7 @@ static bool step_is_wanted(const struct writeback_item *t, const struct ledger_e
     return e->id.number == row->step_entry || (row->upload_id.n && row->step_overwrites && e->row.kind != KIND_MARKER);
 }
 
-/* K2: nothing else happens to the step's key until we know what became of it. */
+/* Repeats or checks an unfinished step. By K2, nothing else happens to the step's key until its outcome is known. */
 static int continue_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
 {
     if (t->row.running) { /* the worker's lease is over */
@@ -54,7 +57,7 @@ static int continue_step(struct ledger *l, struct writeback_item *t, struct ledg
     return step_is_wanted(t, e) ? ledger_try_step(l, t, e, (struct ledger_step){.entry = e}) : check_step(l, t);
 }
 
-/* writeback_space.c */
+/* Must the unfinished file be uploaded to free a full cache (writeback_space.c)? */
 static bool must_spill(const struct ledger *l, const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
@@ -63,7 +66,7 @@ static bool must_spill(const struct ledger *l, const struct writeback_item *t)
            (writeback_has_writers(l->u, i) || is_closed_draft || writeback_is_stranded(l->u, i));
 }
 
-/* writeback_early.c */
+/* Begins or continues the upload of a file that is still being written (writeback_early.c). */
 static int grow(struct ledger *l, struct writeback_item *t)
 {
     const uint64_t now = l->u->now_ns;
@@ -94,13 +97,14 @@ static int await_finalization(struct ledger *l, struct writeback_item *t)
         return record_again(l, t);
     }
     if (writeback_is_abandoned(l->u, i) || (i->writeback_flags & MARK_FAILED && !writeback_waits_for_close(t)))
-        return t->row.step ? check_step(l, t) : ledger_block(l, t, CV_WRITE_FAILED); /* S2, S3 */
+        /* rules S2 and S3 of writeback_finalize.c. */
+        return t->row.step ? check_step(l, t) : ledger_block(l, t, CV_WRITE_FAILED);
     if (!l->u->dry && writeback_is_overdue(t))
         writeback_await_rewrite(t);
     return grow(l, t);
 }
 
-/* The store lacks nothing of it, but it cannot leave the queue yet. */
+/* Marks the inode as saved, but keeps it in the queue for a later visit. */
 static int linger(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
@@ -152,7 +156,10 @@ static int finish_named(struct ledger *l, struct writeback_item *t, bool has_suc
     return !stays && i->flags & INODE_DIRTY ? make_clean(l, t, l->u->now_ns) : ledger_block(l, t, ENODATA);
 }
 
-/* Its key has a deletion, which takes care of readers (K3). The purge queues it again if its object is at its staging key by then. */
+/*
+ * Takes a removed inode out of the queue. Its key has a deletion, which takes care of readers (K3). The purge queues
+ * the inode again if its object is at its staging key by then.
+ */
 static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_successor)
 {
     struct run *u = l->u;
@@ -161,13 +168,13 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     const bool has_spilled = is_draft && i->nlink && i->writeback_flags & MARK_SPILLS && !writeback_is_unsaved(t);
     if (has_successor && !writeback_original_of(t).key.n)
         return l->error ?: writeback_leave_chain(u, i->id, !u->dry) ?: LEDGER_PASSED;
-    /* Only its row knows that the copy for the trash has to get new headers. */
+    /* Only the inode's row knows that the copy for the trash has to get new headers. */
     if (has_successor || (i->trashed_ns && t->row.headers && t->at.key.n && !writeback_is_staging_key(t->at.key)))
         return linger(l, t);
     if (has_spilled && (i->flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY)
         return may_be_written(l, t) ? recheck(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
     if (i->writeback_flags & (MARK_SPILLS | MARK_FAILED) && !i->trashed_ns &&
-        ((is_draft && is_open) || may_be_open_unreported(u->m, i->id))) /* it may get a name */
+        ((is_draft && is_open) || may_be_open_unreported(u->m, i->id))) /* the draft may still get a name */
         return recheck(l, t, u->now_ns + WRITEBACK_DELAY_NS);
     if (writeback_is_staging_key(t->at.key) && !writeback_may_be_read(u, i))
         ledger_forget_object(l, t);
@@ -178,7 +185,10 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     return recheck(l, t, 0);
 }
 
-/* The entry that needs the copy begins the next attempt. An archived object cannot be copied, so it leaves the trash. */
+/*
+ * Handles a failed copy to a staging key. The entry that needs the copy begins the next attempt. An archived object
+ * cannot be copied, so it leaves the trash.
+ */
 static int retry_staging(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
@@ -231,7 +241,7 @@ int ledger_advance_inode(struct ledger *l, uint64_t inode)
 {
     struct writeback_item *t = ledger_item(l, inode);
     if (!t || !t->inode.writeback_due_ns || t->inode.writeback_due_ns > l->u->now_ns)
-        return l->error; /* another visit has dealt with it */
+        return l->error; /* another visit has dealt with the inode */
     struct ledger_entry *e = ledger_item_entry(l, t);
     const struct meta_writeback_row *row = &t->row;
     const uint64_t delegated_ns = row->step ? 0 : delegated_until(l, t);
@@ -241,7 +251,7 @@ int ledger_advance_inode(struct ledger *l, uint64_t inode)
         (row->error == CV_WRITE_FAILED || !row->attempts)) /* this visit shows whether the error remains */
         writeback_item_forget_errors(t);
     if (t->inode.unrecorded_ns && t->inode.unrecorded_ns < l->horizon_ns && !row->running && !l->u->dry) {
-        t->inode.unrecorded_ns = 0; /* a damaged row has cost it its place in the inbox */
+        t->inode.unrecorded_ns = 0; /* a damaged row has cost the inode its place in the inbox */
         writeback_inbox_add(l->u, &t->inode, false);
     }
     if (t->inode.unrecorded_ns && !row->running)

@@ -13,7 +13,10 @@ struct listing {
     uint32_t count;
 };
 
-/* Returns 1 if the caller may know its key, 0 if only that it exists, or -ESTALE. A removed inode may have been in the caller's subtree. */
+/*
+ * Returns 1 if the caller may know the inode's key, 0 if only that it exists, or -ESTALE. A removed inode may have been
+ * in the caller's subtree.
+ */
 static int visibility(struct ledger *l, uint64_t inode, uint32_t uid)
 {
     struct meta_inode i;
@@ -85,7 +88,10 @@ static bool is_open(struct ledger *l, struct writeback_item *t, const struct led
     return writeback_has_writers(l->u, i) && (i->ledger_flags & LEDGER_UNFINALIZED || writeback_is_draft(l->u, i));
 }
 
-/* Before its record, the inode also stands for the key that it has left, and for all below it. */
+/*
+ * Lists a queued inode. Until the ledger has recorded it, the inode also stands for the key that it has left, and for
+ * all below that.
+ */
 static void list_item(struct listing *s, struct writeback_item *t)
 {
     struct ledger *l = s->l;

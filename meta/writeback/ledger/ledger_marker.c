@@ -18,13 +18,16 @@
 #include "attachment/special_name.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define REWRITE_NS (2000 * WRITEBACK_MS) /* a program that saves a small file has closed it by then */
+#define REWRITE_NS (2000 * WRITEBACK_MS) /* a program that saves a small file closes it within this time */
 #define CHAIN_MAX  8u
 
 /* --- S5: a version that its program has emptied --------------------------------------------------------------------- */
 
-/* A marker may name the lost version if it was written between that version's finalization and the truncation. A later marker shows that
- * the job goes on without this file. Without one, a large file may be a checkpoint that is being saved again. */
+/*
+ * May a reader of the store miss the entry's lost version? A marker may name the lost version if it was written between
+ * that version's finalization and the truncation. A later marker shows that the job goes on without this file. Without
+ * one, a large file may be a checkpoint that is being saved again.
+ */
 static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t emptied_ns)
 {
     struct ledger_covering c = {e->row.key, KIND_MARKER, UINT32_MAX};
@@ -38,7 +41,10 @@ static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t e
     return c.is_partial || (!has_later && e->row.size >= WRITEBACK_LARGE_BYTES && !(e->row.flags & ENTRY_APPENDS));
 }
 
-/* Without the entry, nothing would delete another file's object at the key, or bring this file's object there. */
+/*
+ * May the entry of an emptied file end unsent (S5)? Without the entry, nothing would delete another file's object at
+ * the key, or bring this file's object there.
+ */
 bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
@@ -56,7 +62,7 @@ bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct
 
 /* --- W7 and W8: directories whose content is replaced --------------------------------------------------------------- */
 
-/* W4 may have widened the scope in its entry. */
+/* Returns the scope that the marker's name gives it. W4 may have widened the scope in the marker's entry. */
 static struct text own_scope(const struct ledger *l, const struct ledger_entry *marker)
 {
     struct text scope = {marker->row.key.p, marker->row.scope_bytes};
@@ -103,7 +109,10 @@ bool ledger_find_old_marker(struct ledger *l, struct writeback_item *t, const st
     return false;
 }
 
-/* Such a marker may have a higher rank than the writes in `scope`. So this follows its waits, to be sure that they form no circle. */
+/*
+ * Can the marker reach the store before the writes in `scope`? It may have a higher rank than they have. So this
+ * follows its waits, to be sure that they form no circle.
+ */
 static bool can_arrive(struct ledger *l, const struct ledger_entry *marker, struct text scope)
 {
     struct ledger_entry chain[2];
@@ -143,7 +152,7 @@ static bool is_exchanged(struct ledger *l, const struct ledger_entry *moved, str
     return true;
 }
 
-/* The job's whole checkpoint is the old one under its new name, or a newer one beside it. */
+/* The whole checkpoint on its way is either the old one under its new name, or a newer one beside it. */
 bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, const struct ledger_entry *marker)
 {
     struct ledger_ref ids[LEDGER_COVERING_MAX];

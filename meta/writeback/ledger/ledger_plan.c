@@ -7,7 +7,8 @@
  *
  * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is blocked, and a deletion
  *   ends.
- * - K2. An attempt in doubt may still reach the store. So its key and its source take no other request until fence is over. If a retry has
+ * - K2. An attempt with an unknown outcome may still reach the store. So its key and its source take no other request until the
+ * fence is over. If a retry has
  *   succeeded, the entry still ends at once. After the fence, a worker checks the written key again.
  * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of its user, if that inode still needs it.
  *   It needs it if it has a name, a write, a reader or a place in the trash, or if a file that has overwritten it must still inherit its
@@ -37,8 +38,8 @@
 #define POLL_MAX_NS (10000 * WRITEBACK_MS)
 #define POLL_GAP_NS (WRITEBACK_MS / 2) /* between any two checks of old entries, however many wait */
 #define POLL_SHARE  8
-#define CLASHES_MAX 32u                 /* that one visit records */
-#define GOES_ON     (LEDGER_PASSED + 1) /* a part of a visit has found nothing to do */
+#define CLASHES_MAX 32u                 /* one visit marks at most this many clashing deletions */
+#define GOES_ON     (LEDGER_PASSED + 1) /* a part of a visit has found nothing to do, so the next part runs */
 
 /* The subject of a visit: a deletion, a write with its inode, or an inode alone. */
 struct visit {
@@ -56,7 +57,7 @@ uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns)
     return now + (pause < POLL_MIN_NS ? POLL_MIN_NS : min(pause, longest));
 }
 
-/* until_ns 0: not known. */
+/* Records why the visited entry or inode waits, and when to visit it again. until_ns is 0 if the end of the wait is not known. */
 static void note_wait(struct visit n, enum writeback_reason reason, uint64_t until_ns)
 {
     struct ledger *l = n.l;
@@ -102,7 +103,10 @@ static int wait_for_entry(struct visit n, const struct ledger_entry *found)
     return postpone(n, REASON_ENTRY, ledger_recheck_ns(n.l, n.e->row.first_ns) + WRITEBACK_DELAY_NS);
 }
 
-/* W1 to W6. A change that is older than the entry and still in the inbox may be one that it has to wait for. */
+/*
+ * Postpones the entry if it has to wait for another one (W1 to W6). A change that is older than the entry and still in
+ * the inbox may be one that it has to wait for.
+ */
 static int await_order(struct visit n)
 {
     struct ledger_entry found;
@@ -120,7 +124,7 @@ static bool is_fenced(const struct ledger *l, const struct ledger_key *k)
     return l->u->now_ns < k->row.fence_until_ns;
 }
 
-/* K2 and K7. */
+/* Postpones the visit while another request uses the key, or may still reach it (K2 and K7). */
 static int await_key(struct visit n, const struct ledger_key *k)
 {
     if (k->row.writer)
@@ -129,14 +133,18 @@ static int await_key(struct visit n, const struct ledger_key *k)
                              : GOES_ON;
 }
 
-/* K7. A step that only waits for its next attempt is ended for us, unless it is the copy that we need. */
+/*
+ * Postpones the visit while `other` has a step (K7). A step that only waits for its next attempt is ended, unless it is
+ * the copy that the visit needs.
+ */
 static int await_step(struct visit n, struct writeback_item *other, bool needs_copy)
 {
     const struct meta_writeback_row *row = &other->row;
     const bool rests =
         !row->running && n.l->u->now_ns >= row->fence_until_ns && !(needs_copy && writeback_is_staging_key(row->key));
+    /* After the other step ends, this entry has a second to go first. */
     const bool ends =
-        other != n.t && (row->step_checked ? row->running : rests); /* then we have a second to go first */
+        other != n.t && (row->step_checked ? row->running : rests);
     note_wait(n, row->error ? REASON_BLOCKED_KEY : REASON_KEY, ends ? n.l->u->now_ns + WRITEBACK_DELAY_NS / 4 : 0);
     if (!rests || other == n.t || row->step_checked)
         return ledger_commit(n.l);
@@ -161,7 +169,7 @@ static struct writeback_successor successor_of(struct ledger *l, const struct wr
     return next;
 }
 
-/* The file has replaced another one, and its upload inherits from that one's object (writeback_overwrite.h). */
+/* Postpones an upload until it can inherit from the object of the file that it has replaced (writeback_overwrite.h). */
 static int await_predecessor(struct visit n)
 {
     struct ledger *l = n.l;
@@ -181,7 +189,7 @@ static int await_predecessor(struct visit n)
     return l->error ?: writeback_leave_chain(l->u, before->inode.id, !l->u->dry) ?: LEDGER_PASSED;
 }
 
-/* `t` is the visited inode, or one that has to make way for it. */
+/* Gives the worker a step for `t`, unless its keys are busy. `t` is the visited inode, or one that has to make way for it. */
 static int try_step(struct visit n, struct writeback_item *t, struct ledger_step s)
 {
     struct ledger *l = n.l;
@@ -191,7 +199,7 @@ static int try_step(struct visit n, struct writeback_item *t, struct ledger_step
     if (s.step && !s.early) {
         const struct ledger_key *k = ledger_item_key(l, t, s.key);
         const struct ledger_key *source = t->at.key.n ? ledger_item_key(l, t, t->at.key) : k;
-        if (!s.entry && k->row.first_entry) /* its staging key is being swept */
+        if (!s.entry && k->row.first_entry) /* the inode's staging key is being deleted */
             return postpone(n, REASON_KEY, 0);
         r = await_key(n, k);
         r = r == GOES_ON && (s.moves || source->row.writer) ? await_key(n, source) : r;
@@ -208,13 +216,19 @@ int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_en
     return r == GOES_ON ? try_step(n, t, s) : r;
 }
 
-/* A renamed directory takes its ACL and attributes from its old key. It cannot leave while the keys of its children are relative to it. */
+/*
+ * Can the inode's object be copied to a staging key? A renamed directory takes its ACL and attributes from its old key.
+ * It cannot leave while the keys of its children are relative to it.
+ */
 static bool can_be_staged(const struct ledger *l, const struct meta_inode *i)
 {
     return S_ISREG(i->mode) || (S_ISDIR(i->mode) && l->real && i->nlink && !ledger_holds_children(i));
 }
 
-/* K3: the object at the key is about to be replaced by one of `writer`, or deleted (NULL). */
+/*
+ * Copies the key's object to a staging key if its user still needs it (K3). `writer` is about to replace the object;
+ * NULL means a deletion.
+ */
 static int make_way(struct visit n, struct ledger_key *k, const struct writeback_item *writer)
 {
     struct ledger *l = n.l;
@@ -235,7 +249,8 @@ static int make_way(struct visit n, struct ledger_key *k, const struct writeback
     }
     if (user->row.staging_failed && user->row.error)
         return postpone(n, REASON_BLOCKED_KEY, 0);
-    if (!i->nlink && !i->trashed_ns && notice_inheriting(l->u)) /* in a moment we know whether anybody reads it */
+    /* A new leader will soon know whether anybody reads the file. */
+    if (!i->nlink && !i->trashed_ns && notice_inheriting(l->u))
         return postpone(n, REASON_DELAY, 0);
     user->inode.writeback_since_ns = i->nlink ? i->writeback_since_ns : min(i->writeback_since_ns, n.e->row.since_ns);
     const bool is_file = S_ISREG(i->mode);
@@ -259,7 +274,7 @@ static bool lies_below(struct text key, const struct ledger_entry *dir)
     return !dir->row.key.n || ledger_is_below(key, dir->row.key);
 }
 
-/* Returns whether it has found new ones. */
+/* Marks the entries of the range as clashing with a write. Returns whether it has found new ones. */
 static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, const struct ledger_range *range)
 {
     struct ledger_ref ids[LEDGER_PAGE];
@@ -267,7 +282,7 @@ static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, co
     uint32_t noted = 0;
     for (uint32_t n = 0, count = ledger_order_read(l, range, LEDGER_PAGE, ids); n < count && noted < CLASHES_MAX; n++) {
         if (!ledger_entry_peek(l, ids[n], &found))
-            noted++; /* it is being fetched */
+            noted++; /* the entry's row is being fetched */
         else if (found.row.flags & ENTRY_CLASHES && range->only_here)
             break;
         else if (!(found.row.flags & ENTRY_CLASHES) && lies_below(found.row.key, dir))
@@ -276,7 +291,7 @@ static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, co
     return noted;
 }
 
-/* K5: the names in a directory that clashes do so, too. A marker may be found by a directory above. */
+/* Marks the deletions in a clashing directory as clashing, too (K5). A marker may be indexed under a directory above. */
 static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
 {
     for (enum ledger_kind kind = KIND_UNMARK; kind <= KIND_RMDIR; kind++)
@@ -290,7 +305,10 @@ static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
     return false;
 }
 
-/* A cutoff can fall between `rm latest` and the next `latest`. Then the store keeps the old marker and its data, and G2 reopens. */
+/*
+ * Does a new marker follow this deletion at the same key? A cutoff can fall between `rm latest` and the next `latest`.
+ * Then the store keeps the old marker and its data, and G2 reopens.
+ */
 static bool marker_is_back(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k)
 {
     struct ledger_entry other;
@@ -320,7 +338,10 @@ int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e)
     return r == GOES_ON ? ledger_give_deletion(l, e, k) : r;
 }
 
-/* K5. The deletion has a higher rank, but from now on it waits for no write. So this closes no circle. */
+/*
+ * Has the removed keys deleted that clash with the write (K5). Such a deletion has a higher rank, but from now on it
+ * waits for no write. So this closes no cycle.
+ */
 static int clear_clashes(struct visit n)
 {
     struct ledger_key k;
@@ -347,7 +368,10 @@ static int await_deletion(struct visit n, struct ledger_entry *deletion)
     return postpone(n, REASON_OLD_FILES, 0);
 }
 
-/* W7. m is the first entry at the key of a removed marker. If a new marker has replaced the deletion, this visit sends the request. */
+/*
+ * Has an old marker deleted before the write (W7). m is the first entry at the key of a removed marker. If a new marker
+ * has replaced the deletion, this visit sends the request.
+ */
 static int unmark(struct visit n, struct ledger_entry *m)
 {
     struct ledger *l = n.l;
@@ -376,8 +400,11 @@ static int unmark(struct visit n, struct ledger_entry *m)
     return ledger_give_deletion(l, m, k);
 }
 
-/* W7. A rename that is not expanded yet may show that the directory has been replaced. So may a removal that is still in the inbox,
- * since a file is recorded under its present path. */
+/*
+ * Postpones a write until the old marker that it would make untrue has left the store (W7). A rename that is not
+ * expanded yet may show that the directory has been replaced. So may a removal that is still in the inbox, since a file
+ * is recorded under its present path.
+ */
 static int await_old_marker(struct visit n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
@@ -398,7 +425,10 @@ static int await_old_marker(struct visit n, const struct ledger_key *k)
                                                                                                 : unmark(n, m);
 }
 
-/* W8. As in K5, these deletions then wait for no write. The markers among them go first. */
+/*
+ * Postpones a marker until the deletions in its scope are done (W8). As in K5, these deletions then wait for no write.
+ * The markers among them go first.
+ */
 static int await_old_files(struct visit n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
@@ -426,7 +456,10 @@ static int await_old_files(struct visit n, const struct ledger_key *k)
 
 /* --- writes --------------------------------------------------------------------------------------------------------- */
 
-/* A newer entry or a living writer will bring a version. If the entry is outdated by then, G2 drops it. */
+/*
+ * Handles a write that has no version to send. A newer entry or a writer that still runs will bring one. If the entry
+ * is outdated by then, G2 drops it.
+ */
 static int lack_version(struct visit n)
 {
     struct meta_inode *i = &n.t->inode;
@@ -436,7 +469,7 @@ static int lack_version(struct visit n)
         writeback_inbox_add(n.l->u, i, true);
         return postpone(n, REASON_DELAY, 0);
     }
-    if (ledger_may_give_up(n.l, n.t, n.e)) { /* S5 */
+    if (ledger_may_give_up(n.l, n.t, n.e)) { /* rule S5 of ledger_marker.c */
         ledger_end(n.l, n.e);
         ledger_item_entry(n.l, n.t);
         ledger_item_put(n.l, n.t, writeback_item_front(n.t));
@@ -452,7 +485,10 @@ static int lack_version(struct visit n)
                                                         : postpone(n, REASON_WRITER, 0);
 }
 
-/* A copy would cost the file its identity, so a write waits until K6 can be decided. */
+/*
+ * Decides whether the store moves the object or copies it. A copy would cost the file its identity, so a write waits
+ * until K6 can be decided.
+ */
 static int choose_move(struct visit n, struct ledger_step *s)
 {
     struct ledger *l = n.l;
@@ -475,7 +511,10 @@ static int check_key(const struct writeback_item *t, const struct ledger_entry *
     return k->row.has_object ? 0 : attachment_key_check(t->attachment->attachment.uri, k->key, k->directory);
 }
 
-/* W5. No retry can help a key that the store cannot hold, so deletions do not wait for it. A marker still protects the older checkpoint. */
+/*
+ * Blocks a write whose key the store cannot hold. No retry can help, so deletions do not wait for the write (W5). A
+ * marker still protects the older checkpoint.
+ */
 static int block_key(struct visit n, int error)
 {
     if (n.e->row.kind != KIND_MARKER) {
@@ -502,7 +541,7 @@ int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledg
     const int key_error = check_key(t, e, k);
     if (key_error)
         return block_key(n, key_error);
-    if (due > now) /* a flush or a cutoff makes it due at once */
+    if (due > now) /* a flush or a cutoff makes the write due at once */
         return postpone(n, REASON_DELAY,
                         min(due == UINT64_MAX ? ledger_recheck_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));
     int r = s.step ? await_order(n) : lack_version(n);

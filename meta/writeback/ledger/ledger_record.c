@@ -22,9 +22,10 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 #include "meta/writeback/writeback_overwrite.h"
 
-#define SPARSE_BYTES   (1ull << 30) /* of holes */
-#define OPERATION_NS   16u   /* the changes of one rename or overwrite lie closer together, and count only as a whole */
-#define LONG_KEY_BYTES 2000u /* of a path that is too long */
+#define SPARSE_BYTES   (1ull << 30) /* a sparse file has more holes than this */
+/* The changes of one rename or overwrite lie less than this apart, and are recorded only as a whole. */
+#define OPERATION_NS   16u
+#define LONG_KEY_BYTES 2000u /* the key of a path that is too long keeps this many bytes */
 
 /* --- entries -------------------------------------------------------------------------------------------------------- */
 
@@ -43,7 +44,7 @@ void ledger_wake(struct ledger *l, struct ledger_ref id)
     l->news |= e != NULL;
 }
 
-/* Its inode notices by itself: ledger_item_entry(). */
+/* Removes the entry from its key. The entry's inode notices that later, in ledger_item_entry(). */
 static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_entry *e)
 {
     if (k && k->row.first_entry == e->id.number) {
@@ -58,13 +59,19 @@ static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_e
     ledger_wake(l, (struct ledger_ref){e->row.waiter_inode, e->row.waiter_entry});
 }
 
-/* G3: a flush has waited for the file that was here. The deletion follows all writes, so the flush now waits for whatever replaces it. */
+/*
+ * Does a flush wait for this deletion? G3: a flush has waited for the file that was here. The deletion follows all
+ * writes, so the flush now waits for whatever replaces it.
+ */
 static bool is_flushed(const struct ledger *l, const struct ledger_entry *e)
 {
     return e->row.since_ns <= l->counters.flush_ns && l->counters.flush_ns;
 }
 
-/* A temporary file costs nothing. The entry of a directory stays, since it stands for the keys below it. */
+/*
+ * Drops the deletions of a key without an object, so that a temporary file costs no request. The entry of a directory
+ * stays, since it stands for the keys below it.
+ */
 static void drop_needless(struct ledger *l, struct ledger_key *k)
 {
     for (struct ledger_entry *e; !k->directory && !k->row.has_object && !k->row.writer &&
@@ -97,12 +104,12 @@ static enum ledger_kind data_kind(const struct meta_inode *i)
     return holes > data && holes > SPARSE_BYTES ? KIND_SPARSE : data >= WRITEBACK_LARGE_BYTES ? KIND_LARGE : KIND_SMALL;
 }
 
-/* The key should hold this inode, or nothing. That replaces its open entry. */
+/* Adds an entry that says that the key should hold this inode, or nothing. The new entry replaces the key's open entry. */
 static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
 {
     struct text scope = {0};
     struct ledger_entry *old = ledger_entry(l, ledger_key_last(k));
-    const bool is_users = old && old->row.kind != KIND_SWEEP; /* a user may choose such a name */
+    const bool is_users = old && old->row.kind != KIND_SWEEP; /* a user may give a file the name of a staging key */
     const bool staging = !writes && !is_users && writeback_is_staging_key(k->key),
                carried = i->writeback_flags & MARK_CARRIED;
     const bool marker = !k->directory && attachment_key_is_marker(l->options, k->key, &scope);
@@ -132,7 +139,7 @@ static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const s
     return e;
 }
 
-/* W7. `marker` has e, and takes the key of a marker that has left the directory `parent`. */
+/* Records that `marker`, with the entry e, takes the key of a marker that has left the directory `parent` (W7). */
 static void note_succession(struct ledger *l, const struct writeback_item *marker, struct ledger_entry *e,
                             uint64_t parent)
 {
@@ -141,10 +148,10 @@ static void note_succession(struct ledger *l, const struct writeback_item *marke
         return;
     l->temp_prefix = marker->inode.parent;
     l->temp_prefix_since_ns = e->row.since_ns;
-    l->counters.removed_ns = max(l->counters.removed_ns, l->u->now_ns); /* as for any rename */
+    l->counters.removed_ns = max(l->counters.removed_ns, l->u->now_ns); /* A temporary prefix counts as a rename. */
 }
 
-/* Another file may have come to the key meanwhile. */
+/* Adds a deletion for a key that the inode has left, unless another file has already taken the key. */
 static void leave_key(struct ledger *l, struct writeback_item *t, struct text key)
 {
     struct ledger_key *k = ledger_item_key(l, t, key);
@@ -161,12 +168,13 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
         return;
     struct ledger_entry *e = want(l, k, &t->inode, false), rename;
     if (k->row.has_object && ledger_find_above(l, NULL, KINDS_RENAME, ledger_path_above(key), &rename))
-        e->row.since_ns = min(e->row.since_ns, rename.row.since_ns); /* G3: it has left the key with its directory */
+        /* G3: the inode left the key when its directory was renamed. */
+        e->row.since_ns = min(e->row.since_ns, rename.row.since_ns);
     if (is_removed && e->row.kind == KIND_UNMARK) {
         e->row.flags |= ENTRY_REMOVED;
         e->row.version_ns = t->inode.parent;
     }
-    if (is_removed) /* or the next write takes its times */
+    if (is_removed) /* otherwise the key's next write takes over the deletion's times */
         drop_needless(l, k);
 }
 
@@ -210,7 +218,8 @@ void ledger_leave_object(struct ledger *l, struct writeback_item *t)
         return;
     struct ledger_key *k = ledger_item_key(l, t, t->at.key);
     k->row.left = true;
-    if (writeback_is_staging_key(k->key) && !text_equal(k->key, t->row.known_key)) /* K3 */
+    /* K3: an unused staging key is deleted. */
+    if (writeback_is_staging_key(k->key) && !text_equal(k->key, t->row.known_key))
         want(l, k, &t->inode, false);
 }
 
@@ -225,7 +234,10 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
 
 /* --- items ---------------------------------------------------------------------------------------------------------- */
 
-/* Only the planner of levels before 13 leaves an obsolete object or a step in a row that is not in the ledger. */
+/*
+ * Moves the obsolete object and the step of an old row into the rows of their keys. Only the planner of levels before
+ * 13 leaves an obsolete object or a step in a row that is not in the ledger.
+ */
 static void take_over_keys(struct ledger *l, struct writeback_item *t)
 {
     struct meta_writeback_row *row = &t->row;
@@ -253,7 +265,7 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
     for (size_t n = 0; n < array_size(keys); n++)
         if (keys[n].n && !text_equal(keys[n], row->known_key) && (n == 0 || !writeback_is_staging_key(keys[n])))
             leave_key(l, t, keys[n]);
-    if (!writeback_obsolete_is_original(t)) /* otherwise its next upload still inherits from that object */
+    if (!writeback_obsolete_is_original(t)) /* otherwise the inode's next upload still inherits from that object */
         writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
     if (row->round_doubtful)
         t->inode.ledger_flags |= LEDGER_DOUBTFUL;
@@ -300,7 +312,7 @@ struct ledger_entry *ledger_item_entry(struct ledger *l, struct writeback_item *
     t->row.second_entry = first && second ? second->id.number : 0;
     first = first ?: second;
     t->row.first_entry = first ? first->id.number : 0;
-    return first; /* W1 */
+    return first; /* W1: an inode's writes run in order */
 }
 
 /* --- recording one inode -------------------------------------------------------------------------------------------- */
@@ -309,7 +321,10 @@ struct scratch {
     char key[META_UFS_AT_MAX], content[INLINE_MAX];
 };
 
-/* Nothing is ever written to this key. It lies where markers and deletions search for the files that they wait for. */
+/*
+ * Returns the start of a path that is too long, as a key that is never written. It lies where markers and deletions
+ * search for the files that they wait for.
+ */
 static struct text start_of_long_path(struct ledger *l, const struct writeback_item *t, char out[META_UFS_AT_MAX])
 {
     const uint32_t mark = texts_mark(l->u);
@@ -385,18 +400,20 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     if (e->row.flags & ENTRY_APPENDS && t->at.size >= LEDGER_LOG_BYTES) {
         e->row.kind = KIND_SPARSE;
         e->row.order_ns = LEDGER_PASSABLE;
-        e->row.flags |= was_log && !old->exists && !t->row.step ? old->row.flags & ENTRY_AWAITED : 0; /* by a flush */
+        /* A flush that waited for the old entry waits for the new one. */
+        e->row.flags |= was_log && !old->exists && !t->row.step ? old->row.flags & ENTRY_AWAITED : 0;
     }
     if (e->row.kind == KIND_MARKER && old && old->row.kind == KIND_UNMARK && old->row.flags & ENTRY_REMOVED)
         note_succession(l, t, e, old->row.version_ns);
     if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_DOUBTFUL && may_widen_scope(e))
-        e->row.scope_bytes--; /* see doubt_marker() */
+        e->row.scope_bytes--; /* widen the scope by one directory: see doubt_marker() */
     e->row.flags |= (t->path.n ? 0 : ENTRY_TOO_LONG) | (t->guard ? ENTRY_GUARDED : 0);
     if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
     if (S_ISREG(i->mode))
         record_version(l, i, e, s->content);
-    if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_OLD_WRITER) /* the close of its data may be on the way */
+    /* The close of the marker's data may be on the way. */
+    if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_OLD_WRITER)
         l->counters.removed_ns = max(l->counters.removed_ns, i->changed_ns + WRITEBACK_DELAY_NS);
     ledger_item_entry(l, t);
     ledger_assert(l, !t->row.second_entry);
@@ -422,8 +439,11 @@ static void record_directory(struct ledger *l, struct writeback_item *t, struct 
     }
 }
 
-/* A job may pause in the middle of an rm -r. Then the marker of that checkpoint lacks data, and must not be the newest one in the store.
- * So it takes the directory above as its scope, and waits for the next checkpoint. */
+/*
+ * Widens the scope of a marker beside a removed file. A job may pause in the middle of an rm -r. Then the marker of
+ * that checkpoint lacks data, and must not be the newest one in the store. So it takes the directory above as its
+ * scope, and waits for the next checkpoint.
+ */
 static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, uint64_t removed_ns)
 {
     const struct ledger_range range = {l->counters.generation, KIND_MARKER, ledger_path_above(removed->row.key),
@@ -439,7 +459,10 @@ static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, u
     marker->row.scope_bytes--;
 }
 
-/* G3: the file was finished before a flush, and removed before it got an entry. Its directory may be gone, too. */
+/*
+ * Keeps a flush waiting (G3) for a file that was finished before a flush, and removed before it got an entry. Its
+ * directory may be gone, too.
+ */
 static void keep_flush_waiting(struct ledger *l, struct writeback_item *t, struct scratch *s)
 {
     struct text key;
@@ -455,7 +478,10 @@ static void keep_flush_waiting(struct ledger *l, struct writeback_item *t, struc
         want(l, k, &t->inode, false);
 }
 
-/* An error was about the old key or version, unless the store has refused the same key. */
+/*
+ * Returns when a changed inode is due. An earlier error was about the old key or version, unless the store has refused
+ * the same key.
+ */
 static uint64_t due_after_change(struct ledger *l, struct writeback_item *t, bool moved)
 {
     if (moved || t->row.error == CV_WRITE_FAILED || (t->row.error && !t->row.attempts))
@@ -475,7 +501,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
     if (!named && unsent &&
         (unsent->row.kind == KIND_LARGE || unsent->row.since_ns + WRITEBACK_DELAY_NS < i->changed_ns))
         ledger_want_cutoff(
-            l); /* or a job that removes its files before they arrive would never get any into the store */
+            l); /* without a cutoff, a job that removes its files early would never get any into the store */
     if (!named && unsent && !ledger_is_closed(l, unsent))
         doubt_marker(l, unsent, i->changed_ns);
     if (moved && t->row.known_key.n)
@@ -507,7 +533,7 @@ static bool is_left_behind(struct ledger *l, uint64_t directory)
            t.path.n && !text_equal(t.row.in_ledger ? t.row.known_key : t.at.key, t.path);
 }
 
-/* The outermost directory on the item's path that the ledger does not know there, or the item itself. */
+/* Returns the outermost directory on the item's path that the ledger does not know there, or the item itself. */
 static uint64_t first_to_record(struct ledger *l, const struct writeback_item *t, bool *ret_left_behind)
 {
     const uint32_t mark = texts_mark(l->u);
@@ -535,7 +561,10 @@ static int drop_from_inbox(struct ledger *l, struct writeback_place place)
     return ledger_commit(l);
 }
 
-/* Directories go first. Returns 1 after such a step, which leaves the inode itself in the inbox. */
+/*
+ * Records the inode, or first an unrecorded directory above it. Returns 1 after such a directory, which leaves the
+ * inode itself in the inbox.
+ */
 static int record_step(struct ledger *l, struct writeback_place place, bool is_oldest)
 {
     struct scratch s;

@@ -6,7 +6,7 @@
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_xattr.h"
 
-/* K2: until when a request of this attempt may still land; 0: none can. */
+/* Returns until when a request of this attempt may still reach the store (K2), or 0 if none can. */
 static uint64_t late_until_ns(const struct ledger *l, const struct msg_writeback_report *msg)
 {
     const bool in_doubt = msg->outcome == WRITEBACK_IN_DOUBT || msg->in_doubt;
@@ -15,7 +15,10 @@ static uint64_t late_until_ns(const struct ledger *l, const struct msg_writeback
 
 /* --- deletions ------------------------------------------------------------------------------------------------------ */
 
-/* A worker adds a '/' to the key of a directory. The key of a file can end with one, too. */
+/*
+ * Finds the key that a deletion's report is about. A worker adds a '/' to the key of a directory. The key of a file can
+ * end with one, too.
+ */
 static struct ledger_key *deleted_key(struct ledger *l, const struct msg_writeback_report *msg)
 {
     const struct text key = msg->object.key;
@@ -27,7 +30,10 @@ static struct ledger_key *deleted_key(struct ledger *l, const struct msg_writeba
     return k && k->row.task_id == msg->task_id ? k : NULL;
 }
 
-/* K1: with WRITEBACK_NOT_DONE our object is gone, too. What is there belongs to another program. */
+/*
+ * Records the outcome of a deletion. By K1, with WRITEBACK_NOT_DONE our object is gone, too. What is there belongs to
+ * another program.
+ */
 static int report_deletion(struct ledger *l, const struct msg_writeback_report *msg)
 {
     if (l->counters.converting)
@@ -36,7 +42,8 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
     if (!k || msg->outcome == WRITEBACK_READ)
         return l->error ?: -ESTALE;
     struct ledger_entry *e = ledger_entry(l, ledger_key_first(k));
-    const bool only_unmarks = e && ledger_is(e, KINDS_WRITE); /* W7: the write stays, and keeps the error */
+    /* W7: a write has sent this deletion. The write stays, and keeps the error. */
+    const bool only_unmarks = e && ledger_is(e, KINDS_WRITE);
     e = only_unmarks && !(e->row.flags & ENTRY_REMOVED) ? NULL : e;
     if (msg->outcome == WRITEBACK_RUNNING) {
         k->row.fence_until_ns = l->u->now_ns + 2 * ledger_fence_ns(l);
@@ -46,7 +53,7 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
     if (late_until_ns(l, msg))
         ledger_key_fence(l, k, late_until_ns(l, msg));
     if (msg->outcome == WRITEBACK_DONE || msg->outcome == WRITEBACK_NOT_DONE) {
-        k->row.has_object = msg->error == ENOTEMPTY && k->row.second_entry; /* our later keys lie below it */
+        k->row.has_object = msg->error == ENOTEMPTY && k->row.second_entry; /* our later keys lie below the directory */
         *(msg->error ? &l->counters.kept : &l->counters.deleted) += 1;
         if (e && only_unmarks)
             ledger_wake(l, (struct ledger_ref){e->row.waiter_inode, e->row.waiter_entry});
@@ -78,7 +85,10 @@ static bool is_cancelled(const struct ledger *l, const struct writeback_item *t,
     return !wanted || writeback_upload_is_spoiled(t);
 }
 
-/* K4. A directory keeps its key while those of its children are relative to it. */
+/*
+ * Does the inode keep its present object, and not take the new one (K4)? A directory keeps its key while those of its
+ * children are relative to it.
+ */
 static bool keeps_object(const struct writeback_item *t, struct rec_writeback_object o)
 {
     const struct meta_inode *i = &t->inode;
@@ -120,7 +130,8 @@ static void note_arrival(struct ledger *l, struct writeback_item *t)
     const uint64_t since_ns = max(t->row.step_version_ns + 1, t->row.step_is_whole ? t->row.begun_ns : 0);
     if (next && ledger_item_key(l, t, t->row.key)->row.first_entry != next->id.number)
         return;
-    if (!next && !writeback_is_unsaved(t) && ledger_misses_xattrs(l, i)) /* that flush has to report it */
+    /* The waiting flush has to report the missing attributes. */
+    if (!next && !writeback_is_unsaved(t) && ledger_misses_xattrs(l, i))
         return;
     i->writeback_since_ns = max(i->writeback_since_ns, since_ns);
     if (next) {
@@ -134,7 +145,7 @@ static void object_written(struct ledger *l, struct writeback_item *t, struct le
 {
     struct writeback_item *replaced = ledger_key_user(l, k);
     struct ledger_entry *e = ledger_entry(l, (struct ledger_ref){t->inode.id, t->row.step_entry});
-    if (replaced && replaced != t) /* the new object has inherited from it */
+    if (replaced && replaced != t) /* the new object has inherited from the replaced file */
         ledger_forget_object(l, replaced);
     o.key = k->key;
     const bool keeps = keeps_object(t, o);
@@ -149,7 +160,10 @@ static void object_written(struct ledger *l, struct writeback_item *t, struct le
     writeback_item_forget_errors(t);
 }
 
-/* K2: a late duplicate of the request may give the object another identity. So the step stays, for a check after the fence. */
+/*
+ * Records a successful step, and returns when the inode is due. By K2, a late duplicate of the request may give the
+ * object another identity. So the step stays, for a check after the fence.
+ */
 static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
                      const struct msg_writeback_report *msg)
 {
@@ -188,8 +202,11 @@ static uint64_t recheck_time(struct writeback_item *t, struct ledger_key *k, con
     return writeback_item_front(t);
 }
 
-/* The first conflict of a copy to a staging key may be about that key. The second is about its source: another program has replaced it.
- * Then the inode takes the staging key without an object, so that its readers get an error and never the other program's bytes. */
+/*
+ * Records a step that the store has not carried out. The first conflict of a copy to a staging key may be about that
+ * key. The second is about its source: another program has replaced it. Then the inode takes the staging key without an
+ * object, so that its readers get an error and never the other program's bytes.
+ */
 static uint64_t not_done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
                          const struct msg_writeback_report *msg)
 {
@@ -257,7 +274,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));
     const bool is_taken_back = e && t->row.error && t->at.key.n && text_equal(t->at.key, t->row.known_key) &&
                                !text_equal(e->row.key, t->at.key);
-    if (e && e->exists && (ledger_has_failed(t) || is_taken_back)) /* G2 drops it */
+    if (e && e->exists && (ledger_has_failed(t) || is_taken_back)) /* G2 drops the idle entry if it is outdated */
         ledger_stall(e);
     if (ledger_reserve(l, 1, PUT_NAME_BYTES + xattrs.row.n))
         writeback_xattr_change_put(l->u, &t->inode, &xattrs);

@@ -17,13 +17,13 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
                                       .flags = k->row.task_id || e->row.attempts ? WRITEBACK_AGAIN : 0,
                                       .lease_ms = (uint32_t)l->options->fence_ms,
                                       .key = k->key,
-                                      .expect = ledger_key_object(k), /* K1 */
+                                      .expect = ledger_key_object(k), /* K1: the request is conditional */
                                       .mode = k->directory ? S_IFDIR : S_IFREG,
                                       .begun_ns = l->u->now_ns};
     ledger_assert(l,
                   k->row.has_object && !k->row.writer && (!ledger_is(e, KINDS_WRITE) || e->row.flags & ENTRY_REMOVED));
     if (k->directory && l->real)
-        task.expect.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
+        task.expect.etag = TEXT(""); /* the directory is more than a prefix, even if we only implied it */
     k->row.left = true;
     k->row.task_id = task.task_id;
     k->row.worker = l->offer->msg->worker;
@@ -59,7 +59,7 @@ static void step_begin(struct ledger *l, struct writeback_item *t, const struct 
     row->step_is_done = false;
     row->unchecked = s->from_entry;
     i->writeback_flags &= ~(uint32_t)MARK_SAVED;
-    if (s->early) /* its parts change no key */
+    if (s->early) /* the parts of an early upload change no key */
         return;
     struct ledger_key *k = ledger_item_key(l, t, s->key);
     k->row.writer = i->id;
@@ -76,8 +76,9 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
     task.flags |= (again ? WRITEBACK_AGAIN : 0) | (s->checks ? WRITEBACK_CHECK : 0) | (s->early ? WRITEBACK_EARLY : 0) |
                   (t->inode.writeback_flags & MARK_EMPTIED ? WRITEBACK_IF_MISSING : 0);
     const struct ledger_key *k = ledger_item_key(l, t, row->key);
-    task.expect = ledger_key_object(k);                                   /* K1 */
-    if (k->directory && k->row.has_object && k->row.inode != t->inode.id) /* K8 */
+    task.expect = ledger_key_object(k);                                   /* K1: the request is conditional */
+    /* K8: inherit nothing from the former directory. */
+    if (k->directory && k->row.has_object && k->row.inode != t->inode.id)
         task.flags |= WRITEBACK_REPLACES;
     const struct writeback_version version = {
         .size = s->early || s->checks ? t->inode.size : row->step_size,
@@ -88,7 +89,10 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
     ledger_ok(l, writeback_offer_append(l->offer, t, &task, &version));
 }
 
-/* Without a hold, the next overwrite cancels the upload. That costs the writer nothing. */
+/*
+ * Must writers leave this upload intact (writeback_hold.c)? Otherwise the next overwrite cancels the upload, which
+ * costs the writer nothing.
+ */
 static bool needs_hold(const struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     return t->inode.writeback_flags & MARK_HELD || writeback_state_is_needed(t) ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the keyspace, keys are:
+ * The ledger's transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the keyspace, keys are:
  *
  *      KEYSPACE_ORDER      generation be32, kind, a hash for each directory (its top bit is set), 0, ~order_ns, ~number, inode
  *      KEYSPACE_ENTRY_DUE  generation be32, due_ns, ~number, inode
@@ -12,9 +12,9 @@
 
 #include "base/bound.h"
 
-#define SCAN_PAGE  256u /* the base still has the rows that were removed lately */
+#define SCAN_PAGE  256u /* Rows that one scan reads. The database still has the rows that were removed lately. */
 #define REF_BYTES  16u
-#define ENTRY_ROWS 7u /* its own, and three in indexes that each may move */
+#define ENTRY_ROWS 7u /* an entry's own row, and three index rows that each may move */
 #define DUE_AT     (WRITEBACK_KEYSPACE_PREFIX + 4)
 
 static_assert(WRITEBACK_KEYSPACE_PREFIX + 5 + 4 * LEDGER_DEPTH_MAX + 9 + REF_BYTES < META_KEY_MAX,
@@ -48,7 +48,10 @@ struct ledger_path ledger_path_of(struct text directory)
     return path_up_to(directory, directory.n ? directory.n + 1 : 0);
 }
 
-/* A marker is found by its scope. The entry keeps that, since the parameter `markers` can change. */
+/*
+ * Returns the directory under which the entry is indexed. A marker is indexed by its scope. The entry stores the scope,
+ * since the parameter `markers` can change.
+ */
 struct ledger_path ledger_entry_path(const struct meta_ledger_entry *e, enum ledger_kind kind)
 {
     if (1u << kind & (KINDS_RENAME | KINDS_ARRIVAL))
@@ -88,7 +91,7 @@ static uint32_t queue_of(const struct meta_ledger_entry *e)
 
 enum index { INDEX_ORDER, INDEX_ARRIVAL, INDEX_DUE, INDEX_COUNT };
 
-/* Empty: the entry is not in that index. A write is due when its inode is. */
+/* Returns the entry's key in an index, or an empty key if the entry is not in that index. A write is due when its inode is. */
 static struct text index_key(const struct ledger *l, struct ledger_ref id, const struct meta_ledger_entry *e,
                              enum index index, uint8_t out[META_KEY_MAX])
 {
@@ -140,7 +143,7 @@ uint32_t ledger_order_read(struct ledger *l, const struct ledger_range *range, u
         n = index_key(l, range->after->id, &range->after->row, INDEX_ORDER, key).n;
         key[n++] = 0;
     } else if (range->only_clashes) {
-        key[n++] = 0x80; /* ledger_entry_order(), inverted */
+        key[n++] = 0x80; /* the top bit of the inverted ledger_entry_order() */
     }
     return index_read(l, key_of(key, n), prefix_n, most, ret, NULL, range->skips_passable ? SCAN_PAGE : 0);
 }
@@ -171,7 +174,7 @@ uint64_t ledger_count(const struct ledger *l, uint32_t kinds, uint32_t generatio
 
 /* --- loading -------------------------------------------------------------------------------------------------------- */
 
-/* Copies the value, since a later need or put can move it. Returns its length; 0: there is none. */
+/* Copies a row's value to `out`, since a later read or put can move it. Returns its length, or 0 if there is no row. */
 static uint32_t load(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place place, uint8_t *out,
                      size_t size)
 {
@@ -205,7 +208,7 @@ void ledger_begin(struct ledger *l)
 
 struct ledger *ledger_new(struct run *u, uint32_t attachment)
 {
-    struct ledger *l = malloc(sizeof(*l)); /* large: only what is used is set */
+    struct ledger *l = malloc(sizeof(*l)); /* the struct is large, so only the used fields are set */
     if (!l)
         return NULL;
     l->u = u;
@@ -364,7 +367,7 @@ static void commit_entry(struct ledger *l, const struct ledger_entry *e)
         l->counters.settled_ns = max(l->counters.checked_ns, l->u->now_ns);
 }
 
-/* An inode that has its object at the key needs no row there. */
+/* Puts or removes the row of a key. An object that its inode still refers to needs no row. */
 static void commit_key(struct ledger *l, const struct ledger_key *k)
 {
     uint8_t value[META_LEDGER_KEY_MAX];
@@ -400,7 +403,7 @@ static void commit_counts(struct ledger *l)
     writeback_counters_put(l->u, l->attachment, &l->counters);
 }
 
-/* Operations claim an object that they displace, to hide it from listings. From here on, the key's row does that. */
+/* Puts the item. Operations claim an object that they displace, to hide it from listings. From here on, the key's row does that. */
 static void commit_item(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
@@ -414,7 +417,7 @@ static void commit_item(struct ledger *l, struct writeback_item *t)
     writeback_item_put(t, i->writeback_due_ns, false);
 }
 
-/* A lease, a fence and the pause after an error stay as they are. */
+/* Makes a queued inode due now, unless it waits for a lease, a fence or the pause after an error. */
 static void commit_wake(struct ledger *l, uint64_t inode)
 {
     struct meta_inode i;

@@ -16,7 +16,10 @@ struct taking {
     int failure;
 };
 
-/* One damaged row does not stop the others. Returns whether the visited entry or inode has left its place in the queue. */
+/*
+ * Ends a visit. One damaged row does not stop the others. Returns whether the visited entry or inode has left its place
+ * in the queue.
+ */
 static bool note_result(struct taking *k, int r)
 {
     if (r < 0 && r != -CV_BAD_FORMAT && r != -ENOENT)
@@ -31,7 +34,7 @@ static bool has_capacity(const struct taking *k, uint32_t slots)
     return o->tasks + o->kept < slots && !writeback_offer_is_full(o) && (!k->failure || writeback_may_read_ahead(o->u));
 }
 
-/* If the time has not come, the worker polls again at that time. */
+/* Has the time come? If not, the worker polls again at that time. */
 static bool is_due(struct run *u, uint64_t due_ns)
 {
     if (due_ns > u->now_ns)
@@ -58,7 +61,7 @@ static int advance_entry(struct taking *k, struct ledger_ref id)
     return ledger_commit(l);
 }
 
-/* The next scan begins here, and not among the removed rows. Turns have only moved rows to the present or later. */
+/* Records where the next scan begins, so that it skips the removed rows. Visits have only moved rows to the present or later. */
 static int note_head(struct ledger *l, uint32_t generation, uint64_t due_ns)
 {
     for (struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++)
@@ -69,7 +72,7 @@ static int note_head(struct ledger *l, uint32_t generation, uint64_t due_ns)
     return 0;
 }
 
-/* Deletions leave half of the slots to writes. */
+/* Visits the due entries of a generation. Deletions leave half of the slots to writes. */
 static void take_entries(struct taking *k, const struct ledger_generation *g)
 {
     struct ledger *l = k->l;
@@ -82,12 +85,13 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
     note_result(k, note_head(l, (uint32_t)g->number, due_ns[0]));
     for (uint32_t n = 0; n < count && has_capacity(k, slots) && is_due(l->u, due_ns[n]); n++) {
         const int r = advance_entry(k, ids[n]);
-        slots -= r == -CV_NOT_PREPARED; /* it is likely to take one, so the rows behind it are not needed */
+        /* An entry that is being fetched is likely to take a slot, so later rows are not needed. */
+        slots -= r == -CV_NOT_PREPARED;
         note_result(k, r);
     }
 }
 
-/* While all deletions of a generation wait for the same thing, none of them needs a visit. */
+/* Visits the deletions of a generation. While all wait for the same thing, none of them needs a visit. */
 static void take_deletions(struct taking *k, const struct ledger_generation *g)
 {
     struct ledger *l = k->l;
@@ -103,7 +107,7 @@ static void take_deletions(struct taking *k, const struct ledger_generation *g)
     }
 }
 
-/* As writeback_release_lost() does for steps. */
+/* Frees the deletions whose tasks an earlier leader never delivered, as writeback_release_lost() does for steps. */
 static void release_lost_deletions(struct taking *k, uint32_t generation)
 {
     struct ledger *l = k->l;
@@ -128,7 +132,7 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
 
 /* --- inodes --------------------------------------------------------------------------------------------------------- */
 
-/* Turns put inodes at the head of the queue, so the hint moves first. */
+/* Visits the due inodes. Visits put inodes at the head of the queue, so the hint moves first. */
 static void take_inodes(struct taking *k)
 {
     struct run *u = k->l->u;

@@ -4,7 +4,7 @@
  * takes a *temporary prefix*: write-back renames it to .curvine-new-INODE-last, and back when its markers have arrived there. Users see
  * neither rename, since only the inode's writeback_name changes. All else follows from the rules for renames.
  *
- * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that outruns the line
+ * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that writes faster than the uploads
  * removes each directory before its way back, so such a marker would never arrive. But the store then has an *obsolete copy*: the whole
  * checkpoint of an earlier temporary prefix. While that stays, the next directory goes straight to the real key.
  */
@@ -71,7 +71,10 @@ static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, s
            k.row.inode > obsolete->row.inode;
 }
 
-/* The deletion of the obsolete copy must be open. Then it waits for the writes that are recorded now (W5). */
+/*
+ * Can the obsolete copy of an earlier checkpoint stand for the marker above? The deletion of the obsolete copy must be
+ * open. Then it waits for the writes that are recorded now (W5).
+ */
 static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 {
     const struct ledger_range range = {l->counters.generation, KIND_UNMARK, ledger_path_above(directory)};
@@ -89,7 +92,10 @@ static bool obsolete_serves_marker(struct ledger *l, struct text directory)
     return false;
 }
 
-/* A marker that has an object is whole under its former name, which stays until it has arrived here. */
+/*
+ * Must the marker's directory take a temporary prefix? A marker that has an object is whole under its former name,
+ * which stays until it has arrived here.
+ */
 bool ledger_needs_temp_prefix(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e)
 {
     const struct text directory = ledger_parent(e->row.key);
@@ -117,7 +123,10 @@ int ledger_temp_prefix_begin(struct ledger *l, uint64_t directory, uint64_t sinc
     return r == -ENAMETOOLONG ? 0 : r;
 }
 
-/* Its old prefix is no key, so W2 makes nothing wait for it. The texts of an entry must last until the commit. */
+/*
+ * Adds the stalled rename that stands at the directory's real key. Its old prefix is no key, so W2 makes nothing wait
+ * for it. The texts of an entry must last until the commit.
+ */
 void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *dir)
 {
     char key[META_UFS_AT_MAX];
@@ -132,7 +141,10 @@ void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *di
     e->row.since_ns = dir->inode.writeback_since_ns;
 }
 
-/* A job may go on writing markers there. Each only has to arrive once. */
+/*
+ * Have the directory's markers reached its temporary prefix? A job may go on writing markers there, but each only has
+ * to arrive once.
+ */
 static bool has_arrived(struct ledger *l, const struct writeback_item *dir)
 {
     struct ledger_entry found;
@@ -158,7 +170,10 @@ static bool lasts(const struct writeback_item *dir, const struct ledger_entry *e
            text_equal(real_key(dir, key), e->row.key);
 }
 
-/* The way back makes open entries, which a closed marker would overtake. So a closed temporary prefix with such a marker waits for G2. */
+/*
+ * The rename back to the real key makes open entries, which a closed marker would overtake. So a closed temporary
+ * prefix with such a marker waits for G2.
+ */
 bool ledger_temp_prefix_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e)
 {
     const bool is_recorded =

@@ -21,9 +21,10 @@
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define APPEND_MIB_NS  (2000 * WRITEBACK_MS)  /* for each MiB that an append sends again */
-#define APPEND_MAX_NS  (60000 * WRITEBACK_MS) /* a flush of 0.4 gives up after 90 s */
-#define SHORT_LIVED_NS (60000 * WRITEBACK_MS) /* after a new file was renamed or removed, others may be, too */
+#define APPEND_MIB_NS  (2000 * WRITEBACK_MS)  /* an append waits this long for each MiB that it sends again */
+#define APPEND_MAX_NS  (60000 * WRITEBACK_MS) /* the longest delay of an append: a flush of 0.4 gives up after 90 s */
+/* After a new file was renamed or removed, other new files count as temporary for this long. */
+#define SHORT_LIVED_NS (60000 * WRITEBACK_MS)
 
 bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i)
 {
@@ -42,7 +43,7 @@ bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t)
         return true;
     if (ledger_has_living_writer(l, i))
         return i->writeback_flags & MARK_URGENT || writeback_is_overdue(t);
-    return !writeback_version_is_broken(i) && /* S2 */
+    return !writeback_version_is_broken(i) && /* rule S2 of writeback_finalize.c */
            l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS;
 }
 
@@ -108,7 +109,7 @@ static bool path_seems_temporary(struct text key)
     return false;
 }
 
-/* Timing saves requests, and cannot break the order. UINT64_MAX: after the last close. */
+/* Returns when the write is due, or UINT64_MAX for after the last close. Delays save requests, and cannot break the order. */
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;

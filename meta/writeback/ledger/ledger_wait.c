@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who waits for whom: W1 to W6. An entry waits only for one of lower rank, so waits form no circle. Nothing here changes a row.
+ * Who waits for whom: W1 to W6. An entry waits only for one of lower rank, so waits form no cycle. Nothing here changes a row.
  *
  * A write has *failed* after five failed attempts (15 s), after a conflict, or if it has no version to send. It has also failed if it was to
  * rename a file, an attempt has failed, and the file has its old name again. A directory's rename has failed if the directory cannot be
@@ -18,8 +18,8 @@
  *   because any of them may be its replacement. So one refused file stops all later deletions. A sparse file or a failed rename stops a
  *   deletion in only two cases. Either it is the new name of the deleted file, or it lies in or below the nearest directory above the deleted
  *   key that the user has not removed. A file whose key the store cannot hold stops a deletion only in the first case.
- * - W6. An open entry of the phases 4 to 7 also needs *quiet*. That means no removal or rename for 250 ms, no own directory, and no change in
- *   the inbox that is older than a recorded one. The leader recalls an own directory after a second.
+ * - W6. An open entry of the phases 4 to 7 also needs *quiet*. That means no removal or rename for 250 ms, no delegated directory, and no change in
+ *   the inbox that is older than a recorded one. The leader recalls a delegation after a second.
  *
  * Entries are ranked by generation, then by phase, then by the time of the change. The phases are:
  * - 1: renames
@@ -34,7 +34,8 @@
 
 #define QUIET_NS    (250 * WRITEBACK_MS)
 #define CALLING_NS  (50 * WRITEBACK_MS) /* between checks while the leader recalls delegations */
-#define MARKERS_MAX 16u                 /* of one scope. If there are more, one of them may need the old key */
+/* A search examines this many markers of one scope. If there are more, one of them may need the old key. */
+#define MARKERS_MAX 16u
 
 /* --- ranks ---------------------------------------------------------------------------------------------------------- */
 
@@ -68,7 +69,10 @@ static bool is_lower(struct ledger *l, const struct ledger_entry *e, struct ledg
     return ledger_entry_peek(l, id, ret) && (!e || ledger_ranks_lower(ret, e));
 }
 
-/* One seek for each generation and kind that has entries. It prefers the highest rank, which is likely to end last. */
+/*
+ * Finds an entry of lower rank in the range, with one seek for each generation and kind that has entries. The search
+ * prefers the highest rank, which is likely to end last.
+ */
 static bool search(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_range range,
                    struct ledger_entry *ret)
 {
@@ -157,7 +161,7 @@ bool ledger_has_marker(struct ledger *l, struct text key, uint32_t generation)
 
 /* --- writes --------------------------------------------------------------------------------------------------------- */
 
-/* W1 */
+/* Does the write wait for a write that clashes with it (W1)? */
 static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;
@@ -168,13 +172,13 @@ static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, stru
     return false;
 }
 
-/* A deletion that was sent may have landed, whatever its outcome said. */
+/* Does the key's object certainly exist? A deletion that was sent may have taken effect, whatever its outcome said. */
 static bool is_surely_there(const struct ledger_key *k)
 {
     return k->row.has_object && !k->row.task_id && !k->row.left;
 }
 
-/* W3. The parent waits for its own parent. */
+/* Does the write wait for its parent directory (W3)? The parent in turn waits for its own parent. */
 static bool waits_for_parent(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     const uint32_t kinds = KIND(MKDIR) | KIND(RMDIR);
@@ -184,7 +188,7 @@ static bool waits_for_parent(struct ledger *l, const struct ledger_entry *e, str
            find_at_key(l, e, is_surely_there(&k) ? KIND(RMDIR) : kinds, &k, ret);
 }
 
-/* W3 */
+/* Does a write below a private directory wait for a directory above it (W3)? */
 static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;
@@ -196,7 +200,7 @@ static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, stru
     return false;
 }
 
-/* W4. A rename that is not expanded yet may bring large files. */
+/* Does a marker or a small file wait for data (W4)? A rename that is not expanded yet may bring large files. */
 static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {0};
@@ -223,7 +227,10 @@ bool ledger_deletions_wait(const struct ledger *l, uint32_t generation)
     return ledger_count(l, kinds_before_deletions(), generation);
 }
 
-/* W5: a stalled write counts in and below the nearest directory that remains. A log or a temporary prefix counts nowhere. */
+/*
+ * Does the deletion wait for a stalled write (W5)? Such a write counts in and below the nearest directory that remains.
+ * A log or a temporary prefix counts nowhere.
+ */
 static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;
@@ -236,7 +243,7 @@ static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, st
                   ret);
 }
 
-/* W5: and it counts if it is the new name of the object's file. */
+/* Does the deletion wait for a stalled write that is the new name of the object's file (W5)? */
 static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, uint64_t inode, struct ledger_entry *ret)
 {
     struct meta_writeback_row row;
@@ -246,7 +253,10 @@ static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, u
     return r != -CV_BAD_FORMAT && ledger_ok(l, r) && is_lower(l, e, (struct ledger_ref){inode, row.first_entry}, ret);
 }
 
-/* W3. The index does not distinguish very deep directories, and a deletion that clashes must not wait for a mere neighbour. */
+/*
+ * Does a directory's deletion wait for an entry below it (W3)? The index does not distinguish very deep directories,
+ * and a deletion that clashes must not wait for a mere neighbour.
+ */
 static bool waits_for_contents(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_range range = {.path = ledger_path_of(e->row.key)};
@@ -257,7 +267,7 @@ static bool waits_for_contents(struct ledger *l, const struct ledger_entry *e, s
            (ledger_is_below(ret->row.key, e->row.key) || ret->row.flags & ENTRY_CLASHES);
 }
 
-/* One that clashes with a write waits only for those that clash, too (K5). */
+/* Does the deletion wait? A deletion that clashes with a write waits only for those that clash, too (K5). */
 static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k,
                            struct ledger_entry *ret)
 {
@@ -274,7 +284,7 @@ static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const
 
 /* --- all entries ---------------------------------------------------------------------------------------------------- */
 
-/* W2 */
+/* Does the entry wait for a rename above or below its key (W2)? */
 static bool waits_for_rename(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     const struct ledger_path path = ledger_path_of(e->row.key);
@@ -287,7 +297,7 @@ bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_
     if (!ledger_is(e, KINDS_WRITE | KINDS_DELETION))
         return false;
     ledger_key_peek(l, e->row.key, e->row.flags & ENTRY_DIRECTORY, &k);
-    if (k.row.first_entry != e->id.number) /* W1 */
+    if (k.row.first_entry != e->id.number) /* W1: the entries of a key run in order */
         return ledger_entry_peek(l, ledger_key_first(&k), ret);
     if (waits_for_rename(l, e, ret))
         return true;

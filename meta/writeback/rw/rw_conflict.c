@@ -9,7 +9,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/rw/rw_plan.h"
 
-/* A job may rewrite a small file more often than max_staleness, so its time counts from the first unsaved change. */
+/* A job may rewrite a small file more often than max_staleness, so the expiry counts from the first unsaved change. */
 uint64_t rw_conflict_expiry_ns(const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
@@ -20,7 +20,10 @@ uint64_t rw_conflict_expiry_ns(const struct writeback_item *t)
     return max(i->writeback_since_ns, i->size < WRITEBACK_LARGE_BYTES ? 0 : (uint64_t)i->ctime_ns) + staleness_ns;
 }
 
-/* A file with a second key, such as a staging key, has an object of ours to take care of. */
+/*
+ * Is no work pending on the item's keys? A file with a second key, such as a staging key, still has an object of ours
+ * to take care of.
+ */
 static bool is_at_rest(const struct writeback_item *t)
 {
     return t->path.n && !t->row.step && !t->row.intent && !t->below_intent && !t->row.obsolete_key.n &&
@@ -40,7 +43,7 @@ int rw_conflict_has_expired(struct writeback_item *t, struct meta_inode *ret_par
     return r == 0 ? d.child == t->inode.id : r == -ENOENT ? 0 : r;
 }
 
-/* The inode keeps no claim, so its purge deletes no object. */
+/* Removes the name of a file whose conflict has expired. The inode keeps no claim, so its purge deletes no object. */
 int rw_conflict_drop(struct writeback_item *t, struct meta_inode *parent)
 {
     struct run *u = t->u;

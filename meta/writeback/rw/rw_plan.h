@@ -6,17 +6,17 @@
 #include "meta/writeback/task/writeback_pass.h"
 
 enum rw_action {
-    RW_WAIT,     /* until due_ns */
-    RW_BEGIN,    /* step, key */
-    RW_REPEAT,   /* the step in the row */
-    RW_CHECK,    /* find out whether that step happened */
+    RW_WAIT,     /* wait until due_ns */
+    RW_BEGIN,    /* begin the plan's step at the plan's key */
+    RW_REPEAT,   /* repeat the step in the inode's row */
+    RW_CHECK,    /* check whether the step in the row took effect */
     RW_FENCE,    /* the worker's lease is over: wait until its requests have died out */
     RW_DROP,     /* forget the unfinished delete in the row */
-    RW_WITHDRAW, /* its intent is over */
-    RW_BLOCK,    /* error */
+    RW_WITHDRAW, /* withdraw an intent that has expired or was refused */
+    RW_BLOCK,    /* block the inode with the plan's error */
     RW_SAVED,    /* wait for the last close */
-    RW_KEEP,     /* it has no name, but somebody reads its object: it leaves the queue and keeps its claim */
-    RW_CLEAN,    /* a draft has spilled, and its written blocks become cache */
+    RW_KEEP,     /* The inode has no name, but somebody reads its object. It leaves the queue and keeps its claim. */
+    RW_CLEAN,    /* a full cache has uploaded a draft, whose written blocks become clean */
     RW_FINISH,
 };
 
@@ -26,17 +26,17 @@ struct rw_plan {
     struct text key;
     uint64_t due_ns;
     uint32_t error;
-    struct meta_inode holder; /* claims the wanted key; id 0: nobody */
+    struct meta_inode holder; /* the inode that claims the wanted key; id 0: none */
     bool inherit;             /* the holder's object becomes our obsolete object. Otherwise the holder must make way */
     bool unsaved;             /* the step uploads new content */
-    bool early, adopts;       /* an attempt of an early step; that step becomes an ordinary upload */
+    bool early, adopts;       /* early: the attempt precedes the close. adopts: an early step becomes an ordinary upload. */
 };
 
-/* Changes nothing. */
+/* Chooses the next action for the item, and changes nothing. */
 int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct rw_plan *ret);
 
 /* --- rw_conflict.c --- */
-/* When the file gives way to the other program's object. UINT64_MAX: never. */
+/* Returns when the file gives way to the other program's object. UINT64_MAX: never. */
 uint64_t rw_conflict_expiry_ns(const struct writeback_item *t);
 int rw_conflict_has_expired(struct writeback_item *t, struct meta_inode *ret_parent); /* 1 or 0 */
 int rw_conflict_drop(struct writeback_item *t, struct meta_inode *parent);

@@ -43,7 +43,7 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
     }
     if (msg->error != ENOTEMPTY || t->row.attempts >= WRITEBACK_NOT_EMPTY_ATTEMPTS ||
         t->inode.writeback_flags & MARK_IN_THE_WAY)
-        return done(t, msg, counters); /* ours is gone, and what is there belongs to another program */
+        return done(t, msg, counters); /* our object is gone, and the one at the key is another program's */
     t->row.attempts += !counters->moving;
     writeback_step_end(t);
     return t->u->now_ns + WRITEBACK_NOT_EMPTY_NS;

@@ -5,7 +5,7 @@
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
  *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody claims. An inode makes way under its staging key.
- *      4. After a silent worker or an attempt in doubt, nothing else happens to the inode's keys until `fence` is over. If a
+ *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until `fence` is over. If a
  *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
  *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
@@ -28,7 +28,10 @@ static int plan_step(struct rw_plan *p, enum writeback_step step, struct text ke
     return plan_action(p, RW_BEGIN);
 }
 
-/* It cannot go where it belongs yet. If it is in another inode's way, it steps aside. */
+/*
+ * Plans a wait for an inode that cannot take its wanted key yet. If the inode is in another one's way, it first moves
+ * to its staging key.
+ */
 static int plan_wait(struct writeback_item *t, struct rw_plan *p, enum rw_action waiting)
 {
     const bool is_in_the_way = t->inode.writeback_flags & MARK_IN_THE_WAY && !S_ISDIR(t->inode.mode);
@@ -38,7 +41,7 @@ static int plan_wait(struct writeback_item *t, struct rw_plan *p, enum rw_action
     return plan_step(p, S_ISLNK(t->inode.mode) ? WRITEBACK_UPLOAD : WRITEBACK_COPY, writeback_item_staging(t));
 }
 
-/* Rule 6. */
+/* Does the store lack this private directory, or its rights (rule 6)? */
 static bool guard_lags(const struct writeback_item *t)
 {
     return writeback_is_private(&t->inode) && t->wanted.n &&
@@ -47,7 +50,10 @@ static bool guard_lags(const struct writeback_item *t)
 
 /* --- old keys --- */
 
-/* A directory's old key goes after the keys below it, unless those are blocked or wait for its next step. */
+/*
+ * Plans the deletion of a key. A directory's old key goes after the keys below it, unless those are blocked or wait for
+ * its next step.
+ */
 static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct text key)
 {
     const struct meta_inode *i = &t->inode;
@@ -60,7 +66,10 @@ static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct tex
     return r < 0 && r != -ENOENT ? r : plan_step(p, WRITEBACK_DELETE, key);
 }
 
-/* A file that took over the name will overwrite the object, so that the key is never missing. Returns 1 or 0. */
+/*
+ * Reads the unsaved file that has taken the removed item's name, and returns 1 or 0. That file will overwrite the
+ * object, so the key is never missing.
+ */
 static int read_next_file(const struct writeback_item *t, struct meta_inode *ret)
 {
     struct meta_dentry d;
@@ -78,13 +87,14 @@ static int plan_removed(struct writeback_item *t, struct rw_plan *p)
         return plan_action(p, RW_FINISH);
     if (writeback_is_read(t->u, &t->inode))
         return plan_wait(t, p, RW_KEEP);
-    if (t->inode.base_bytes && writeback_handles_unknown(t)) /* the purge queues a staged object again */
+    /* The purge queues the inode again if its object lies at a staging key. */
+    if (t->inode.base_bytes && writeback_handles_unknown(t))
         return plan_wait(t, p, writeback_is_staged(t) ? RW_KEEP : RW_WAIT);
     int r = read_next_file(t, &(struct meta_inode){0});
     return r < 0 ? r : r ? plan_action(p, RW_WAIT) : plan_deletion(t, p, t->at.key);
 }
 
-/* A draft may spill, and keeps its marks while it may get a name. */
+/* Plans for an inode without a name. A draft may be uploaded to free the cache, and keeps its marks while it may get a name. */
 static int plan_unnamed(struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_inode *i = &t->inode;
@@ -106,7 +116,10 @@ static int plan_unnamed(struct writeback_item *t, struct rw_plan *p)
     return plan_action(p, RW_WAIT);
 }
 
-/* Rule 2: the obsolete object of a file that plan_named() refuses is the last whole version that the store has. */
+/*
+ * May the obsolete object be deleted (rule 2)? The obsolete object of a file that plan_named() refuses is the last
+ * whole version that the store has.
+ */
 static bool has_stale_obsolete(struct writeback_item *t)
 {
     const uint32_t marks = t->inode.writeback_flags;
@@ -119,7 +132,7 @@ static bool has_stale_obsolete(struct writeback_item *t)
 
 /* --- the wanted key --- */
 
-/* Rule 3: does another inode need it? Returns 1 or 0. */
+/* Does another inode need the wanted key (rule 3)? Returns 1 or 0. */
 static int key_is_taken(const struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_inode *h = &p->holder;
@@ -142,7 +155,10 @@ static int key_is_taken(const struct writeback_item *t, struct rw_plan *p)
     return !p->inherit;
 }
 
-/* Rule 6. A change with an intent has waited before it began. Returns 1 or 0. */
+/*
+ * Must the write wait for a private directory above it (rule 6)? A change with an intent has waited before it began.
+ * Returns 1 or 0.
+ */
 static int lacks_guard(const struct writeback_item *t, struct rw_plan *p)
 {
     struct writeback_item above;
@@ -171,7 +187,7 @@ static int plan_write(struct writeback_item *t, struct rw_plan *p)
         return plan_step(p, WRITEBACK_COPY, t->wanted);
     const bool is_carried =
         t->at.key.n && !text_equal(t->at.key, t->wanted) && !writeback_is_staged(t) && !t->row.intent;
-    if (is_carried && writeback_is_rewritten(t)) /* its object is the last whole version */
+    if (is_carried && writeback_is_rewritten(t)) /* the file's object is its last whole version */
         return plan_step(p, WRITEBACK_COPY, t->wanted);
     p->unsaved = writeback_is_unsaved(t);
     const bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
@@ -198,7 +214,8 @@ static int plan_named(struct writeback_item *t, struct rw_plan *p)
         unsaved && i->writeback_flags & MARK_FULL && (writeback_has_writers(t->u, i) || writeback_is_stranded(t->u, i));
     if (full && writeback_may_stage(t))
         return plan_step(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
-    const bool spilled = i->writeback_flags & MARK_SPILLS && writeback_is_staged(t); /* only its beginning */
+    /* Such a staged object has only the beginning of the file. */
+    const bool spilled = i->writeback_flags & MARK_SPILLS && writeback_is_staged(t);
     const bool awaited = t->row.intent || (t->at.key.n && !placed && (!spilled || t->below_intent));
     if ((unsaved || spilled) && !awaited && !full && !p->early && writeback_waits_for_close(t)) {
         p->due_ns = t->u->now_ns + WRITEBACK_DELAY_NS;
@@ -213,7 +230,7 @@ static int plan_named(struct writeback_item *t, struct rw_plan *p)
 
 /* --- steps and intents that have begun --- */
 
-/* Rules 1 and 4. */
+/* Plans for a step whose outcome is not recorded yet (rules 1 and 4). */
 static int plan_unfinished(struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_writeback_row *row = &t->row;
@@ -231,7 +248,7 @@ static int plan_unfinished(struct writeback_item *t, struct rw_plan *p)
     return plan_action(p, row->step == WRITEBACK_DELETE || wanted ? RW_REPEAT : RW_CHECK);
 }
 
-/* An inode yields its key until its partner knows what has become of it. */
+/* Plans the withdrawal of an intent. An inode that yields its key waits until its partner knows the outcome of its write. */
 static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
 {
     struct meta_inode partner;
@@ -242,17 +259,18 @@ static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
     return r < 0 && r != -ENOENT ? r : plan_action(p, row.partner == t->inode.id ? RW_WAIT : RW_WITHDRAW);
 }
 
-/* early: as if the file were closed. */
+/* Plans the next step of an inode that has none. With `early`, it plans as if the file were closed. */
 static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
 {
     *p = (struct rw_plan){.due_ns = writeback_recheck_ns(t), .early = early};
     if (writeback_intent_is_over(t->u, &t->row))
         return plan_withdrawal(t, p);
-    if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error))) /* its caller takes over */
+    /* The request that began the intent handles the outcome. */
+    if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error)))
         return plan_action(p, RW_WAIT);
     if (has_stale_obsolete(t))
         return plan_deletion(t, p, t->row.obsolete_key);
-    if (writeback_is_leaving(t)) /* rule 5 */
+    if (writeback_is_leaving(t)) /* rule 5: the inode wants no key */
         return writeback_intent_needs_staging(t) ? plan_step(p, WRITEBACK_COPY, writeback_item_staging(t))
                                                  : plan_deletion(t, p, t->at.key);
     return writeback_has_name(&t->inode) || t->row.intent ? plan_named(t, p) : plan_unnamed(t, p);
@@ -331,13 +349,13 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
         r = plan_first_parts(t, ret);
     if (r < 0)
         return r;
-    if (is_fenced && ret->action != RW_REPEAT && ret->action != RW_FENCE) /* rule 4 */
+    if (is_fenced && ret->action != RW_REPEAT && ret->action != RW_FENCE) /* rule 4: wait for the fence */
         *ret = (struct rw_plan){.action = RW_WAIT, .due_ns = row->late_until_ns};
     assert_plan(t, ret);
     return 0;
 }
 
-/* A removed file counts as open while the file that has its name is. */
+/* Describes an item for cv sync status. A removed file counts as open while the file that has its name is. */
 static int describe_item(void *none, struct writeback_item *t, struct rec_writeback_entry *ret)
 {
     struct meta_inode i = t->inode;

@@ -26,7 +26,7 @@ static void put_holder(struct run *u, struct rw_plan *p)
 
 /* --- steps --- */
 
-/* In the item only. */
+/* Begins the planned step in the item, and puts no row. */
 static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool large)
 {
     struct meta_inode *i = &t->inode;
@@ -61,7 +61,7 @@ static enum key_condition step_condition(const struct writeback_item *t)
     return text_equal(t->row.key, t->row.new_key) && !S_ISDIR(t->inode.mode) ? t->row.condition : KEY_AS_KNOWN;
 }
 
-/* A key stays until the file that has replaced its inode overwrites it. */
+/* May the store move the object, and not copy it? A key must stay until the file that has replaced its inode overwrites it. */
 static bool may_move(const struct writeback_item *t)
 {
     const bool new_content = t->row.step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
@@ -151,7 +151,7 @@ static bool waits_for_spreading(const struct writeback_item *t)
 static int take_one(struct writeback_pass *pass, uint64_t inode)
 {
     struct run *u = pass->offer.u;
-    struct visit k; /* large: only what is used is set */
+    struct visit k; /* the struct is large, so only the used fields are set */
     struct writeback_item *t = &k.item;
     k.pass = pass;
     int r = writeback_item_read(t, u, inode);
@@ -168,7 +168,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
         r = writeback_item_reserve(u, 0);
     if (r != 0)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? VISIT_PASSED : r; /* one damaged inode does not stop the others */
-    if (t->row.error == CV_WRITE_FAILED)                               /* the plan says whether that still holds */
+    if (t->row.error == CV_WRITE_FAILED)                               /* the plan says whether the error still holds */
         writeback_item_forget_errors(t);
     if (k.plan.step)
         return give_step(&k);
@@ -179,17 +179,17 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     if (!pass->offer.put)
         return VISIT_HANDLED;
     postpone(&k);
-    if (t->inode.writeback_due_ns) /* it may be at the head of the queue again */
+    if (t->inode.writeback_due_ns) /* the inode may be at the head of the queue again */
         pass->left_ns = min(pass->left_ns, t->inode.writeback_due_ns);
     return VISIT_HANDLED;
 }
 
-/* While a renamed directory spreads, every other request serves the rest of the attachment. */
+/* While the names below a renamed directory are being queued, every other request serves the rest of the attachment. */
 int rw_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;
     const bool spreading = writeback_counters(u, msg->attachment).spreading;
-    if (u->dry && writeback_has_open_needs(u)) /* that the apply thread has found */
+    if (u->dry && writeback_has_open_needs(u)) /* first fetch the rows that the apply thread has missed */
         return -CV_NOT_PREPARED;
     if (spreading && (!msg->responded_ns || hash_u64(msg->responded_ns) & 1))
         return writeback_spread(u, msg->attachment);

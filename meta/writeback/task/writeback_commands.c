@@ -7,7 +7,7 @@
 #include "meta/meta_handlers.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define DEAD_NS (8000 * WRITEBACK_MS) /* a worker has missed several renewals */
+#define DEAD_NS (8000 * WRITEBACK_MS) /* a worker that is silent for this long has missed several renewals */
 
 bool writeback_is_callers(const struct writeback_item *t)
 {
@@ -24,23 +24,30 @@ static int hurry(struct writeback_item *t, uint32_t marks)
     return 0;
 }
 
-/* An upload has used up MARK_URGENT, and has not done the job: the file or one of its replicas changed. Nothing else would happen before
- * the last close, which may be what waits. */
+/*
+ * Has the urgent upload ended without saving the file, because the file or a replica changed? No other upload would
+ * begin before the last close, which may be the waiting caller.
+ */
 static bool needs_another_upload(const struct writeback_item *t)
 {
     return !t->row.step && !t->row.error && !(t->inode.writeback_flags & MARK_URGENT) &&
            (writeback_is_unsaved(t) || t->inode.writeback_flags & MARK_SPILLS);
 }
 
-/* A removed file has nothing to save, and its object may stay until the file that has its name is closed. Only in mode cache does a
- * removal wait for the store. */
+/*
+ * Is there nothing to wait for? A removed file has nothing to save, and its object may stay until the file that has its
+ * name is closed. Only in mode cache does a removal wait for the store.
+ */
 static bool is_moot(const struct run *u, const struct meta_inode *i)
 {
     const bool closes = u->q->message.writeback_wait.handle;
     return i->flags & INODE_STAGED || (!i->nlink && (closes || !is_cached(u, i->attachment)));
 }
 
-/* Rule 4 of rw_rules.c. Workers need a moment to find a new leader. */
+/*
+ * Frees the upload of a silent worker for another worker (rule 4 of rw_rules.c). Workers first get a moment to find a
+ * new leader.
+ */
 static bool take_over(struct writeback_item *t)
 {
     const struct run *u = t->u;
@@ -54,14 +61,17 @@ static bool take_over(struct writeback_item *t)
     return true;
 }
 
-/* Is only the tidying left? */
+/* Has the store the item's content and attributes at its path, so that only clean-up is left? */
 static bool is_in_store(const struct writeback_item *t)
 {
     return !t->row.step && !t->row.obsolete_key.n && !t->row.intent && !writeback_is_unsaved(t) &&
            text_equal(t->at.key, t->path) && !(t->inode.writeback_flags & (MARK_ATTRIBUTES | MARK_EMPTIED));
 }
 
-/* The caller yields while this request is committed, and not only when a worker polls for the upload. */
+/*
+ * Pauses the caller if it is the file's only writer. The caller then yields while this request is committed, and not
+ * only when a worker polls for the upload.
+ */
 static void call_writer(const struct writeback_item *t)
 {
     struct run *u = t->u;
@@ -101,7 +111,7 @@ int op_writeback_wait(struct run *u)
     a->hurried_ns = msg->flags & WRITEBACK_HURRY ? u->now_ns : msg->hurried_ns;
     a->done = !writeback_is_lacking(&t.inode) || is_moot(u, &t.inode) ||
               (msg->hurried_ns && t.inode.writeback_since_ns > msg->hurried_ns);
-    /* Until it leaves the queue, it would hide what others write to its key. */
+    /* A saved file leaves the queue at once. Until then, it would hide what others write to its key. */
     const bool leaves = msg->flags & WRITEBACK_HURRY && t.inode.writeback_flags & MARK_SAVED && t.inode.nlink &&
                         is_cached(u, t.inode.attachment) && !writeback_has_writers(u, &t.inode);
     if (a->done && !leaves)
@@ -194,7 +204,7 @@ static int retry(struct run *u, const struct msg_writeback_control *msg)
     return hurry(&t, msg->command == WRITEBACK_RETRY_OVERWRITE && t.row.conflict ? MARK_OVERWRITE : 0);
 }
 
-/* cv sync flush --open, for one file. */
+/* Handles cv sync flush --open for one file. */
 static int save_open(struct run *u, const struct msg_writeback_control *msg)
 {
     struct writeback_item t;
@@ -205,10 +215,10 @@ static int save_open(struct run *u, const struct msg_writeback_control *msg)
     return hurry(&t, MARK_URGENT);
 }
 
-/* G3 of docs/internals/ledger.md. */
+/* Records the start of a flush in a ledger (G3 of docs/internals/ledger.md). */
 static void begin_flush(const struct run *u, bool whole, struct meta_writeback_counters *counters)
 {
-    if (!counters->generation) /* --rw */
+    if (!counters->generation) /* --rw has no generations */
         return;
     counters->flush_ns = u->now_ns;
     counters->whole_ns = whole ? u->now_ns : counters->whole_ns;

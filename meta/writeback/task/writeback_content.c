@@ -13,7 +13,8 @@
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_xattr.h"
 
-#define WRITTEN_BLOCKS_MAX (1u << 17) /* 8 TiB; the base after them counts as changed */
+/* A task lists the written blocks up to 8 TiB. All later blocks count as changed. */
+#define WRITTEN_BLOCKS_MAX (1u << 17)
 
 /* Call each() for the extent rows. Returns how many there are. */
 static int each_extent(struct writeback_item *t, struct buf *out,
@@ -50,7 +51,7 @@ static int set_written(const struct writeback_item *t, uint32_t block, const str
     return 0;
 }
 
-/* The inline row may be shorter than the file. */
+/* Copies a small file's content into the task. The inline row may be shorter than the file. */
 static int read_whole_content(struct writeback_item *t, struct rec_writeback_task *task, char bytes[INLINE_MAX])
 {
     struct text inlined;
@@ -65,7 +66,10 @@ static int read_whole_content(struct writeback_item *t, struct rec_writeback_tas
     return 0;
 }
 
-/* A file that stays open keeps its written blocks after an upload. If it has only grown since, its object still is its beginning. */
+/*
+ * A file that stays open keeps its written blocks after an upload. If it has only grown since, its object is still a
+ * prefix of the file.
+ */
 bool writeback_extends_object(const struct writeback_item *t)
 {
     return t->row.in_ledger && t->row.saved_version_ns > LEDGER_NEVER_FINALIZED && writeback_upload_is_intact(t) &&
@@ -93,7 +97,10 @@ static int read_blocks(struct writeback_item *t, struct rec_writeback_task *task
     return min(r, 0);
 }
 
-/* An inode that yields its key must be able to keep it, so its readers get a real copy. */
+/*
+ * Sets the previous object, from which the task inherits. An inode that yields its key must be able to keep it, so its
+ * readers get a real copy.
+ */
 static void read_previous(const struct writeback_item *t, struct rec_writeback_task *task)
 {
     bool new_content = task->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
@@ -101,10 +108,10 @@ static void read_previous(const struct writeback_item *t, struct rec_writeback_t
     task->changed = writeback_changes(&t->inode) | (new_content ? WRITEBACK_SET_TIME : 0);
     const struct meta_inode *i = &t->inode;
     if (S_ISDIR(i->mode) && !(i->entries && i->writeback_flags & MARK_SAME && !text_equal(task->key, t->at.key)))
-        task->previous.etag = TEXT(""); /* it needs an object now, also if it had none */
+        task->previous.etag = TEXT(""); /* the directory needs an object now, even if it had none */
 }
 
-/* The object that a published file replaces, if this task inherits from it. *ret may borrow from `predecessor`. */
+/* Reads the object that a published file replaces, if this task inherits from it. *ret may borrow from `predecessor`. */
 static int read_original(const struct writeback_item *t, const struct rec_writeback_task *task,
                          struct writeback_item *predecessor, struct rec_writeback_object *ret)
 {
@@ -117,7 +124,7 @@ static int read_original(const struct writeback_item *t, const struct rec_writeb
     return min(r, 0);
 }
 
-/* A PUT names all metadata itself, and inherits only the rights. */
+/* Lets the task inherit from the object that its file replaces. A PUT names all metadata itself, and inherits only the rights. */
 static int read_replaced(struct writeback_item *t, struct rec_writeback_task *task, struct writeback_item *predecessor)
 {
     struct rec_writeback_object original = {0};
@@ -134,7 +141,10 @@ static int read_replaced(struct writeback_item *t, struct rec_writeback_task *ta
     return r;
 }
 
-/* A copy that only moves the object or changes its owner keeps what the store has. The task may borrow from `headers`. */
+/*
+ * Adds the inode's record (wire/objects.h) to the task. A copy that only moves the object or changes its owner keeps
+ * what the store has. The task may borrow from `headers`.
+ */
 static int read_record(struct writeback_item *t, struct rec_writeback_task *task, bool is_outdated, struct buf *headers)
 {
     const struct meta_inode *i = &t->inode;
@@ -146,7 +156,7 @@ static int read_record(struct writeback_item *t, struct rec_writeback_task *task
     const bool applies = S_ISREG(i->mode) && origin_is_bucket(t->u, i->attachment) && !is_outdated;
     int r = is_news && applies ? origin_record_read(t->u, i, &task->record) : 0;
     if (task->record.n) {
-        task->changed = writeback_changes(i); /* a PUT's content brings no time with it */
+        task->changed = writeback_changes(i); /* the content of a PUT sets no modification time */
     } else if (r == 0 && (r = writeback_record_headers_read(t, headers)) == 0 && headers->n) {
         task->record = key_of(headers->p, (uint32_t)headers->n);
         task->changed |= WRITEBACK_SET_TIME;
@@ -174,7 +184,8 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         read_previous(t, task);
     task->flags |= version->may_move ? WRITEBACK_MAY_MOVE : 0;
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
-        task->expect.etag = task->previous.etag = TEXT(""); /* it is more than a prefix, also if we only implied it */
+        /* The directory is more than a prefix, even if we only implied it. */
+        task->expect.etag = task->previous.etag = TEXT("");
     int r = writes ? read_record(t, task, version->is_outdated, &headers) : 0;
     if (r == 0 && writes)
         r = read_replaced(t, task, &predecessor);
@@ -198,7 +209,10 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
 
 /* --- from written to clean ------------------------------------------------------------------------------------------ */
 
-/* What it may have written to removed workers is lost in any case. */
+/*
+ * Returns -EBUSY if a session that has not reported to this leader may write the block. Writes to removed workers are
+ * lost in any case.
+ */
 static int refuse_unreported_writer(const struct writeback_item *t, uint32_t block, const struct meta_extent *e,
                                     struct buf *none)
 {
@@ -222,14 +236,16 @@ int writeback_may_be_written(struct writeback_item *t)
     return writeback_has_writers(t->u, &t->inode) ? 1 : writeback_content_has_unreported_writer(t);
 }
 
-/* Inline content stays where it is: reading it costs no request. */
+/* Will the file's reads go to its object? Inline content stays where it is, since reading it costs no request. */
 static bool gets_base(const struct writeback_item *t)
 {
     return t->at.key.n && t->inode.flags & INODE_DIRTY && !(t->inode.flags & INODE_HAS_INLINE);
 }
 
-/* The replicas that have the uploaded bytes become cache. The worker that is notified passes that on. The target of a copy has the
- * row's version before it has its bytes. */
+/*
+ * Lists the replicas of a block that have the uploaded bytes, and so become clean. The notified worker passes that on.
+ * The target of a copy has the row's version before it has its bytes.
+ */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {
     const struct meta_inode clean = {.base_bytes = t->inode.size, .block_shift = t->inode.block_shift};

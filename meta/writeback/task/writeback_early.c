@@ -29,9 +29,10 @@
 #include "meta/writeback/task/writeback_task.h"
 
 #define DISTURBED (MARK_FULL | MARK_SPILLS | MARK_FAILED | MARK_INTENT | MARK_IN_THE_WAY | MARK_CONFLICT_REPORTED)
-#define HOLES_MAX (1u << 20) /* a writer may skip a header, and fill it in last */
+/* A growing file may have this many bytes of holes: a writer may skip a header, and fill it in last. */
+#define HOLES_MAX (1u << 20)
 
-/* Parts belong to their key, so a rename wastes them. */
+/* A file with a temporary name gets no early upload. Parts belong to their key, so a rename wastes them. */
 bool writeback_seems_temporary(struct text name)
 {
     return !name.n || special_name_is(SPECIAL_TEMPORARY, name);
@@ -76,8 +77,10 @@ bool writeback_early_only_grows(const struct writeback_item *t)
            !(t->inode.writeback_flags & MARK_URGENT) && !t->below_intent;
 }
 
-/* cp -p, mv and tar keep a file private until they set its attributes, which wastes the parts. Under a umask of 077, the directory is
- * private too. Returns 1 or 0. */
+/*
+ * Is a program likely to set the file's attributes soon? cp -p, mv and tar keep a file private until they set its
+ * attributes, which wastes the parts. Under a umask of 077, the directory is private too. Returns 1 or 0.
+ */
 static int awaits_attributes(const struct writeback_item *t)
 {
     struct meta_inode parent;
@@ -108,7 +111,7 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
-/* A worker of 0.5 would then not search for orphaned uploads. None is left at this level. */
+/* A worker of 0.5 would not search for orphaned uploads without WRITEBACK_AGAIN. No such worker is left at this feature level. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;

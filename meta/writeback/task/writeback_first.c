@@ -23,31 +23,32 @@
 #include "meta/writeback/task/writeback_first.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define INTENT_NS    (10000 * WRITEBACK_MS) /* outlasts a failover */
+#define INTENT_NS    (10000 * WRITEBACK_MS) /* an intent lasts this long without renewal, which outlasts a failover */
 #define RENEW_NS     (500 * WRITEBACK_MS)
-#define CHANGE_ROWS  64u /* of two items and the operation */
+#define CHANGE_ROWS  64u /* the rows of two items and of the operation */
 #define CHANGE_BYTES (12 * PUT_INODE_BYTES + 4 * META_WRITEBACK_MAX + CHANGE_ROWS * PUT_NAME_BYTES)
 
 struct change {
     struct run *u;
     uint32_t attachment;
     uint64_t wish;
-    struct text key;                         /* the new one */
-    struct writeback_item *coming, *leaving; /* to that key; from the namespace. Each may be NULL */
-    struct writeback_item *rival;            /* has the intent of another change, or one that is over */
-    bool locked;                             /* by an intent above or below */
-    struct writeback_tree tree;              /* below `coming` */
-    const struct meta_inode *dir;            /* and the next name in it, on the way to the new key */
+    struct text key;                         /* the new key */
+    /* One item moves to the new key, and one leaves the namespace. Each may be NULL. */
+    struct writeback_item *coming, *leaving;
+    struct writeback_item *rival;            /* an item with the intent of another change, or an expired one */
+    bool locked;                             /* an intent above or below blocks the change */
+    struct writeback_tree tree;              /* the state of the names below `coming` */
+    const struct meta_inode *dir;            /* `dir` and `name` are the next component on the way to the new key */
     struct text name;
     enum key_condition condition;
-    bool fails_here;                     /* by the names as they are here */
-    const struct writeback_draft *draft; /* NULL: it is no publish */
+    bool fails_here;                     /* the names in the cache fail the condition */
+    const struct writeback_draft *draft; /* NULL unless the change publishes a file */
     struct rec_writeback_object source;
     struct writeback_item items[3];
     char key_bytes[META_UFS_AT_MAX];
 };
 
-/* --- seeing --------------------------------------------------------------------------------------------------------- */
+/* --- reading --------------------------------------------------------------------------------------------------------- */
 
 static bool has_intent(const struct writeback_item *t)
 {
@@ -66,8 +67,9 @@ static int read_item(struct change *c, uint64_t inode, struct writeback_item *t)
 }
 
 /*
- * Directories of the key that are missing here, from this byte on, may be what another inode is about to become. Or a withdrawn
- * rename has left one there, whose names do not all claim their keys yet.
+ * Checks the directories of the new key for other intents. Directories of the key that are missing here, from this byte
+ * on, may be what another inode is about to become. Or a withdrawn rename has left one there, whose names do not all
+ * claim their keys yet.
  */
 static int read_way(struct change *c, uint32_t from)
 {
@@ -87,7 +89,7 @@ static int read_way(struct change *c, uint32_t from)
     return failure;
 }
 
-/* Sets key and wish. *ret: the inode that is on its way to that key, or 0. */
+/* Sets c->key, and c->wish, which identifies the change. *ret gets the inode that is moving to that key, or 0. */
 static int read_new_key(struct change *c, const struct meta_inode *dir, struct text name, uint64_t what, uint64_t *ret)
 {
     struct writeback_item *t = c->items;
@@ -125,7 +127,7 @@ static int read_below(struct change *c, const struct writeback_item *t)
     return min(r, 0);
 }
 
-/* A publish may be about to make a directory of the new name. */
+/* Checks for intents below the new key: a publish may be about to make a directory of the new name. */
 static int read_below_key(struct change *c)
 {
     int r = c->key.n && !has_intent(c->coming) ? writeback_any_below(c->u, c->attachment, KEYSPACE_TARGET, c->key, NULL)
@@ -142,7 +144,10 @@ static bool has_begun(const struct change *c)
 
 /* --- putting -------------------------------------------------------------------------------------------------------- */
 
-/* The store's ENOENT or EEXIST would mislead the caller. After ESTALE the kernel would repeat the change, and overwrite. */
+/*
+ * Maps the store's error to the caller's. The store's ENOENT or EEXIST would mislead the caller. After ESTALE the
+ * kernel would repeat the change, and overwrite.
+ */
 static int refusal(uint32_t error)
 {
     static const uint32_t plain[] = {EACCES, EPERM,     EROFS,       ENOSPC,           EFBIG,          ENAMETOOLONG,
@@ -163,7 +168,10 @@ static void put_refused(struct writeback_item *t, uint64_t wish)
     writeback_item_hurry(t);
 }
 
-/* If the store keeps an intent from being withdrawn, one waiting change has it tried again and takes the outcome. */
+/*
+ * Waits for another change's intent. If the store keeps that intent from being withdrawn, one waiting change has the
+ * withdrawal retried, and takes the outcome.
+ */
 static int wait_for_rival(struct change *c)
 {
     struct writeback_item *t = c->rival;
@@ -182,7 +190,7 @@ static void begin_draft(struct change *c, struct writeback_item *t)
     t->row.inherits = c->draft->inherits;
     t->row.source_key = c->source.key;
     t->row.source_etag = c->source.etag;
-    if (writeback_writers_read(t) == WRITERS_ACTIVE) /* it yields while this request is committed */
+    if (writeback_writers_read(t) == WRITERS_ACTIVE) /* the writer yields while this request is committed */
         pause_begin(c->u, t->inode.id, PAUSE_UPLOAD);
     writeback_mark(c->u, &t->inode, 0);
     const struct meta_inode before = t->inode;
@@ -190,11 +198,12 @@ static void begin_draft(struct change *c, struct writeback_item *t)
     writeback_account(c->u, &before, &t->inode);
 }
 
-/* Begins or renews its intent. Returns whether the store has made progress since the last renewal. */
+/* Begins or renews the item's intent. Returns whether the store has made progress since the last renewal. */
 static bool pursue(struct change *c, struct writeback_item *t, enum writeback_intent intent)
 {
     struct registry_row *k = registry_find(&c->u->m->attachments, c->attachment);
-    const uint64_t others = c->draft && !t->row.step ? k->hint_ns : 0; /* it needs a slot */
+    /* A draft that waits for a free slot counts the progress of other uploads. */
+    const uint64_t others = c->draft && !t->row.step ? k->hint_ns : 0;
     if (!c->u->dry)
         k->awaited_ns = c->u->now_ns;
     const uint64_t state[] = {t->row.done_bytes, t->row.obsolete_key.n, c->tree.progress, others};
@@ -254,14 +263,14 @@ static int admit(struct change *c)
         c->coming->row.condition = KEY_AS_KNOWN;
     put_refused(c->coming, 0);
     put_refused(c->leaving, 0);
-    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND) /* a file below the directory has lost */
+    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND) /* a file below the directory has failed its condition */
         return -EEXIST;
     if (error == CV_SYNC_CONFLICT && c->draft && c->draft->source)
         return -CV_SOURCE_CHANGED;
     return error == CV_SYNC_CONFLICT && !c->key.n && c->condition == KEY_SAME ? -CV_CONFLICT : refusal(error);
 }
 
-/* Returns 0 if the store has the change, and 1 if a draft has to be completed first. */
+/* Begins or renews the intents of the change. Returns 0 if the store has the change, and 1 if a draft has to be completed first. */
 static int advance(struct change *c)
 {
     struct writeback_item *coming = c->coming, *leaving = c->leaving;
@@ -287,7 +296,10 @@ static void fulfil(struct writeback_item *t, struct meta_inode *ret)
     assert(r == 0);
 }
 
-/* The store has refused the condition. A listing replaces only a file that has left the queue. */
+/*
+ * Handles a condition that the store has refused, and imports the object that has won. A listing replaces only a file
+ * that has left the queue.
+ */
 static int lose(struct change *c)
 {
     struct writeback_item *t = c->coming, *old = c->leaving;
@@ -304,12 +316,15 @@ static int lose(struct change *c)
     }
     if (yields || settles)
         return -CV_STORE_FIRST;
-    fresh_forget(&c->u->m->listed, c->dir->id); /* the winner may have written more */
+    fresh_forget(&c->u->m->listed, c->dir->id); /* the other program may have written more names */
     put_refused(t, 0);
     return key_condition_error(c->condition);
 }
 
-/* The cached names may be outdated, so the store is checked before the caller is refused. */
+/*
+ * Fails a condition that the cached names do not meet. The cached names may be outdated, so the store is checked before
+ * the caller is refused.
+ */
 static int refuse_here(struct change *c)
 {
     int r = read_fresh_name(c->u, c->dir, c->name);
@@ -389,7 +404,7 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
     return r < 0 ? r : change_names(&c, i, replaced);
 }
 
-/* A copy has no inode at first, so its request stands for it. */
+/* Returns the identity of a copy's change. A copy has no inode at first, so its request identifies it. */
 static uint64_t wish_of_copy(const struct run *u)
 {
     const struct rec_op_head *h = &u->q->message.head;

@@ -5,7 +5,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define YIELD_MS         100u /* at most between checks of writers that have not yielded */
+#define YIELD_MS         100u /* the longest time between checks of writers that have not yielded */
 #define RESPONSE_BYTES   (256u << 10)
 #define ACTIVE_WORKER_NS (3000 * WRITEBACK_MS) /* a worker that has polled within this time will take its own files */
 
@@ -14,7 +14,7 @@ bool writeback_offer_is_full(const struct writeback_offer *o)
     return o->u->q->data.n + o->saved.n > RESPONSE_BYTES;
 }
 
-/* Early uploads leave a slot to the files that are closed. */
+/* Is a slot free for an upload before the close? Such uploads leave one slot to the files that are closed. */
 bool writeback_offer_takes_early(const struct writeback_offer *o)
 {
     return o->large + o->kept_large + 1 < o->msg->slots_large;
@@ -37,7 +37,7 @@ int writeback_offer_passes_large(const struct writeback_offer *o, struct writeba
     return o->large + o->kept_large >= o->msg->slots_large ? 1 : writeback_offer_is_anothers(o, t);
 }
 
-/* Most writers yield within a millisecond, so the worker polls again soon at first. */
+/* Most writers pause within a millisecond, so the worker polls again soon at first. */
 bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
                                     enum writeback_writers writers, bool large)
 {
@@ -138,9 +138,9 @@ static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t ino
 }
 
 /*
- * An earlier leader may have committed steps and died before it responded. The worker says which response it got last, so it has never
- * begun a step with a later task id. Such steps need no fence. Our own task ids are left alone: a delayed request could name an old
- * response.
+ * Frees the steps that never reached the polling worker. An earlier leader may have committed steps and died before it
+ * responded. The worker says which response it got last, so it has never begun a step with a later task id. Such steps
+ * need no fence. Our own task ids are left alone: a delayed request could name an old response.
  */
 int writeback_release_lost(struct run *u)
 {

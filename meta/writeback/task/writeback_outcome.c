@@ -25,15 +25,15 @@ void writeback_obsolete_gone(struct writeback_item *t)
 }
 
 /*
- * The inode takes the new object even if it was written meanwhile. Blocks without an extent row were not written, so they are the
- * same in both objects.
+ * The inode takes the new object even if a program has written the file during the upload. Blocks without an extent row
+ * were not written, so they are the same in both objects.
  */
 void writeback_object_written(struct writeback_item *t, struct rec_writeback_object object)
 {
     struct meta_inode *i = &t->inode;
     object.key = t->row.key;
     if (!text_equal(t->at.key, object.key)) {
-        writeback_item_set_obsolete(t, t->at); /* a former obsolete object was at this key */
+        writeback_item_set_obsolete(t, t->at); /* any former obsolete object was at the written key */
         i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);
@@ -95,7 +95,7 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
     case WRITEBACK_RUNNING: due_ns = t->u->now_ns + writeback_fence_ns(t); break;
     case WRITEBACK_DONE: due_ns = ended(t, msg, &counters); break;
     case WRITEBACK_NOT_DONE:
-        if (t->u->now_ns < t->row.late_until_ns) /* the silent worker may still do it */
+        if (t->u->now_ns < t->row.late_until_ns) /* the silent worker's request may still take effect */
             due_ns = t->row.fence_until_ns = max(failed(t, msg), t->row.late_until_ns);
         else
             due_ns = ended(t, msg, &counters);
@@ -106,8 +106,10 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
     writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
 }
 
-/* Rule 4 of rw_rules.c. An upload that has succeeded counts at once, since a close and readers wait for it. Any other
- * step stays in the row, and is repeated after the fence. */
+/*
+ * May the reported step end now (rule 4 of rw_rules.c)? An upload that has succeeded counts at once, since a close and
+ * readers wait for it. Any other step stays in the row, and is repeated after the fence.
+ */
 static bool counts_as_done(const struct writeback_item *t, const struct msg_writeback_report *msg)
 {
     return msg->outcome == WRITEBACK_DONE && (!msg->in_doubt || t->row.step == WRITEBACK_UPLOAD);
@@ -150,7 +152,8 @@ int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)
     writeback_xattr_change_put(u, &t->inode, &xattrs);
     const bool has_lost =
         msg->outcome == WRITEBACK_NOT_DONE && (msg->error == CV_SYNC_CONFLICT || msg->error == CV_CONFLICT);
-    if (msg->in_doubt && msg->outcome != WRITEBACK_RUNNING && !has_lost) /* else the late request fails its condition */
+    /* After a lost condition, a late request would fail that condition too. */
+    if (msg->in_doubt && msg->outcome != WRITEBACK_RUNNING && !has_lost)
         record_in_doubt(t, msg, ended);
     else
         record(t, msg, ended);

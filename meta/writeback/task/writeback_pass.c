@@ -11,10 +11,10 @@
 #include "meta/access/meta_subtree.h"
 
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)
-#define WAIT_SHARE  8                      /* it waits this part of its age, so that long waits cost few rows */
+#define WAIT_SHARE  8                      /* an inode waits its age divided by this, so that long waits cost few rows */
 #define TOO_LONG_NS (60000 * WRITEBACK_MS) /* between checks of a path that is too long */
-#define SWEEP_MS    100u                   /* between the pages of a sweep, however many workers poll */
-#define SWEEPS_MS   2000u                  /* between sweeps */
+#define SWEEP_MS    100u                   /* between the pages of writeback_pass_sweep(), however many workers poll */
+#define SWEEPS_MS   2000u                  /* between two scans of the queue by writeback_pass_sweep() */
 
 /* --- the visit of one inode --- */
 
@@ -86,7 +86,7 @@ void writeback_put_blocked(struct writeback_item *t, uint32_t error)
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves)
 {
     struct buf blocks cleanup(buf_fini) = {0};
-    /* The worker that is notified keeps the file's blocks as cache. */
+    /* The notified worker keeps the file's blocks as clean cache. */
     int r = t->inode.nlink && !p->is_sweep ? writeback_offer_is_anothers(&p->offer, t) : 0;
     if (r != 0)
         return r < 0 ? r : VISIT_PASSED;
@@ -170,7 +170,10 @@ static bool entries_are_met(const struct writeback_item *t)
                                    !(t->inode.ledger_flags & LEDGER_UNFINALIZED));
 }
 
-/* It stays in the queue for its planner. A planner may rely on the written blocks of a file that it still has work for. */
+/*
+ * Makes a file clean if the store has it. The file stays in the queue for its planner. A planner may rely on the
+ * written blocks of a file that it still has work for.
+ */
 static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
 {
     struct run *u = p->offer.u;
@@ -215,7 +218,7 @@ int writeback_pass_sweep(struct run *u)
 
 /* --- the list --- */
 
-/* Returns how many entries it appended: 1 or 0. */
+/* Appends an inode to the list of unsaved files. Returns 1, or 0 if the inode is left out. */
 static int list_one(struct run *u, uint64_t inode, writeback_describe_fn *describe, void *arg)
 {
     struct writeback_item t;
@@ -224,7 +227,7 @@ static int list_one(struct run *u, uint64_t inode, writeback_describe_fn *descri
     int r = writeback_item_read(&t, u, inode);
     if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
         return r;
-    /* One whose directory was removed may have been the caller's: a flush must wait for it, but gets no name. */
+    /* An inode whose directory was removed may have been the caller's: a flush must wait for it, but gets no name. */
     const int own = subtree_check_inode(u, inode);
     if (own < 0 && (own != -ESTALE || t.inode.nlink == 1 || (t.inode.nlink && S_ISDIR(t.inode.mode))))
         return own == -ESTALE ? 0 : own;

@@ -19,8 +19,9 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
 
-#define LITTLE_SHARE      16  /* the writer does not wait for uploads that are so much smaller than its own file */
-#define STAGED_SEEN_MAX   64u /* of an attachment, for one question */
+/* A writer does not wait for uploads that are this many times smaller than its own file. */
+#define LITTLE_SHARE      16
+#define STAGED_SEEN_MAX   64u /* one request examines this many staged files of an attachment */
 #define STAGED_SPILLS_MAX 4u
 
 static int read_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
@@ -90,7 +91,7 @@ static int request_upload(struct writeback_item *t)
     return 0;
 }
 
-/* Workers are notified as for any upload that another worker made. */
+/* Makes the uploaded blocks clean. Workers are notified as for any upload that another worker made. */
 static int make_clean(struct writeback_item *t, struct wire_list blocks)
 {
     int r = writeback_item_reserve(t->u, blocks.count);
@@ -121,7 +122,7 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     int n = idle && saved ? writeback_clean_read(&t, &blocks) : 0;
     if (n < 0 || !idle || u->dry)
         return min(n, 0);
-    /* Its next write changes the stamp from now on. So a question that arrives late finds the file unsaved, or a grant. */
+    /* From now on, the writer's next write changes the stamp. So a request that arrives late finds the file unsaved, or a grant. */
     bool granted = handle_granted(&u->m->sessions, inode, u->q->caller.session);
     handle_end_grants(&u->m->sessions, inode, 0);
     return !saved ? request_upload(&t) : granted ? 0 : make_clean(&t, wire_list_of(&blocks, (uint32_t)n));
@@ -132,7 +133,7 @@ static int spill(struct run *u, uint64_t inode, bool idle)
 struct staged {
     uint64_t requester;
     bool put;
-    uint32_t spilling, pending; /* closed files; those that will free space in another way */
+    uint32_t spilling, pending; /* closed files that are being uploaded, and files that will free space otherwise */
 };
 
 static int spill_staged_file(struct run *u, uint32_t attachment, struct writeback_place place, struct staged *s)
@@ -148,7 +149,7 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
             writeback_keyspace_remove(u, attachment, KEYSPACE_STAGED, place);
             put_op(u, REDO_writeback, place.b, 0, 0);
         }
-        s->pending++; /* its space is about to be free, or other rows follow */
+        s->pending++; /* the file's space is about to be free, or other rows follow */
         return 0;
     }
     if (i.id == s->requester || i.writeback_flags & MARK_BLOCKED)
@@ -177,7 +178,7 @@ static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s
     return s->put && is_blocked && writeback_is_unsaved(&t) ? request_upload(&t) : 0;
 }
 
-/* No upload is coming, so the queue is short. */
+/* Uploads closed, incomplete files to staging keys, to free their blocks. No other upload is coming, so the queue is short. */
 static int spill_incomplete(struct run *u, uint32_t attachment, struct staged *s)
 {
     struct writeback_place due[STAGED_SEEN_MAX];
@@ -216,7 +217,7 @@ static int spill_staged(struct run *u, struct staged *s)
     return failure;
 }
 
-/* --- the question --- */
+/* --- the request --- */
 
 int op_writeback_room(struct run *u)
 {
@@ -240,7 +241,7 @@ int op_writeback_room(struct run *u)
         u->q->response.writeback_room.outlook = OUTLOOK_OTHERS;
     if (r == 0 && !seen.spilling && msg->requester == REQUESTER_WILLING && may_spill(u, &i))
         r = spill(u, i.id, false);
-    if (r == 0 && !u->dry) /* the next question does what this leaves */
+    if (r == 0 && !u->dry) /* the writer's next request does the rest */
         (void)spill_staged(u, &(struct staged){.requester = i.id, .put = true});
     return r;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its whole old key,
- * claims it and is queued. The claims are not complete meanwhile. So with --rw, no step of a
+ * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its
+ * whole old key, claims it and is queued. The claims are not complete until the last page. So with --rw, no step of a
  * renamed inode begins. In a ledger, only keys below the old prefix wait.
  */
 #include "meta/step/meta_step.h"
@@ -45,7 +45,7 @@ static int read_page(struct run *u, uint32_t attachment, struct page *p)
     return p->last ? 0 : r;
 }
 
-/* Its error was about another key. A rename that waits for it must not take that for its own. */
+/* Clears the error of a moved inode. The error was about another key, and a waiting rename must not take it for its own. */
 static int unblock(struct run *u, uint64_t inode, bool put)
 {
     struct writeback_item t;
@@ -55,7 +55,7 @@ static int unblock(struct run *u, uint64_t inode, bool put)
     return r;
 }
 
-/* Such a directory is listed again before its names are queued. */
+/* May the store have names in the directory that the cache lacks? Then it is listed again before its names are queued. */
 static bool may_have_new_names(const struct run *u, const struct meta_inode *i)
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment);
@@ -73,7 +73,7 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
         r = read_inode(u, child, &i);
     if (r < 0 || (!S_ISREG(i.mode) && !S_ISDIR(i.mode) && !S_ISLNK(i.mode)) || i.flags & INODE_STAGED)
         return r == -ENOENT ? 0 : r;
-    if (is_vacant(&i)) /* it has no object, and its key follows its parent's */
+    if (is_vacant(&i)) /* a vacant directory has no object, and its key follows its parent's */
         return 0;
     r = origin_pin(u, &i, key);
     if (r == -ENAMETOOLONG) {
@@ -94,7 +94,7 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
     return 0;
 }
 
-/* A page that stops halfway is done again: carrying an inode twice does no harm. */
+/* Queues the children of a page. A page that stops halfway is done again: queuing an inode twice does no harm. */
 static int carry_all(struct run *u, struct page *p, bool put)
 {
     int missing = 0;

@@ -5,7 +5,8 @@
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
 
-#define ADVANCES_MS     2500u /* a worker reports more often */
+/* A step counts as advancing if it made progress within this time. A worker reports more often. */
+#define ADVANCES_MS     2500u
 #define ALONE_MS        30000u
 #define AWAITED_NS      (3000 * WRITEBACK_MS) /* a waiting program polls more often than this */
 #define RETRY_FIRST_NS  (1000 * WRITEBACK_MS)
@@ -22,7 +23,7 @@ void writeback_step_begin(struct writeback_item *t, enum writeback_step step, st
     if (!(i->writeback_flags & MARK_ATTRIBUTES))
         i->writeback_flags |= MARK_CHANGES;
     if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
-        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* this step has more to write */
+        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* the step has more to write than an empty directory */
     if (step != WRITEBACK_DELETE)
         i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
     if (step == WRITEBACK_UPLOAD && !writeback_is_rewritten(t))
@@ -90,10 +91,10 @@ void writeback_report_progress(struct writeback_item *t, struct meta_writeback_c
     const bool advances = msg->idle_ms && msg->idle_ms <= min(msg->took_ms, (uint64_t)ADVANCES_MS);
     if ((advances || msg->sent_bytes > t->row.sent_bytes) && !t->u->dry)
         k->hint_ns = t->u->now_ns;
-    /* A step that keeps failing while others advance meets no outage. Its error has to come out. */
+    /* A step that keeps failing while others advance is not in an outage, so its error has to be reported. */
     const bool fails_alone = msg->idle_ms > ALONE_MS && t->u->now_ns < k->hint_ns + ALONE_MS / 2 * WRITEBACK_MS;
     t->u->q->response.writeback_report.awaited = t->u->now_ns < k->awaited_ns + AWAITED_NS && !fails_alone;
-    t->row.progress += advances; /* for a change of names that waits */
+    t->row.progress += advances; /* a waiting change of names watches this count */
     counters->sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
     t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);
     t->row.done_bytes = msg->done_bytes;
@@ -126,7 +127,7 @@ uint64_t writeback_report_error(struct writeback_item *t)
     return writeback_retry_ns(t->u, ++t->row.attempts);
 }
 
-/* An outcome that is only in doubt is no error. */
+/* An unknown outcome alone is no error. */
 uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns)
 {
     const bool has_failed = !late_until_ns || t->u->q->message.writeback_report.outcome >= WRITEBACK_FAILED;

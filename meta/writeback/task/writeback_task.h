@@ -6,59 +6,65 @@
 
 /* --- writeback_spread.c --- */
 int writeback_spread(struct run *u, uint32_t attachment);
-/* For one directory. A ledger has it listed before. */
+/* Queues the next page of names of one renamed directory. A ledger has the directory listed first. */
 int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory);
-int writeback_carry(struct run *u, uint64_t inode); /* for one name of it */
+int writeback_carry(struct run *u, uint64_t inode); /* queues one inode of a renamed directory */
 
 /* --- writeback_tree.c --- */
 struct writeback_tree {
-    bool locked;    /* before the rename: a name below it has an intent */
-    bool lags;      /* during it: some object is not at its wanted key alone */
-    uint32_t error; /* of a name that lags */
+    bool locked;    /* before the rename: a name below the directory has an intent */
+    bool lags;      /* during the rename: some object is not yet at its new key alone */
+    uint32_t error; /* the error of a name whose object has not moved */
     uint64_t progress;
 };
 int writeback_tree_read(const struct writeback_item *directory, struct writeback_tree *ret);
 
 /* --- writeback_early.c --- */
 bool writeback_seems_temporary(struct text name);
-bool writeback_early_is_suited(const struct run *u, const struct meta_inode *i); /* by its size, name and store */
+/* Do the file's size, name and store allow an upload before the close? */
+bool writeback_early_is_suited(const struct run *u, const struct meta_inode *i);
 bool writeback_early_only_grows(const struct writeback_item *t);
 int writeback_early_may_begin(const struct writeback_item *t);  /* 1 or 0 */
-bool writeback_early_has_grown(const struct writeback_item *t); /* enough for another attempt */
+bool writeback_early_has_grown(const struct writeback_item *t); /* Has the file grown enough for another attempt? */
 bool writeback_early_is_wasted(const struct writeback_item *t);
-void writeback_early_adopt(struct writeback_item *t); /* puts no row */
+void writeback_early_adopt(struct writeback_item *t); /* Turns the early step into an ordinary upload. Puts no row. */
 
 /* --- writeback_space.c --- */
 /* Is this a large, closed file whose blocks no upload will free, because it is incomplete? */
 bool writeback_is_stranded(const struct run *u, const struct meta_inode *i);
-bool writeback_has_spilled_all(struct writeback_item *t); /* such a file. Its blocks can become cache */
+/* Has such a stranded file been uploaded whole to a staging key? Then its blocks can become clean. */
+bool writeback_has_spilled_all(struct writeback_item *t);
 
 /* --- writeback_commands.c --- */
-/* The entry has all its texts, whoever the caller is. */
+/* Describes an item for cv sync status. The result has all its texts, whoever the caller is. */
 struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, bool open);
 struct text writeback_key_to_show(const struct writeback_item *t);
 bool writeback_is_callers(const struct writeback_item *t);
 int writeback_control(struct run *u);
 
 /* --- writeback_step.c: these change the item, and put nothing --- */
-/* same: it writes nothing that the inode's object lacks. */
+/* With `same`, the step writes nothing that the inode's object lacks. */
 void writeback_step_begin(struct writeback_item *t, enum writeback_step step, struct text key, bool same);
-void writeback_step_undo(struct writeback_item *t); /* an upload or copy has not happened */
+void writeback_step_undo(struct writeback_item *t); /* for an upload or copy that has not happened */
 struct rec_writeback_task writeback_task_of(const struct writeback_item *t);
-/* For an error that the leader finds itself. It adds the advice. */
+/* Blocks the item with an error that the leader has found itself, and adds advice for the user. */
 void writeback_block(struct writeback_item *t, uint32_t error);
 uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts);
-/* For the report that is being run. Those with a time return when the inode is due. */
+/* The following functions record the current report. Those that return a time return when the inode is due. */
 void writeback_report_progress(struct writeback_item *t, struct meta_writeback_counters *counters);
-void writeback_report_count(const struct writeback_item *t, struct meta_writeback_counters *counters); /* it is done */
+/* Counts a successful step. */
+void writeback_report_count(const struct writeback_item *t, struct meta_writeback_counters *counters);
 uint64_t writeback_report_error(struct writeback_item *t);
-/* The step stays in the row: the next attempt finds out what happened. late_until_ns 0: no request can still land. */
+/*
+ * Records a failed attempt. The step stays in the row: the next attempt finds out what happened. late_until_ns 0: no
+ * request can still land.
+ */
 uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns);
 
 /* What a step writes. */
 struct writeback_version {
     uint64_t size;
-    const struct text *bytes; /* NULL: those of the file */
+    const struct text *bytes; /* the content to write; NULL: the file's content */
     bool is_outdated;         /* the file's record describes newer content */
     bool may_move;
 };
@@ -68,22 +74,26 @@ struct writeback_version {
 struct writeback_offer {
     struct run *u;
     const struct msg_writeback_take *msg;
-    bool put; /* false: this pass only has rows fetched */
+    bool put; /* false: this pass only fetches rows, and changes nothing */
     uint32_t tasks, large, saved_count;
     uint32_t kept, kept_large; /* slots for uploads whose writers are about to yield */
     struct buf saved;
 };
-bool writeback_offer_is_full(const struct writeback_offer *o); /* by its bytes */
+bool writeback_offer_is_full(const struct writeback_offer *o); /* Has the response reached its limit of bytes? */
 bool writeback_offer_takes_early(const struct writeback_offer *o);
 /* Was the last attempt an early one, which this worker has ended? The next one then goes without WRITEBACK_AGAIN. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t);
 /* Is the item better left to the worker that has the data? 1 or 0. */
 int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t);
-int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t); /* that, or no slot */
-/* Pause the writers. False: they will not yield soon, so the caller postpones the item. */
+/* Is a large item left to another worker, or is there no slot for it? */
+int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t);
+/* Pauses the item's writers. Returns false if they will not yield soon, so the caller postpones the item. */
 bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
                                     enum writeback_writers writers, bool large);
-/* An attempt of the item's step, in this order. takes_state: it reads the file. needed: writeback_hold_begin(). */
+/*
+ * Call the next three in this order to start an attempt of the item's step. With takes_state, the attempt reads the
+ * file. `needed` goes to writeback_hold_begin().
+ */
 void writeback_offer_lease(const struct writeback_offer *o, struct writeback_item *t, bool takes_state, bool needed);
 int writeback_offer_append(const struct writeback_offer *o, struct writeback_item *t, struct rec_writeback_task *task,
                            const struct writeback_version *version);
@@ -93,7 +103,7 @@ void writeback_offer_clean(struct writeback_offer *o, struct writeback_item *t, 
                            uint32_t count);
 void writeback_offer_respond(struct writeback_offer *o);
 int writeback_release_lost(struct run *u);
-bool writeback_has_open_needs(const struct run *u); /* rows that the apply thread has requested */
+bool writeback_has_open_needs(const struct run *u); /* Has the apply thread requested rows that are not fetched yet? */
 
 /* --- writeback_content.c --- */
 /* Complete a task with content and attributes, and append it to the list. Changes nothing.
@@ -104,12 +114,19 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
 bool writeback_extends_object(const struct writeback_item *t);
 /* May a session that has not reported its open files to this leader be writing the file? Returns 1 or 0. */
 int writeback_content_has_unreported_writer(struct writeback_item *t);
-int writeback_may_be_written(struct writeback_item *t); /* that, or it is open for writing */
-/* The store has all of the file. See appends a saved_block for each extent row and returns how many; put removes these rows. */
+/* Is the file open for writing, or may an unreported session write it? */
+int writeback_may_be_written(struct writeback_item *t);
+/*
+ * Make a file clean once the store has all of it. The first appends a saved_block for each extent row and returns how
+ * many. The second removes these rows.
+ */
 int writeback_clean_read(struct writeback_item *t, struct buf *list);
 void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);
 
-/* A page of deep keys can need more rows than a request may read. So after half of those, only the first inode of the page reads on. */
+/*
+ * May the request read more rows ahead? A page of deep keys can need more rows than a request may read. So after half
+ * of those, only the first inode of the page reads on.
+ */
 static inline bool writeback_may_read_ahead(const struct run *u)
 {
     return u->q->need_count < META_NEEDS_MAX / 2;

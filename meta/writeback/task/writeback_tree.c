@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * May the rename of a directory go to the store, and how far is it? Each name below it claims its old key until that is deleted. So the
- * first claims below the old key show that, however large the directory is. Changes nothing.
+ * Checks whether the rename of a directory may go to the store, and how far it has got. Each name below it claims its
+ * old key until that is deleted. So the first claims below the old key show that, however large the directory is.
+ * Changes nothing.
  */
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
@@ -15,7 +16,7 @@ struct tree_check {
     int missing;
 };
 
-/* Keeps going without a row, so that all are fetched at once. */
+/* Returns whether the walk stops. It continues after a missing row, so that all rows are fetched at once. */
 static int go_on(struct tree_check *l, int r)
 {
     if (r == -CV_NOT_PREPARED) {
@@ -38,7 +39,10 @@ static int visit_intent(void *arg, uint64_t inode)
     return go_on(l, r);
 }
 
-/* A file that has left the directory before may still have a key there. */
+/*
+ * Notes the error and progress of an inode whose old key lies below the directory. A file that has left the directory
+ * before may still have a key there.
+ */
 static int visit_lagging(void *arg, uint64_t inode)
 {
     struct tree_check *l = arg;
@@ -69,7 +73,7 @@ int writeback_tree_read(const struct writeback_item *directory, struct writeback
     const bool moving = writeback_has_intent(i);
     *ret = (struct writeback_tree){.progress =
                                        counters.queued + counters.copied + counters.uploaded + 2 * counters.deleted};
-    ret->lags = i->entries && counters.spreading; /* its names may not know yet */
+    ret->lags = i->entries && counters.spreading; /* the directory's names may not all be queued yet */
     if ((moving && ret->lags) || !directory->path.n)
         return 0;
     int r = moving ? 0 : require_listing(u, i, true);
