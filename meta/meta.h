@@ -55,7 +55,7 @@ struct redo_row; /* meta/format/meta_redo.h */
  * memory or returns -CV_NOT_PREPARED; without, it may block. Other errors fail the request. */
 struct meta_base {
     void *context;
-    /* Append the value of a row to *value. -ENOENT: there is none. */
+    /* Appends the value of a row to *value. Returns -ENOENT if the row does not exist. */
     int (*get)(void *context, enum meta_family family, struct text key, bool memory, struct buf *value);
     /* Call each() for the rows whose key begins with prefix and is >= from, in bytewise order, until it returns false.
      * from begins with prefix. */
@@ -66,38 +66,42 @@ struct meta_base {
 /* --- creating and freeing ----------------------------------------------------------------------------------------- */
 
 struct meta_options {
-    uint64_t memory_bytes;    /* of the tree; 0: 1 GiB; at most 32 GiB */
-    uint64_t trash_ms;        /* of new attachments in the modes fs and scratch; 0: they have no trash */
-    uint32_t whole_dir_names; /* directories up to this are loaded whole; 0: 1000 */
+    uint64_t memory_bytes;    /* the memory budget of the tree; 0: 1 GiB; at most 32 GiB */
+    /* How long new attachments in the modes fs and scratch keep removed files. 0: they have no trash. */
+    uint64_t trash_ms;
+    uint32_t whole_dir_names; /* directories with at most this many names are loaded whole; 0: 1000 */
     uint32_t id_grant;        /* ids to reserve at a time; 0: 2^20 */
-    uint32_t slots;           /* default and most per session; 0: 64; at most META_SLOTS_MAX */
-    uint32_t lease_ms;        /* granted in responses; 0: 1000 */
+    uint32_t slots;           /* the default and maximum number of a session's slots; 0: 64; at most META_SLOTS_MAX */
+    uint32_t lease_ms;        /* the length of the leases in responses; 0: 1000 */
     uint32_t session_ms;      /* silence after which the daemon ends a session */
-    uint32_t level_max;       /* level of a new namespace, and the highest that we read; 0: META_FEATURE_LEVEL */
-    uint32_t block_shift;     /* of new files: blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
-    uint32_t replicas;        /* of written blocks, without meta_on_replicas(); 0: 1; at most META_REPLICAS_MAX */
+    uint32_t level_max;       /* The feature level of a new namespace, and the highest that we read. 0: META_FEATURE_LEVEL. */
+    uint32_t block_shift;     /* new files have blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
+    /* The replicas of a written block, unless meta_on_replicas() decides. 0: 1; at most META_REPLICAS_MAX. */
+    uint32_t replicas;
     bool notes_birth;         /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
-    uint32_t fresh_slots;     /* inodes whose last comparison with their store is remembered; 0: by memory_bytes */
-    uint32_t first_handle;    /* handle numbers begin above it. Each process needs another: two may lead in one term */
+    /* The number of inodes whose last comparison with their store is remembered. 0: memory_bytes decides. */
+    uint32_t fresh_slots;
+    /* Handle numbers begin above this one. Each process needs a different one, since two may lead in one term. */
+    uint32_t first_handle;
 };
 
 /* Load the state row, sessions, slots, id grants and the root from the base. An empty base has no state row. Log
  * entries from the first on, or META_OP_format, then create the namespace. Blocks while it reads the base. [-]
  * Errors: -ENOMEM; -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW for a row of the base; errors of the base. */
 int meta_new(const struct meta_options *o, const struct meta_base *base, struct meta **ret);
-struct meta *meta_free(struct meta *m); /* nothing may be in flight, no delta being written. NULL is fine */
+struct meta *meta_free(struct meta *m); /* No batch may be uncommitted, and no delta being written. NULL is fine. */
 
-uint32_t meta_incarnation(const struct meta *m); /* as executed. [R] */
+uint32_t meta_incarnation(const struct meta *m); /* includes uncommitted batches. [R] */
 uint32_t meta_level(const struct meta *m);       /* the feature level, as executed. [R] */
 uint32_t meta_acks(const struct meta *m);        /* bit 1 << enum attachment_ack of each attachment, as executed. [R] */
-bool meta_is_formatted(const struct meta *m);    /* there is a root. [R] */
+bool meta_is_formatted(const struct meta *m);    /* Has the namespace a root? [R] */
 uint64_t meta_applied(const struct meta *m);     /* highest log index applied, in memory. [R] */
 
 /* --- requests -------------------------------------------------------------------------------------------------- */
 
 /* How an operation runs. */
 enum meta_class {
-    META_READ,    /* meta_read, on any thread */
+    META_READ,    /* runs in meta_read(), on any thread */
     META_APPLIER, /* meta_prepare on any thread, meta_execute on the apply thread; may change rows or handles */
 };
 
@@ -106,7 +110,7 @@ enum meta_class {
 #define META_INNER_OPS_(INNER)                                                                                         \
     INNER(format)      /* arg: incarnation. Create the root. -EEXIST: it exists */                                     \
     INNER(incarnation) /* arg: the cluster's new incarnation. Ids and epochs jump above all earlier ones */            \
-    INNER(migrate)     /* take a step while meta_needs_migration() holds */                                            \
+    INNER(migrate)     /* raise the namespace one step towards META_LEVEL_MIN: meta_needs_migration() */                                            \
     INNER(convert)     /* arg: attachment. Move a page of its old queue of write-back into its ledger */               \
     INNER(grant)       /* reserve more ids. Other requests do so too, once half a grant is left */                     \
     INNER(trash)       /* release trash entries that have expired, or to free space: meta_trash_tick() */              \
@@ -114,7 +118,7 @@ enum meta_class {
     INNER(end_session) /* arg: session. Close a session that did not renew in time */                                  \
     INNER(silence)     /* record which sessions have stopped or resumed renewing: meta_silence_is_due() */             \
     INNER(import)      /* add names of an under file system: meta_request_import() */                                  \
-    INNER(sweep)       /* remove names that it has lost: meta_request_sweep() */                                       \
+    INNER(sweep)       /* remove names that the store has lost: meta_request_sweep() */                                       \
     INNER(worker)      /* put a worker's row, unless it is unchanged: meta_request_worker() */                         \
     INNER(fence)       /* give the extent rows of an ended session a new epoch */                                      \
     INNER(purge)       /* arg: an orphan. Delete some of its rows or names, at last its inode. -EBUSY: it is open */
@@ -133,22 +137,23 @@ struct meta_caller {
     const uint8_t *groups; /* group_count packed u32 */
     uint32_t group_count;
     uint32_t pid;
-    struct text program; /* of pid, if a mount has named it */
-    struct text id_map;  /* if it has ranges, groups has the client's ids */
+    struct text program; /* the program of `pid`, if a mount has named it */
+    struct text id_map;  /* the key's id map. If it has ranges, `groups` holds the client's ids */
 };
 
 #define META_REACHED_SLOTS 65536u
 
 /* What the key of a request allows (meta_subtree.h). All zero: everything. The daemon checks the type of message. */
 struct meta_rights {
-    uint64_t holder; /* wire/access.h */
-    bool confined;   /* limited to the sessions and jobs of its holder */
+    uint64_t holder; /* whose key it is: wire/access.h */
+    bool confined;   /* the request may use only the sessions and jobs of `holder` */
     bool read_only;
-    uint64_t subtree; /* a directory; 0: the whole namespace */
+    uint64_t subtree; /* the directory that confines the request; 0: the whole namespace */
     enum auth_squash squash;
     uint32_t uid, gid;         /* the ids that squashed users get */
-    struct text id_map;        /* of SQUASH_UNMAPPED (wire/id_map.h); borrowed */
-    _Atomic uint64_t *reached; /* META_REACHED_SLOTS words that all requests share; may be NULL */
+    struct text id_map;        /* the id map for SQUASH_UNMAPPED (wire/id_map.h); borrowed */
+    /* A cache of subtree_reached(): META_REACHED_SLOTS words that all requests share. May be NULL. */
+    _Atomic uint64_t *reached;
 };
 
 void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights);
@@ -226,7 +231,7 @@ union meta_response {
     struct msg_writeback_list_response writeback_list;
     struct msg_origin_response origin;
     struct msg_siblings_response siblings;
-    struct msg_capability_response capability; /* what it says of the key is the daemon's to fill in */
+    struct msg_capability_response capability; /* the daemon fills in the fields about the key */
     struct msg_job_put_response job_put;
     struct msg_job_list_response job_list;
     struct msg_job_page_response job_page;
@@ -245,13 +250,13 @@ union meta_response {
     struct msg_copy_end_response copy_end;
     struct msg_replica_accept_response replica_accept;
     struct msg_attachment_add_response attachment_add;       /* the daemon's preflight fills in reason and error */
-    struct msg_attachment_remove_response attachment_remove; /* likewise */
-    struct msg_attachment_update_response attachment_update; /* likewise */
-    struct msg_sync_response sync;                           /* generation and early are the daemon's to fill in */
+    struct msg_attachment_remove_response attachment_remove; /* the daemon fills in reason and error */
+    struct msg_attachment_update_response attachment_update; /* the daemon fills in reason and error */
+    struct msg_sync_response sync;                           /* the daemon fills in generation and early */
     struct msg_reassert_response reassert;
     struct msg_upgrade_response upgrade;
     struct msg_attachment_list_response attachment_list; /* has secrets: the daemon masks them, and adds failures */
-    struct msg_session_open_response session_open;       /* timeout_ms and incarnation are the daemon's to fill in */
+    struct msg_session_open_response session_open;       /* the daemon fills in timeout_ms and incarnation */
 };
 
 #define META_NEEDS_MAX 8192
@@ -270,14 +275,14 @@ struct meta_unlisted {
     struct text key, name;
     uint64_t oldest_ns; /* the result of a query from this time or later will do */
     bool known;         /* we have stale metadata, which may be shown if the store does not respond */
-    uint64_t serves_ns; /* how long the result serves later requests; 0: as long as oldest_ns is past */
+    uint64_t serves_ns; /* How long the result serves later requests. 0: as long as oldest_ns is past. */
     enum meta_sought sought;
-    bool in_tree;          /* as in meta_expiring */
-    struct text version;   /* of the object at key, as in MSG origin; valid as long as key */
-    bool wants_listing;    /* list all names. If that is too slow, `name` will do */
+    bool in_tree;          /* a flat listing of a tree around the directory could renew its listing */
+    struct text version;   /* the version of the object at `key`, as in MSG origin; valid as long as `key` */
+    bool wants_listing;    /* list all names, or only look up `name` if that is too slow */
     bool guess_lacks_name; /* a fresh speculative listing did not have the name */
     struct text undated;   /* not empty: query only the dates of these directories (undated_next()) */
-    uint64_t question;     /* private: stands for the directory in meta_unlisted_requested() */
+    uint64_t question;     /* private: identifies the query for meta_unlisted_requested() */
 };
 
 /* The store's response about the object at unlisted.key (object_describe, object_tag). The daemon owns the texts. */
@@ -285,23 +290,24 @@ struct meta_described {
     struct text etag, record; /* empty record: the store was not queried yet */
     uint64_t mtime_ns;
     uint32_t storage_class;
-    const struct msg_object_list_response *page;        /* for MSG object_list; NULL: not queried yet */
-    const struct msg_writeback_strays_response *staged; /* the same for MSG writeback_strays, with the owned keys */
+    const struct msg_object_list_response *page;        /* the store's page for MSG object_list; NULL: not queried yet */
+    /* The store's staging keys for MSG writeback_strays, with the owned ones. NULL: not queried yet. */
+    const struct msg_writeback_strays_response *staged;
     /* Unless the caller is root: the directories that the page mentions, parents first. */
     const struct meta_page_directory {
-        struct text path;        /* below the listed one, with a final '/' */
-        uint32_t depth, name_at; /* 1 for a child of the listed one; where its name begins in path */
-        uint32_t mode, uid, gid; /* of its marker; mode 0: it has none */
+        struct text path;        /* the path below the listed directory, with a final '/' */
+        uint32_t depth, name_at; /* depth: 1 for a child of the listed directory. name_at: the name's offset in path */
+        uint32_t mode, uid, gid; /* from the directory's own object; mode 0: it has no object */
     } * directories;
     uint32_t directory_count;
 };
 
 /* A listing that a request has relied on, and that is in the last fifth of its max_staleness. */
 struct meta_expiring {
-    uint64_t directory; /* 0: none */
+    uint64_t directory; /* 0: no listing is expiring */
     uint64_t listed_ns, staleness_ns;
     uint64_t entries;
-    bool in_tree; /* it mostly has files, and a flat listing of a tree around it could renew it */
+    bool in_tree; /* The directory mostly has files, and a flat listing of a tree around it could renew it. */
 };
 
 /* An expiring listing, and how often a client's catalog has used it. */
@@ -313,13 +319,14 @@ struct meta_catalog_use {
 /* A row, or a range of rows, that was not in memory. Private to the core. */
 struct meta_need {
     uint8_t table;
-    bool done, absent;                  /* fetched from the base; the row does not exist */
-    bool scan, keys_only, end;          /* a range; without values; nothing follows the rows fetched */
-    uint16_t hash, next;                /* of the key; the need before it in its bucket, + 1 */
+    bool done, absent;                  /* done: fetched from the base. absent: the row does not exist */
+    bool scan, keys_only, end;          /* scan: a range of rows. keys_only: without values. end: no row follows those fetched */
+    uint16_t hash, next;                /* the key's hash, and the index + 1 of the previous need in its bucket */
     uint16_t bucket;                    /* the newest need whose hash leads to this index, + 1: see need_bucket() */
-    uint16_t key_n, prefix_n;           /* bytes of the key, or of a scan's first key; of a scan's prefix */
-    uint32_t limit, rows;               /* of a scan */
-    uint32_t key_at, value_at, value_n; /* in the request's store; a scan's rows follow one another */
+    uint16_t key_n, prefix_n;           /* the length of the key or of a scan's first key, and of a scan's prefix */
+    uint32_t limit, rows;               /* the rows that a scan requests, and the rows that it got */
+    /* Offsets and length in the request's `store`. A scan's rows follow one another. */
+    uint32_t key_at, value_at, value_n;
 };
 
 /* The extent rows of an inode with epochs from .. to, whose session has ended. Private to the core. */
@@ -330,53 +337,55 @@ struct meta_fence {
 /* A request in progress. The daemon pools them: meta_request_init() once, and meta_request_reset() between uses, which
  * keeps the buffers. The message borrows from its encoded body, which must stay valid while the request runs. */
 struct meta_request {
-    /* --- The daemon reads these. It may change `caller` before the first meta_prepare() or meta_read(). */
+    /* --- The daemon reads the following fields. It may change `caller` before the first meta_prepare() or meta_read(). */
     uint16_t type;    /* MSG_* ; 0: an inner operation */
     uint8_t op_class; /* enum meta_class */
-    /* The daemon sets it to clock_ns(). Metadata of under file systems is then at most the attachment's max_staleness
-     * older than this time. 0: metadata of any age will do. */
+    /*
+     * The daemon sets this field to clock_ns(). Metadata of under file systems is then at most the attachment's
+     * max_staleness older than this time. 0: metadata of any age will do.
+     */
     uint64_t as_of_ns;
     struct meta_caller caller;
-    struct meta_rights rights; /* the daemon sets it */
-    bool one_user;             /* the daemon sets it: the sender may act only as the caller */
-    uint64_t opened_session;   /* likewise: the session that the connection has opened */
-    uint32_t restarts;         /* likewise: the connection's number in MSG session_resume */
-    bool quorum;               /* likewise: the ack mode waits for a majority. Provisional changes need that */
+    struct meta_rights rights; /* set by the daemon, from the request's key */
+    bool one_user;             /* set by the daemon: the sender may act only as the caller */
+    uint64_t opened_session;   /* set by the daemon: the session that the connection has opened */
+    uint32_t restarts;         /* set by the daemon: the connection's number in MSG session_resume */
+    bool quorum;               /* Set by the daemon if the ack mode waits for a majority. Provisional changes need that. */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
     uint64_t depends;    /* the batch that the response depends on; 0: committed */
-    bool changed;        /* it put rows into batch `depends`; errors, retries and opens do not */
+    bool changed;        /* the request put rows into batch `depends`; errors, retries and opens do not */
     bool replayed;       /* a retry of the same (session, slot, sequence): the response was rebuilt */
-    uint32_t attachment; /* that the request concerns; 0: none */
-    uint8_t acks;        /* bit 1 << enum attachment_ack of each inode that it concerns */
+    uint32_t attachment; /* the attachment that the request concerns, or 0 */
+    uint8_t acks;        /* bit 1 << enum attachment_ack for each inode that the request concerns */
     struct meta_described described;
     uint64_t to_list[8]; /* directories that write-back needs listed. The response does not wait for that */
     uint32_t to_list_count;
-    uint64_t being_listed; /* the daemon sets bit `inode % 64` for each of those that is still being listed */
-    /* The daemon sets it for MSG forget and forget_scan: running listings by directory % META_LISTING_COUNTS, or
-     * NULL. */
+    uint64_t being_listed; /* the daemon sets bit `inode % 64` for each directory of to_list that is being listed */
+    /* Set by the daemon for MSG forget and forget_scan: the running listings by directory % META_LISTING_COUNTS, or NULL. */
     const _Atomic uint16_t *listings;
-    uint32_t hold_ms;     /* the response is "nothing yet": delay it so long, or until META_EFFECT_WRITEBACK */
-    bool awaits_counters; /* of MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends that delay */
-    uint32_t prepares;    /* how often it went back to be prepared; for metrics */
-    uint32_t rows_read;   /* in all its runs; for metrics */
-    bool skips_install;   /* after meta_read(): its fetched rows are not worth meta_install() */
-    struct meta_unlisted unlisted; /* after -CV_NOT_LISTED */
+    uint32_t hold_ms;     /* A long poll has found nothing: delay the response this long, or until META_EFFECT_WRITEBACK. */
+    bool awaits_counters; /* for MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends hold_ms early */
+    uint32_t prepares;    /* how often the request went back to be prepared; for metrics */
+    uint32_t rows_read;   /* the rows that all runs of the request have read; for metrics */
+    bool skips_install;   /* meta_read() found the fetched rows not worth meta_install() */
+    struct meta_unlisted unlisted; /* the query that the request needs, after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses;            /* struct meta_catalog_use */
-    const struct meta_changes *changes; /* the daemon sets it for MSG compare: the differences found */
+    const struct meta_changes *changes; /* set by the daemon for MSG compare: the differences found */
     union meta_response response;
-    struct rec_provision provision; /* with a number: respond before `depends` commits. `done` holds after that */
-    struct lease_barrier barrier;   /* its response waits for leases_settled() */
+    /* If this has a number, the change is provisional: respond before `depends` commits. `done` holds after the commit. */
+    struct rec_provision provision;
+    struct lease_barrier barrier;   /* the response waits until leases_settled() holds for this barrier */
 
     /* --- Private to the core. */
     const struct meta_op *op;
-    uint64_t arg;                         /* of an inner operation */
-    const struct meta_worker_row *worker; /* of META_OP_worker */
-    struct meta_import *import;           /* of META_OP_import and META_OP_sweep */
-    struct meta_fence fence;              /* of META_OP_fence */
+    uint64_t arg;                         /* the argument of an inner operation */
+    const struct meta_worker_row *worker; /* the argument of META_OP_worker */
+    struct meta_import *import;           /* the argument of META_OP_import and META_OP_sweep */
+    struct meta_fence fence;              /* the argument of META_OP_fence */
     struct buf requested; /* u64 each: hashes of the store queries made so far (meta_unlisted_requested) */
-    uint64_t generation;  /* of the base, that the fetched rows belong to */
+    uint64_t generation;  /* meta.generation at the time when the rows were fetched */
     struct meta_need *needs;
     uint32_t need_count, need_capacity;
     struct buf store; /* keys and values of needs */
@@ -420,17 +429,17 @@ struct directory_date;
 
 struct meta_import_name {
     struct text name;
-    struct text key;    /* its name within the directory's key; empty: the same as `name` */
-    struct text target; /* of a symlink; else empty */
+    struct text key;    /* the last component of the object's key; empty: the same as `name` */
+    struct text target; /* a symlink's target; otherwise empty */
     struct text etag;
-    struct text version; /* only in the listings of a freeze */
-    bool gone;           /* there is no such name (any more): nothing else is set */
+    struct text version; /* the object's version, only in the listings of a freeze */
+    bool gone;           /* the store has no such name, and no other field is set */
     bool directory;
     bool unchecked;          /* no LIST has checked whether a directory has this name too */
     uint32_t mode, uid, gid; /* permissions and owner; mode 0: 0644, directories 0755, owner of the directory */
     uint64_t size, mtime_ns;
-    uint64_t time_ns;       /* shown as the time of its content; 0: mtime_ns */
-    struct text xattrs;     /* base/xattr_list.h */
+    uint64_t time_ns;       /* the modification time that users see; 0: mtime_ns */
+    struct text xattrs;     /* extended attributes, encoded as in base/xattr_list.h */
     uint32_t storage_class; /* object_class_number() */
 };
 
@@ -439,13 +448,13 @@ struct meta_import {
     uint64_t directory;
     uint64_t requested_ns; /* when the store was queried; with `complete`, for the first page */
 
-    const struct meta_import_name *names; /* for an import */
+    const struct meta_import_name *names; /* the names to import; a sweep has none */
     uint32_t count;                       /* at most META_IMPORT_NAMES; names that cannot be stored are skipped */
     bool complete;                        /* this is the last part of a listing with `total` names */
     uint64_t total;
     uint64_t took_ns;                  /* with complete: how long the listing took; 0: not known */
-    const struct directory_date *date; /* with `complete`, and in its sweep: the listing's date; may be NULL */
-    struct text dated;                 /* not empty: an array of struct dated_directory, and nothing else is imported */
+    const struct directory_date *date; /* the listing's date, for its last part and its sweep; may be NULL */
+    struct text dated;                 /* If not empty, an array of struct dated_directory. Only these dates are imported then. */
 
     /* A sweep covers the names after `after` (after_n 0: from the start). listed() returns whether the listing had a
      * name. It must be quick: any thread may call it under the lock, more than once for a name. */
@@ -457,14 +466,14 @@ struct meta_import {
     struct meta_changes *changes;
     bool compare_only;
     bool guess;   /* a speculative listing: no request needs it */
-    bool forgets; /* sweep: the store still has the names. Directories and open files stay */
+    bool forgets; /* The sweep forgets names that the store still has. Directories and open files stay. */
 
     struct buf *vacated; /* collects directories that became vacant, for the caller to sweep. NULL: remove them */
 
-    uint32_t created, replaced, removed; /* results */
+    uint32_t created, replaced, removed; /* results: how many names were created, replaced and removed */
     bool more_here;                      /* with `complete`: we have names that the listing lacks, so sweep */
-    uint32_t unsaved, skipped;           /* names that were kept because they were changed here; invalid names */
-    bool end; /* sweep: there are no names after `next`; otherwise copy that to `after` and continue */
+    uint32_t unsaved, skipped;           /* results: names kept because they were changed here, and invalid names */
+    bool end; /* A sweep's result: no names follow `next`. Otherwise copy `next` to `after`, and continue. */
     uint8_t next_n, next[META_NAME_MAX];
 };
 
@@ -481,7 +490,7 @@ void meta_request_sweep(struct meta_request *q, struct meta_import *what);
  * the delegation and return -CV_OWNED. The daemon runs the request again a moment later. */
 
 enum meta_owner {
-    META_DELEGATIONS_NONE, /* also if the session uses locks: their timeout applies then */
+    META_DELEGATIONS_NONE, /* The session has no delegation, or it uses locks, whose timeout then applies. */
     META_DELEGATIONS_HELD,
     META_DELEGATIONS_RECALLED,
 };
@@ -531,15 +540,19 @@ void meta_lead(struct meta *m, uint32_t epoch);
  * their response, and requests that remove or finish something still run. [W] */
 void meta_set_full(struct meta *m, bool full);
 
-/* The time of meta_execute() and of the ticks never goes back, so it may differ from the real date. This says by how
- * much. All zero: it is the date. */
+/*
+ * The time of meta_execute() and of the ticks never goes back, so it may differ from the real date. This struct says by
+ * how much. All zero: that time is the date.
+ */
 struct meta_clock {
-    uint64_t ahead_ns; /* ahead of the date, since a leader's clock once was. Inodes get the date */
-    uint64_t doubt_ns; /* so much of the time before before_ns may not have passed. The trash waits longer */
+    /* The time is this far ahead of the date, since a leader's clock once was. Inodes get the date. */
+    uint64_t ahead_ns;
+    /* Up to this much of the time before before_ns may be a jump of the clock. The trash waits that much longer. */
+    uint64_t doubt_ns;
     uint64_t before_ns;
 };
 void meta_set_clock(struct meta *m, struct meta_clock clock); /* [W] */
-uint64_t meta_time_ns(const struct meta *m);                  /* of the last change. [R] */
+uint64_t meta_time_ns(const struct meta *m);                  /* the time of the last change. [R] */
 
 /* The capacity of all workers: writers wait before unsaved data fills it. [-] */
 void meta_set_cache_bytes(struct meta *m, uint64_t bytes);
@@ -547,7 +560,7 @@ void meta_set_cache_bytes(struct meta *m, uint64_t bytes);
 /* The time for sessions to reassert their handles is over. Orphans that nobody has open may now be purged. [W] */
 void meta_allow_purge(struct meta *m);
 
-/* Have all inherited sessions reported their handles (MSG reassert)? Then that time is over. [R] */
+/* Have all inherited sessions reported their handles (MSG reassert)? Then meta_allow_purge() need not wait. [R] */
 bool meta_all_reported(const struct meta *m);
 /* All living sessions have had time to report their open files. If the cache is short of space, purge removed files
  * without waiting for the silent sessions. Those get ESTALE for such a file if they come back. [W] */
@@ -563,19 +576,23 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
 void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t waiter_id), void *arg);
 /* Append the ids of the session's woken waiters, and advance *seen (MSG locks_wait). [R] Errors: -ENOMEM. */
 int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *waiter_ids);
-uint64_t meta_locks_question(const struct meta *m, uint64_t session); /* the last query to it; 0: none */
+/* The last query about locks to the session, or 0. */
+uint64_t meta_locks_question(const struct meta *m, uint64_t session);
 
-/* Call it every second while leading. meta_next_inner() then expires the trash, and frees wanted_bytes from it. [W] */
+/* Call this every second while leading. meta_next_inner() then expires the trash, and frees wanted_bytes from it. [W] */
 void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);
 
-/* Likewise. It lets meta_next_inner() purge the files that were kept for the readers of catalogs. [W] */
+/* Call this every second while leading. meta_next_inner() then purges the files that were kept for the readers of catalogs. [W] */
 void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 
-/* Likewise. Above names_max, the leader forgets imported files unused for period_ns. now_ns: as as_of_ns. [W] */
+/*
+ * Call this every second while leading. Above names_max, the leader forgets imported files unused for period_ns.
+ * now_ns: as as_of_ns. [W]
+ */
 void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns);
 /* Should a worker send MSG forget_scan? [R] */
 bool meta_forget_is_due(const struct meta *m);
-/* For held_stamp of MSG session_renew_response. [R] */
+/* Returns the value for held_stamp of MSG session_renew_response. [R] */
 uint64_t meta_forget_held_stamp(const struct meta *m);
 
 /* Stop leading: drop the open handles and ids. Uncommitted batches stay until they are committed or undone. [W] */
@@ -594,10 +611,10 @@ bool meta_next_inner(struct meta *m, struct meta_request *q);
 
 /* The payload of a batch. It is reference-counted, because the rows of a delta point into it. */
 struct meta_payload {
-    uint64_t batch; /* its number */
+    uint64_t batch; /* the batch's number */
     uint32_t op_count;
-    uint32_t n;          /* bytes */
-    uint32_t references; /* any thread, atomic */
+    uint32_t n;          /* the length of `bytes` */
+    uint32_t references; /* atomic, so any thread may change it */
     void *block;         /* private to the core */
     uint8_t bytes[];
 };
@@ -606,15 +623,18 @@ void meta_payload_unref(struct meta_payload *p); /* any thread. NULL is fine */
 
 /* The size of the open batch, which is empty if op_count is 0. [R] */
 struct meta_open_batch {
-    uint64_t number;          /* the next to close */
-    uint32_t op_count, bytes; /* bytes: about what its payload will have */
+    uint64_t number;          /* the number that the batch will have when it closes */
+    uint32_t op_count, bytes; /* `bytes` estimates the size of the batch's payload */
 };
 struct meta_open_batch meta_batch_now(const struct meta *m);
 
-/* Call it when provisional changes may be lost: after meta_lead(), and after undoing batches that had some. Their
- * sessions must replay them, and other sessions wait for that, for one lease at most. now_ns: as as_of_ns. [W] */
+/*
+ * Call this when provisional changes may be lost: after meta_lead(), and after undoing batches that had some. Their
+ * sessions must replay them, and other sessions wait for that, for one lease at most. now_ns: as as_of_ns. [W]
+ */
 void meta_await_replays(struct meta *m, uint64_t now_ns);
-bool meta_undoes_provisional(const struct meta *m, uint64_t from); /* from: as for meta_batch_undo() */
+/* Would meta_batch_undo(m, from) undo a provisional change? */
+bool meta_undoes_provisional(const struct meta *m, uint64_t from);
 
 /* Close the open batch, and return its payload with a reference for the caller. NULL: the batch is empty. [W] */
 struct meta_payload *meta_batch_close(struct meta *m);
@@ -631,34 +651,35 @@ uint64_t meta_batch_last_committed(const struct meta *m); /* [R] */
 
 /* Side effects of a commit. The core only reports them, and the daemon acts. */
 enum meta_effect_kind {
-    META_EFFECT_PURGED = 1, /* inode is deleted. a 1: workers may have blocks of it to delete; 0: none has */
-    META_EFFECT_TRUNCATED,  /* a: new size. Data beyond it, up to `epoch`, may be deleted; 0: never written */
+    META_EFFECT_PURGED = 1, /* The inode is deleted. `a` is 1 if workers may have blocks of it to delete. */
+    /* The inode was truncated to the size `a`. Data beyond that, up to `epoch`, may be deleted. Epoch 0: never written. */
+    META_EFFECT_TRUNCATED,
     META_EFFECT_ORPHANED,   /* inode lost its last name */
-    META_EFFECT_SAVED,      /* the store has its written blocks; a: its new base_version */
+    META_EFFECT_SAVED,      /* the store has the inode's written blocks; a: its new base_version */
     META_EFFECT_WRITEBACK,  /* write-back has work, or has finished some */
     META_EFFECT_COUNTERS,   /* the write-back counters of attachment a have changed */
     META_EFFECT_FENCED,     /* workers are to refuse writes under the epochs from a to epoch */
     META_EFFECT_SESSION_OPENED,
-    META_EFFECT_SESSION_CLOSED, /* session */
-    META_EFFECT_ATTACHMENTS,    /* one was added, changed or removed: inode; a: its id */
+    META_EFFECT_SESSION_CLOSED, /* `session` has ended */
+    META_EFFECT_ATTACHMENTS,    /* an attachment was added, changed or removed: inode is its directory, a its id */
     META_EFFECT_WORKERS,        /* a worker's row changed: inode is its id, a its enum worker_duty */
 };
 struct meta_effect {
     enum meta_effect_kind kind;
     uint64_t inode, session, a, epoch;
 };
-/* Called within meta_batch_committed() for each, in order. NULL: not interested. [W] */
+/* Sets the callback that meta_batch_committed() calls for each effect, in order. It may be NULL. [W] */
 void meta_on_effect(struct meta *m, void (*effect)(void *arg, const struct meta_effect *e), void *arg);
 
 /* A name was removed or renamed. META_IMPLIED: a directory went as a side effect of another change. */
 struct meta_removal {
     enum meta_removal_kind { META_REMOVED, META_RENAMED, META_REPLACED, META_IMPLIED } kind;
-    uint64_t parent, new_parent; /* new_parent 0: it has no new name */
+    uint64_t parent, new_parent; /* new_parent is 0 for a removal */
     struct text name, new_name;
-    uint64_t directory; /* its inode, if it is one */
+    uint64_t directory; /* the inode, if it is a directory; otherwise 0 */
     uint64_t date_ns;
 };
-/* Called within meta_execute(), so the removal may still be undone. NULL: not interested. [W] */
+/* Sets the callback for removals, or NULL. It runs within meta_execute(), so the removal may still be undone. [W] */
 void meta_on_removal(struct meta *m,
                      void (*removed)(void *arg, const struct meta_request *q, const struct meta_removal *r), void *arg);
 
@@ -680,23 +701,23 @@ enum meta_worker_state {
     META_WORKER_IN = 1,
     META_WORKER_UP = 2,
     META_WORKER_DRAINS = 4,
-    META_WORKER_REPAIRS = 8, /* it is up, and runs copies */
-    META_WORKER_FAILED = 16, /* it runs without a working disk, and may still serve some reads */
+    META_WORKER_REPAIRS = 8, /* the worker is up, and runs copies */
+    META_WORKER_FAILED = 16, /* the worker runs without a working disk, and may still serve some reads */
 };
 struct meta_spread {
     uint64_t inode;
     uint32_t block;
-    uint64_t workers[META_REPLICAS_MAX]; /* those that have the block; spread() appends more */
+    uint64_t workers[META_REPLICAS_MAX]; /* the workers that have the block; spread() appends more */
     uint32_t count, wanted;
-    const uint64_t *preferred; /* taken first, if they fit */
+    const uint64_t *preferred; /* workers that are chosen first, if they fit */
     uint32_t preferred_count;
     const uint64_t *avoid;
     uint32_t avoid_count;
-    bool needs_no_space; /* it chooses among replicas that exist */
+    bool needs_no_space; /* the choice is among existing replicas, so free space does not matter */
 };
 struct meta_replicas {
-    uint32_t (*wanted)(void *arg); /* replicas, unless the attachment sets a number */
-    uint32_t (*hosts)(void *arg);  /* how many have a worker that is in and does not drain */
+    uint32_t (*wanted)(void *arg); /* the number of replicas, unless the attachment sets one */
+    uint32_t (*hosts)(void *arg);  /* how many hosts have a worker that is in and does not drain */
     unsigned (*state)(void *arg, uint64_t worker);
     void (*spread)(void *arg, struct meta_spread *s); /* add workers that take data, each on another host */
     void (*noted)(void *arg, uint64_t inode);         /* a block of the inode needs repair */
@@ -728,7 +749,7 @@ struct meta_delta;
 
 /* The size of the delta. By default the daemon rotates it at 64 MiB, 200,000 operations or 10 s. [R] */
 struct meta_delta_load {
-    uint64_t rows, operations, bytes; /* bytes: memory held by rows and payloads */
+    uint64_t rows, operations, bytes; /* `bytes` is the memory that rows and payloads hold */
     uint64_t from_applied;            /* log index at which the base, or the immutable delta, ends */
     bool has_immutable;               /* a delta is being written, so this one cannot rotate */
 };
@@ -771,14 +792,14 @@ uint8_t meta_worker_duty(const struct meta *m, uint64_t worker);
 /* --- state and figures -------------------------------------------------------------------------------------------- */
 
 struct meta_stats {
-    struct meta_state state;   /* applied, digest, totals, of committed and executed state */
+    struct meta_state state;   /* the applied index, the digest and the totals */
     uint32_t level, level_max; /* feature levels: the committed one; the highest that we accept */
     uint64_t sessions, handles;
     uint64_t tree_bytes, tree_budget, nodes, resident_directories, dentries;
     uint64_t overlay_rows, delta_rows, delta_bytes;
-    uint64_t evicted, installed, prepare_again; /* since start */
+    uint64_t evicted, installed, prepare_again; /* counters since the node started */
     uint64_t batch_last, batch_committed;
-    uint64_t forgotten; /* files, because of the bound on names; since start */
+    uint64_t forgotten; /* files forgotten since the start, because of the bound on names */
 };
 void meta_stats(const struct meta *m, struct meta_stats *ret); /* [R] */
 
@@ -792,8 +813,8 @@ void meta_sessions(const struct meta *m,
 bool meta_session_find(const struct meta *m, uint64_t session, struct meta_session_row *ret); /* [R] */
 /* Has a session stopped or resumed renewing its leases, so that META_OP_silence must record it? [R] */
 bool meta_silence_is_due(const struct meta *m);
-bool meta_session_is_silent(const struct meta *m, uint64_t session); /* then its renewals must wait */
-/* When we begin to lead: make the table wait for each session that may hold a lease of an earlier leader. */
+bool meta_session_is_silent(const struct meta *m, uint64_t session); /* The renewals of a silent session must wait. */
+/* Makes a new leader's table of leases wait for each session that may hold a lease of an earlier leader. */
 void meta_inherit_leases(const struct meta *m, struct leases *t);
 /* A session exists until its end is committed, because an uncommitted end may be undone. [R] */
 bool meta_session_exists(const struct meta *m, uint64_t session);

@@ -73,7 +73,7 @@ struct batch {
     uint32_t feature_level, incarnation;
     struct totals totals;
     uint64_t time_ns;
-    uint64_t memory; /* bytes of that allocation */
+    uint64_t memory; /* the size of the batch's one allocation */
 };
 
 #define ROW_CHUNK   256u
@@ -83,8 +83,8 @@ struct batch {
 struct open_batch {
     uint64_t number;
     uint32_t op_count, row_count, ops_n;
-    uint64_t row_bytes; /* that the rows will take in the payload, about */
-    struct buf ops;     /* encoded */
+    uint64_t row_bytes; /* an estimate of the rows' size in the payload */
+    struct buf ops;     /* the encoded operation records */
     struct row **chunks;
     uint32_t chunk_count, chunk_capacity;
     struct value_chunk {
@@ -102,26 +102,28 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 /* The leader's progress in emptying the trash (meta_trash.h). */
 struct trash_state {
     bool kept;                             /* freeing space has skipped files that a silent session may have open */
-    uint64_t now_ns;                       /* of the last tick */
-    uint64_t next_ns, attachments_version; /* the next pass begins then, or when attachments have changed */
-    uint32_t attachment;                   /* where the pass is; 0: none is under way */
+    uint64_t now_ns;                       /* the time of the last tick */
+    /* The next pass over the trash begins at next_ns, or when the attachments change. */
+    uint64_t next_ns, attachments_version;
+    uint32_t attachment;                   /* the attachment whose trash is being passed; 0: no pass is under way */
     uint64_t from_ns;
-    uint64_t wanted_bytes, blocks_from_ns; /* to free for a full cache; no older entry has blocks */
-    uint64_t space_until_ns;               /* until then, workers may still be deleting released blocks */
+    /* The bytes to free for a full cache, and the time before which no trash entry has blocks. */
+    uint64_t wanted_bytes, blocks_from_ns;
+    uint64_t space_until_ns;               /* until this time, workers may still be deleting released blocks */
 };
 
 /* The state of keeping the number of names within its bound (op/meta_op_forget.c). */
 struct forgetting {
     struct used used;
-    struct used shown;    /* directories that this leader has shown to a mount. Its period never ends */
+    struct used shown;    /* The directories that this leader has shown to a mount. Unlike `used`, this set never ages. */
     uint64_t shown_below; /* a mount may have got the ids below this one from an earlier leader */
     struct mounted mounted;
     uint64_t responded_ns; /* when all mounts last responded, or had no query */
-    bool mounts_respond;   /* that was a moment ago. An older mount never responds */
+    bool mounts_respond;   /* All mounts have responded a moment ago. An older mount never responds. */
     uint64_t names_max, period_began_ns;
     bool is_due;            /* the names have exceeded the bound, and are not yet well below it */
-    uint64_t files;         /* forgotten since the start */
-    uint16_t periods[4096]; /* by directory: the last one in which it lost a file */
+    uint64_t files;         /* the files forgotten since the start */
+    uint16_t periods[4096]; /* by directory: the last period in which one of its files was forgotten */
 };
 
 struct block_range {
@@ -133,7 +135,7 @@ struct hold_wait {
     uint64_t inode, task_id; /* task_id 0: the upload has not begun */
     struct block_range wanted, copied;
     uint64_t since_ns, requested_ns;                 /* the first and last try of a change; since_ns 0: none waits */
-    uint64_t last_contact_ns, progress_ns, progress; /* of the worker */
+    uint64_t last_contact_ns, progress_ns, progress; /* the worker's last report, and its last progress */
 };
 
 #define HOLD_WAITS_MAX          1024
@@ -146,7 +148,7 @@ struct hold_wait {
 #define LAST_CHANGES 4096u
 struct last_change {
     uint64_t batch;
-    uint64_t session; /* all uncommitted changes here are provisional ones of this session; else 0 */
+    uint64_t session; /* the session whose provisional changes are the only uncommitted ones here, or 0 */
 };
 
 static inline uint64_t key_of_inode(uint64_t inode)
@@ -169,19 +171,19 @@ struct meta {
     struct meta_options options;
     struct tree tree;
     struct row_table overlay;
-    uint32_t overlay_rows_of[META_TABLE_COUNT]; /* rows in flight by table: most scans find none */
+    uint32_t overlay_rows_of[META_TABLE_COUNT]; /* uncommitted rows by table, so that most scans can skip the overlay */
     struct meta_delta *delta, *immutable;
     uint64_t generation;  /* counts deltas written to the base. Rows fetched under an older one are stale */
-    struct list inflight; /* struct batch */
+    struct list inflight; /* struct batch: the closed, uncommitted batches */
     struct open_batch open;
     uint64_t batch_committed;
-    struct totals now; /* executed, so with what is in flight */
-    uint64_t time_ns;  /* of the last executed change */
+    struct totals now; /* the totals, including uncommitted batches */
+    uint64_t time_ns;  /* the time of the last executed change */
     struct meta_clock clock;
     uint64_t inherited_ns;   /* time_ns when we began to lead */
-    struct meta_state state; /* committed */
+    struct meta_state state; /* the committed state */
     bool has_root, root_committed;
-    uint32_t incarnation, level; /* level: of features, as executed */
+    uint32_t incarnation, level; /* `level` is the feature level, as executed */
 
     uint64_t next_id, id_limit,
         id_requested; /* we may use ids in [next_id, id_limit); up to id_requested is uncommitted */
@@ -189,30 +191,31 @@ struct meta {
     struct locks locks;
     struct registry attachments, workers, counter_rows;
     struct quotas quotas;
-    _Atomic uint64_t cache_bytes; /* meta_set_cache_bytes() */
+    _Atomic uint64_t cache_bytes; /* the capacity of all workers: meta_set_cache_bytes() */
     uint64_t writeback_contact_ns,
-        writeback_changed_ns[WRITEBACK_CHANGED_SLOTS]; /* the last report; see writeback_changed_at() */
+        /* The time of the last write-back report, and of the last change of each key: writeback_changed_at(). */
+        writeback_changed_ns[WRITEBACK_CHANGED_SLOTS];
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
     struct fresh guessed;           /* directories whose listing was speculative; UINT64_MAX: all earlier ones too */
     struct fresh took;              /* directories whose listing takes long, with its duration in place of a time */
-    uint16_t forgettings[1024];     /* by directory: how often cv free --names has forgotten names */
+    uint16_t forgettings[1024];     /* how often cv free --names has forgotten names, by directory */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id: as executed, as committed */
 
     bool leading, purge_allowed;
     bool space_first;       /* the cache has run short, so removed files no longer wait for silent sessions */
     uint64_t inherited_ids; /* earlier leaders gave out the ids below this */
-    bool full;              /* meta_set_full() */
+    bool full;              /* the master's disk is full: meta_set_full() */
     uint32_t epoch;
     uint64_t purge_ring[PURGE_RING]; /* orphans that became purgeable */
     uint32_t purge_first, purge_count;
-    bool purge_scan; /* there may be purgeable orphans outside the ring */
+    bool purge_scan; /* there may be purgeable orphans outside purge_ring */
     uint64_t purge_cursor;
-    uint64_t purge_again_ns; /* meta_catalog.h keeps some orphans until then; 0: none */
+    uint64_t purge_again_ns; /* when to purge the orphans that catalogs may have open (meta_catalog.h), or 0 */
     struct migration {
-        uint64_t batch;     /* of this leader's last META_OP_migrate */
+        uint64_t batch;     /* the batch of this leader's last META_OP_migrate */
         uint32_t converted; /* META_OP_convert has no work in the attachments up to this id */
-    } migration;            /* op/meta_op_level.c */
+    } migration;            /* the progress of op/meta_op_level.c */
     struct trash_state trash;
     struct forgetting forgetting;
     struct bookmarks bookmarks;
@@ -226,7 +229,7 @@ struct meta {
     uint32_t (*place)(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret);
     bool (*checked)(void *arg, uint64_t worker); /* NULL: no worker has to check its blocks */
     void *place_arg;
-    struct meta_replicas replicas; /* all NULL: no repair */
+    struct meta_replicas replicas; /* the daemon's callbacks; all NULL: nothing is repaired */
     struct pause {
         uint64_t inode, until_ns;
         unsigned reasons;
@@ -238,13 +241,14 @@ struct meta {
     } moves[MOVES_MAX]; /* blocks that leave a full worker: meta_move.h */
     struct hold_wait hold_waits[HOLD_WAITS_MAX];
     struct meta_lease_lock leases;
-    uint64_t write_queue_positions;      /* the last one given to a waiting writer */
-    _Atomic uint64_t no_claims_until_ns; /* no new delegations until then: a request waits for all to end */
+    uint64_t write_queue_positions;      /* the last queue position that a waiting writer got */
+    /* No delegation is granted until this time, because a request waits for all to end. */
+    _Atomic uint64_t no_claims_until_ns;
     uint64_t installed, prepare_again;
 
     struct {
         uint64_t since_ns, ids_from; /* the time and next_id of meta_await_replays() */
-        uint64_t batch;              /* of the last provisional change */
+        uint64_t batch;              /* the batch of the last provisional change */
     } replays;
     struct last_change last_changes[LAST_CHANGES];
 };
@@ -262,23 +266,25 @@ static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
 
 /* One run of a request, dry or real. */
 struct run {
-    struct meta *m; /* only the apply thread changes it: no dry run, no read */
+    struct meta *m; /* only a real run on the apply thread may change the namespace */
     struct meta_request *q;
     bool dry;
     uint64_t now_ns;                 /* the leader's time of this operation */
     uint64_t first_id;               /* inodes from this id on were created by this run */
-    uint64_t made;                   /* ids taken so far */
+    uint64_t made;                   /* how many ids this run has taken */
     uint32_t lease_reduction_ms;     /* shortens the response's lease, since its metadata goes stale sooner */
     struct meta_slot_row result;     /* stored in the slot, to respond to a retry */
-    uint64_t called_root;            /* the last delegated directory that it has recalled */
-    uint64_t paused;                 /* the file whose writers it has paused, to truncate it; 0: none */
-    bool has_met_vacant;             /* it may have changed rows although it fails (meta_vacant.h) */
+    uint64_t called_root;            /* the last delegated directory that the run has recalled */
+    uint64_t paused;                 /* the file whose writers the run has paused, to truncate it; 0: none */
+    /* The run has met a vacant directory, so it may change rows although it fails (meta_vacant.h). */
+    bool has_met_vacant;
     const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
 
-    /* meta_provisional.h */
-    bool may_provide; /* the change is of a kind that may be provisional. A new file is then a newborn */
+    /* The following fields serve provisional changes (meta_provisional.h). */
+    /* The change is of a kind that may be provisional. A new file is then a *newborn* (meta_provisional.h). */
+    bool may_provide;
     bool provisional; /* the change is provisional */
-    uint64_t new_id;  /* for the file that it creates; 0: the next free id */
+    uint64_t new_id;  /* the id for the file that the run creates; 0: the next free id */
     const struct rec_provision *replayed; /* a replay: the choices of the first execution; else NULL */
 };
 
@@ -353,7 +359,7 @@ struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table t
 /* Drop the fetched rows if the base has changed since. */
 void need_check(const struct meta *m, struct meta_request *q);
 
-/* Find a row in the overlay or the deltas. NULL: the base decides. */
+/* Find a row in the overlay or the deltas. NULL: only the base can have the row. */
 const struct row *layers_find(const struct meta *m, enum meta_table table, struct text key, uint32_t hash);
 
 /* Iterates in key order over the rows of a table with a given prefix, from a key on. It merges all layers, and skips
@@ -368,26 +374,29 @@ struct scan {
     const struct row **overlay;
     uint32_t overlay_count, overlay_at;
     struct order_cursor delta, immutable;
-    uint32_t need;              /* the page of the base, + 1: an index, since needs move when one is added */
-    uint32_t need_row, need_at; /* its next row */
+    uint32_t need;              /* the index + 1 of the need with the base's current page; needs move when one is added */
+    uint32_t need_row, need_at; /* the number and offset of that page's next row */
 };
 int scan_init(struct scan *s, struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t page,
               bool keys_only);
 /* As scan_init(), for any table. Unless order_wants() the table, the scan misses the rows of the deltas. */
 int scan_init_any(struct scan *s, struct run *u, enum meta_table table, struct text from, uint32_t prefix_n,
                   uint32_t page, bool keys_only);
-/* -ENODATA at the end. Key and value stay until the request is run again. */
+/* Reads the next row, or returns -ENODATA at the end. Key and value stay valid until the request runs again. */
 int scan_next(struct scan *s, struct text *key, struct text *value);
 void scan_fini(struct scan *s);
 
 /* --- Writing rows into the open batch and the tree. Reserve first: the put_*() functions then cannot fail. */
 
-/* Errors: -ENOMEM; -CV_BUSY: too much is in flight. bytes: of keys and values. */
+/* Reserves memory for rows whose keys and values take `bytes`. Errors: -ENOMEM; -CV_BUSY too much is uncommitted. */
 int put_reserve(struct run *u, uint32_t rows, uint64_t bytes);
-/* For rows that must follow those already put. It ignores the limit in flight. Without memory it stops the node. */
+/*
+ * Like put_reserve(), for rows that must follow those already put. It ignores the limit on uncommitted rows. Without
+ * memory it stops the node.
+ */
 void put_reserve_surely(struct run *u, uint32_t rows, uint64_t bytes);
-int put_reserve_ops(struct run *u, uint32_t ops); /* for more than four */
-#define PUT_INODE_BYTES (META_INODE_MAX + 16)     /* to reserve for an inode row */
+int put_reserve_ops(struct run *u, uint32_t ops); /* needed for more than four put_op() calls */
+#define PUT_INODE_BYTES (META_INODE_MAX + 16)     /* the bytes to reserve for an inode row */
 #define PUT_NAME_BYTES  (META_KEY_MAX + 16)
 /* The bytes of an inode's variable-length fields. */
 static inline uint32_t inode_text_bytes(const struct meta_inode *i)
@@ -396,7 +405,8 @@ static inline uint32_t inode_text_bytes(const struct meta_inode *i)
            i->default_acl.n;
 }
 void put_inode(struct run *u, const struct meta_inode *i);
-void put_inode_without_notice(struct run *u, const struct meta_inode *i); /* nothing that clients cache has changed */
+/* Use this if nothing that clients cache has changed. */
+void put_inode_without_notice(struct run *u, const struct meta_inode *i);
 void put_session(struct run *u, uint64_t id, const struct meta_session_row *row);
 void put_no_inode(struct run *u, const struct meta_inode *i);
 void put_name(struct run *u, uint64_t parent, struct text name, uint64_t child, uint8_t type); /* child 0: remove */
@@ -422,10 +432,10 @@ void open_fini(struct open_batch *o);
 
 /* --- tables that are always in memory: sessions, slots, grants, attachments, workers (meta_resident.c) --- */
 
-/* Update those tables for the key of r. top: the key's newest row in the layers, or NULL if they have none. */
+/* Update the resident tables for the key of r. top: the key's newest row in the layers, or NULL if they have none. */
 void row_now(struct meta *m, const struct row *r, const struct row *top);
 void row_committed(struct meta *m, const struct row *r);
-/* A row of the base, when the node starts. */
+/* Updates the resident tables from a row of the base, when the node starts. */
 void row_loaded(struct meta *m, const struct row *r);
 /* Drop the results that slots hold without a row, such as errors. They are valid only under one leader. */
 void slots_forget_all(struct meta *m);
@@ -439,8 +449,11 @@ void batch_fini(struct meta *m);
 
 /* --- leases and notices (meta_notice.c) ------------------------------------------------------------------------ */
 
-void notice_shown(const struct run *u, const struct meta_inode *i); /* grant a lease on it, or on its names */
-/* put_*() call these. Call notice_inode() yourself before a file gets another parent, which keys its lease. */
+void notice_shown(const struct run *u, const struct meta_inode *i); /* Grants a lease on the inode, or on its names. */
+/*
+ * These notify the holders of leases, and put_*() call them. Call notice_inode() yourself before a file gets another
+ * parent, which keys its lease.
+ */
 void notice_inode(const struct run *u, const struct meta_inode *i);
 void notice_name(const struct run *u, uint64_t directory, struct text name);
 /* After put_name(): the name led to this inode before. */
@@ -448,15 +461,18 @@ void notice_name_removed(const struct run *u, uint64_t directory, struct text na
 /* After a successful request whose response has no directory lease: grant name leases, or set lease_ms to 0. */
 void notice_names_shown(const struct run *u);
 void notice_all(const struct run *u);
-void notice_repeated(const struct run *u); /* a retry waits for the holders that its first execution called */
+void notice_repeated(const struct run *u); /* A retry waits for the holders that its first execution notified. */
 void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session);
 void notice_shown_by(const struct run *u, const struct meta_inode *i,
-                     uint64_t session);                           /* send it notices of i from now on */
-bool notice_others_know(const struct run *u, uint64_t directory); /* another session may have a lease on its names */
-void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms); /* leases_missed() */
+                     uint64_t session);                           /* Sends the session the notices of `i` from now on. */
+/* May another session have a lease on the directory's names? */
+bool notice_others_know(const struct run *u, uint64_t directory);
+/* Calls leases_missed() for the session. */
+void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms);
 void notice_came_back(const struct run *u);  /* the caller has reported its handles to this leader */
-bool notice_inheriting(const struct run *u); /* some holder of an earlier leader's leases has not */
+/* Has some holder of an earlier leader's leases yet to report to this leader? */
+bool notice_inheriting(const struct run *u);
 
 enum reachability { REACHABLE_NEVER, REACHABLE_NOW, REACHABLE_NO_MORE };
 enum reachability notice_reachability(const struct run *u, uint64_t session);
@@ -482,7 +498,8 @@ const struct meta_op *meta_op_inner(enum meta_inner what);
 /* --- access ----------------------------------------------------------------------------------------------------- */
 
 enum { MAY_EXEC = 1, MAY_WRITE = 2, MAY_READ = 4 };
-int may(const struct meta_caller *c, const struct meta_inode *i, int mask); /* -EACCES; -EPERM: immutable */
+/* Checks the caller's permission. Errors: -EACCES; -EPERM the inode is immutable. */
+int may(const struct meta_caller *c, const struct meta_inode *i, int mask);
 static inline bool in_group(const struct meta_caller *c, uint32_t gid)
 {
     if (c->gid == gid)
@@ -499,7 +516,7 @@ static inline uint32_t id_shown(const struct meta_rights *rights, enum id_kind k
 {
     return rights->squash != SQUASH_UNMAPPED || id_map_to_client(rights->id_map, kind, id, &id) ? id : ID_UNKNOWN;
 }
-/* chattr +i or +a: nobody changes its names, owner, permissions or what it holds already. */
+/* Has the inode chattr +i or +a? Then nobody changes its names, owner, permissions or existing content. */
 static inline bool is_protected(const struct meta_inode *i)
 {
     return i->flags & (INODE_IMMUTABLE | INODE_APPEND);
@@ -565,11 +582,14 @@ static inline bool has_ufs(const struct run *u, uint32_t attachment)
     return r && r->now && r->attachment.mode != ATTACHMENT_SCRATCH;
 }
 
-bool is_cached(const struct run *u, uint32_t attachment);            /* mode cache: the store is the truth */
+/* Is the attachment in mode cache, where the store is the truth? */
+bool is_cached(const struct run *u, uint32_t attachment);
 bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may content be fetched speculatively? */
 uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: metadata never goes stale */
-bool writes_back(const struct run *u, uint32_t attachment);          /* mode fs: the namespace is the truth */
-bool listed_whole(const struct run *u, uint32_t attachment); /* writable, so meta_step.c lists whole directories */
+/* Is the attachment in mode fs, where the namespace is the truth? */
+bool writes_back(const struct run *u, uint32_t attachment);
+/* Is the attachment writable, so that meta_step.c lists whole directories? */
+bool listed_whole(const struct run *u, uint32_t attachment);
 /* Put the attachment's row. Reserve: META_ATTACHMENT_MAX. */
 void put_attachment(struct run *u, const struct meta_attachment_row *row);
 /* Mark the attachment as written to. put_reserve() includes its row. */
@@ -583,7 +603,7 @@ enum {
     LINK_GONE = 1,
     LINK_ORPHAN = 2,
     LINK_NEVER = 3
-}; /* NEVER: gone, and no worker has a block of it */
+}; /* LINK_NEVER: the inode is gone, and no worker has a block of it */
 
 #define META_NLINK_MAX 0x7fffffffu
 
@@ -597,7 +617,7 @@ void put_no_capability(struct run *u, struct meta_inode *i);
 
 #define FILE_BYTES_MAX ((1ull << 63) - 1)
 #define EXTENTS_OPEN   64u   /* extents in the response of an open */
-#define EXTENTS_PAGE   1024u /* most in any response */
+#define EXTENTS_PAGE   1024u /* the most extents in any response */
 
 static inline uint32_t block_shift_of(const struct meta_inode *i)
 {

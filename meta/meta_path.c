@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "meta/meta_core.h"
 
-/* So many names are searched even without budget. A file in a huge directory then still shows its parents. */
+/* A search compares this many names even without budget. A file in a huge directory then still shows its parents. */
 #define FREE_NAMES 256
 
 static bool resident(const struct tree *t, uint64_t id, struct meta_inode *ret)
@@ -82,7 +82,7 @@ bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret)
     return id && resident(&m->tree, id, ret);
 }
 
-/* A renamed directory keeps its old key until write-back has moved it. */
+/* Has the inode this path as its key in the store? A renamed directory keeps its old key until write-back has moved it. */
 static bool is_at_key(const struct meta_inode *i, struct text path, struct text name)
 {
     const struct text at = i->ufs_at;

@@ -26,7 +26,7 @@ bool meta_record_next(const struct meta *m, enum record_kind kind, struct text a
 
 /* The records of one kind, sorted by key. All zero is an empty set. */
 struct record_set {
-    struct rec_record **records; /* each in one block with its texts */
+    struct rec_record **records; /* each record shares one allocation with its texts */
     uint32_t count, capacity;
     uint64_t value_bytes;
 };
@@ -35,9 +35,11 @@ struct record_set {
 int records_commit(struct meta *m, const struct row *r);
 void records_fini(struct meta *m);
 
-/* meta_op_record.c, for operations that check rights and limits themselves. record_read() gives the newest version,
- * committed or not, or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses the request's
- * data. */
+/*
+ * meta_op_record.c has these functions for operations that check rights and limits themselves. record_read() gives the
+ * newest version, committed or not, or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses
+ * the request's data.
+ */
 struct run;
 struct rec_record record_read(struct run *u, uint8_t kind, struct text key);
 int record_reserve(struct run *u, uint32_t count, uint64_t value_bytes);

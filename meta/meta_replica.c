@@ -3,7 +3,7 @@
  * Counts replicas, updates their states, and decides which need repair (meta_replica.h). Seven rules keep the replicas
  * in sync equal:
  * 1. The client sends each write to all of them. If some fail, it acknowledges the write only after the master has
- *    marked those stale, and has told the readers. The last replica never becomes stale.
+ *    marked those stale, and has notified the readers. The last replica never becomes stale.
  * 2. Before a writer overwrites bytes, the row becomes *unsettled*, because the replicas may differ if the writer
  *    dies. Readers then use only the first replica. Appended bytes are visible only once they are committed, so they
  *    leave a row settled.
@@ -147,7 +147,7 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
 {
     if (!m->checked || row->version >= incarnation_base(m->incarnation))
         return false;
-    bool all_out = row->valid_length > 0; /* workers that are out pass checked() without having checked */
+    bool all_out = row->valid_length > 0; /* workers that are out of service pass checked() without having checked */
     for (uint32_t k = 0; k < row->replica_count; k++) {
         if (!m->checked(m->place_arg, row->replicas[k]))
             return true;
@@ -169,7 +169,7 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
 
 /* --- repair ------------------------------------------------------------------------------------------------------- */
 
-/* A worker that is out stays in the row until another one replaces it: it may come back with all it had. */
+/* A worker that is out of service stays in the row until another one replaces it: it may come back with all it had. */
 bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const struct meta_extent *row,
                          uint64_t leaving, struct repair_need *ret)
 {

@@ -38,7 +38,7 @@ static inline bool extent_held_by(const struct meta_extent *row, uint64_t worker
 }
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row);
 
-/* These change only the decoded row. extent_flag() with 0 just upgrades the row. */
+/* These functions change only the decoded row. extent_flag() with 0 just upgrades the row. */
 void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags);
 void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker);
 void extent_forget_stale(struct meta_extent *row, uint64_t worker);
@@ -58,15 +58,15 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
 /* The repairs that an extent row needs. */
 struct repair_need {
     bool copies;   /* too few replicas are on workers that stay */
-    bool drops;    /* one of its workers drains */
-    bool compares; /* it is unsettled or suspect */
-    bool trims;    /* it has too many replicas, and all are up */
-    bool awaits;   /* a worker that stays is down */
+    bool drops;    /* a worker with a replica is draining */
+    bool compares; /* the block is unsettled or suspect, so its replicas must be compared */
+    bool trims;    /* the block has too many replicas, and all are up */
+    bool awaits;   /* a worker that keeps its replica is down */
     uint8_t flags; /* enum repair_flag */
     uint64_t staying[META_REPLICAS_MAX], sources[META_REPLICAS_MAX];
     uint32_t staying_count, source_count;
 };
-/* Returns whether it needs a copy operation. The worker `leaving`, unless 0, counts as one that drains. */
+/* Returns whether the block needs a copy operation. The worker `leaving`, unless 0, counts as one that drains. */
 bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const struct meta_extent *row,
                          uint64_t leaving, struct repair_need *ret);
 /* After putting a row: notify the daemon if the block needs repair. */

@@ -77,8 +77,8 @@ void row_table_replace(struct row_table *t, struct row *r, struct row *by)
 struct order_node {
     uint32_t count;
     bool leaf;
-    struct order_node *right; /* leaf: the next */
-    struct row *rows[FANOUT]; /* leaf: its rows; else the first row below each child */
+    struct order_node *right; /* in a leaf: the next leaf */
+    struct row *rows[FANOUT]; /* in a leaf: its rows; otherwise the first row below each child */
     struct order_node *children[];
 };
 
@@ -321,7 +321,7 @@ int delta_reserve(struct meta_delta *d)
 void delta_put(struct meta_delta *d, struct row *r)
 {
     struct row *old = row_table_find(&d->table, r->table, row_key(r), r->hash);
-    if (old) { /* reuse its place in table and order. Both payloads live as long as the delta */
+    if (old) { /* The new row takes the old one's place in table and order. Both payloads live as long as the delta. */
         old->key = r->key;
         old->value = r->value;
         old->value_n = r->value_n;
@@ -361,7 +361,10 @@ struct meta_delta *meta_delta_free(struct meta_delta *d)
 
 /* --- writing out -------------------------------------------------------------------------------------------------- */
 
-/* A row that is not in the order. Its key is short, so sorting compares a copy and never touches the row. */
+/*
+ * A row of a table that scans do not read, so the delta's B+ tree lacks it. Its key is short, so sorting compares a
+ * copy and never touches the row.
+ */
 struct sorted_row {
     uint64_t head[2]; /* the family, then the key, filled up with zeros */
     const struct row *row;

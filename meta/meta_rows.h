@@ -20,11 +20,11 @@
 #include "meta/meta.h"
 
 struct row {
-    struct row *next; /* in its bucket */
+    struct row *next; /* the next row in the hash bucket */
     const uint8_t *key, *value;
     uint32_t hash;
     uint32_t value_n;
-    uint32_t batch; /* low bits of the batch that wrote it */
+    uint32_t batch; /* low bits of the batch that wrote the row */
     uint16_t key_n;
     uint8_t table;
     bool deleted;
@@ -49,7 +49,7 @@ struct row_table {
     uint64_t count;
 };
 
-int row_table_init(struct row_table *t, uint32_t buckets); /* a power of two. Errors: -ENOMEM */
+int row_table_init(struct row_table *t, uint32_t buckets); /* `buckets` is a power of two. Errors: -ENOMEM */
 void row_table_fini(struct row_table *t);
 /* Find the newest version of a key. */
 struct row *row_table_find(const struct row_table *t, enum meta_table table, struct text key, uint32_t hash);
@@ -94,13 +94,13 @@ int row_compare(enum meta_family fa, struct text a, enum meta_family fb, struct 
 struct meta_delta {
     struct row_table table;
     struct order order;
-    struct meta_payload **payloads; /* held until the delta is freed */
+    struct meta_payload **payloads; /* the payloads that the rows point into, held until the delta is freed */
     size_t payload_count, payload_capacity;
     uint64_t operations, bytes;
-    struct meta_state state; /* when it was rotated */
+    struct meta_state state; /* the namespace's state when the delta was rotated */
     uint64_t from_applied;
 
-    /* Writing merges the order with these rows, which are not in the order. */
+    /* The rows that `order` lacks, sorted. Writing the delta merges both. */
     struct sorted_row *sorted;
     size_t sorted_count, at;
     struct order_cursor ordered;

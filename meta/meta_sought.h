@@ -12,6 +12,6 @@
 enum meta_sought {
     SOUGHT_ANY,  /* a HEAD and a LIST */
     SOUGHT_FILE, /* a LIST only if the object is missing or empty: some tools mark a directory with an empty one */
-    SOUGHT_KNOWN_FILE, /* the name is a file here: a LIST only if its object is gone */
-    SOUGHT_OBJECT,     /* no LIST */
+    SOUGHT_KNOWN_FILE, /* the name is a file in the cache: a LIST only if its object is gone */
+    SOUGHT_OBJECT,     /* only a HEAD, and no LIST */
 };

@@ -224,7 +224,10 @@ static bool is_same(const struct meta_charge *a, const struct meta_charge *b)
            a->unlisted == b->unlisted && a->pending == b->pending;
 }
 
-/* The inode's current charge. An operation may put an inode twice, so a row in the overlay overrides i->charged. */
+/*
+ * Returns what the inode counts with in its quota now. An operation may put an inode twice, so a row in the overlay
+ * overrides i->charged.
+ */
 static struct meta_charge current_charge(const struct meta *m, const struct meta_inode *i)
 {
     uint8_t key[META_KEY_MAX];
@@ -237,7 +240,10 @@ static struct meta_charge current_charge(const struct meta *m, const struct meta
                                                                            : usage_charge(&last);
 }
 
-/* A removal frees the space at once, also in the trash. But an open file counts until it is closed. */
+/*
+ * Updates the quotas for an inode that has lost its last name. A removal frees the space at once, also in the trash.
+ * But an open file counts until it is closed.
+ */
 static void lose_name(struct meta *m, struct meta_inode *i)
 {
     struct quota *own = quota_on(m, i);

@@ -21,25 +21,26 @@ struct meta;
 struct row;
 
 struct quota {
-    struct link link;                     /* key: its id */
-    struct list changed;                  /* in quotas.changed, or nowhere */
-    struct meta_quota_row now, committed; /* directory 0: there is no such row */
-    uint32_t batch;                       /* low bits; of now */
+    struct link link;                     /* the key is the quota's id */
+    struct list changed;                  /* links the quota into quotas.changed while its row needs a put */
+    struct meta_quota_row now, committed; /* the row as executed and as committed; directory 0: no such row */
+    uint32_t batch;                       /* the low bits of the batch that wrote `now` */
 };
 
 struct quotas {
     struct link_table all;
-    struct list changed; /* by the running operation */
-    struct buf queued;   /* u64 each: directories whose quota it has changed. Their names still need the new one */
+    struct list changed; /* the quotas that the running operation has changed */
+    /* u64 each: directories whose quota the running operation has changed. Their names still need the new quota. */
+    struct buf queued;
     bool walking;        /* the table quota_walk may have rows */
     bool purge_first;    /* alternates, so that the walk and purging share the apply thread */
     uint64_t walk_from;
 };
 
-int quotas_init(struct quotas *t); /* -ENOMEM */
+int quotas_init(struct quotas *t); /* Errors: -ENOMEM */
 void quotas_fini(struct quotas *t);
 
-/* As executed. NULL: there is none. */
+/* Finds a quota, as executed. Returns NULL if it does not exist. */
 struct quota *quota_find(const struct meta *m, uint64_t id);
 /* The quota that is set on this very directory, or NULL. */
 struct quota *quota_on(const struct meta *m, const struct meta_inode *dir);
@@ -49,22 +50,26 @@ static inline uint64_t quota_id(const struct quota *q)
 }
 #define quota_for_each_up(q, m, id) for (struct quota *q = quota_find(m, id); q; q = quota_find(m, q->now.parent))
 
-/* The quota's own directory does not count. */
+/* Returns the inodes that count against the quota. The quota's own directory does not. */
 static inline uint64_t quota_files_used(const struct quota *q)
 {
     return q->now.inodes - (q->now.inodes > 0);
 }
 struct quota_headroom quota_local_headroom(const struct quota *q);
-struct quota_headroom quota_headroom(const struct meta *m, uint64_t quota); /* the least on the way to the root */
+/* Returns the least headroom of this quota and all above it. */
+struct quota_headroom quota_headroom(const struct meta *m, uint64_t quota);
 
 /* The bytes that an inode counts with: the size of a regular file, or more if more is allocated. */
 uint64_t usage_bytes(const struct meta_inode *i);
 struct meta_charge usage_charge(const struct meta_inode *i);
 
-/* put_inode() and put_no_inode() call it if the inode has or had a quota. It may change the row's quota fields. */
+/*
+ * Books an inode's change in its quota. put_inode() and put_no_inode() call this if the inode has or had a quota. It
+ * may change the row's quota fields.
+ */
 void usage_book(struct meta *m, struct meta_inode *i, bool removed);
 
-/* These need put_reserve() first. If memory runs out they stop the node, because rows have changed already. */
+/* These functions need put_reserve() first. If memory runs out they stop the node, because rows have changed already. */
 struct quota *quota_add(struct meta *m, uint64_t id, const struct meta_quota_row *row);
 void quota_changed(struct meta *m, struct quota *q);
 void quota_move(struct meta *m, struct quota *q, uint64_t parent);

@@ -50,7 +50,7 @@ int may(const struct meta_caller *c, const struct meta_inode *i, int mask)
 {
     if (mask & MAY_WRITE && i->flags & INODE_IMMUTABLE)
         return -EPERM;
-    if (is_privileged(c)) /* may do everything, but executing a file needs at least one x bit */
+    if (is_privileged(c)) /* a privileged caller may do everything, but executing a file needs an x bit */
         return mask & MAY_EXEC && !S_ISDIR(i->mode) && !(i->mode & 0111) ? -EACCES : 0;
     if (i->acl.n && c->uid != i->uid && i->mode & S_IRWXG) /* Linux ignores an ACL whose mask is empty */
         return acl_allows(c, i, (uint32_t)mask) ? 0 : -EACCES;

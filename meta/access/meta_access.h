@@ -9,7 +9,7 @@
 #include "meta/format/meta_format.h"
 #include "wire/meta_flags.h"
 
-/* The row's flags after an update with these. */
+/* Returns the row's flags after an update with the flags `update`. */
 static inline uint32_t meta_access_flags(const struct meta_attachment_row *row, uint32_t update)
 {
     if (!(update & ATTACHMENT_WRITEBACK) || !((update ^ row->flags) & ATTACHMENT_WRITABLE))

@@ -29,7 +29,7 @@ static struct entry entry_of(struct text acl, uint32_t index)
     return (struct entry){get_le16(p), get_le16(p + RIGHTS_AT), get_le32(p + ID_AT)};
 }
 
-/* The last entry but one is the mask, or without a mask the owning group. */
+/* Returns the permission bits that the ACL implies. The last entry but one is the mask, or without a mask the owning group. */
 static uint32_t mode_of(struct text acl)
 {
     uint32_t n = count_of(acl);
@@ -150,10 +150,12 @@ static int check_value(struct text acl)
     return tags && needed & ~tags ? -EINVAL : 0;
 }
 
-/* Linux lets a caller with CAP_FSETID keep the set-gid bit, but its request does not say whether the caller has that. A
- * caller who passed the kernel's check without being the owner has capabilities. An owner may lack them, and so keeps
- * the bit only if the mode stays, and if the ACL lets nobody else run the program. cp -a sets such an ACL after its
- * chmod. */
+/*
+ * Does the inode keep its set-gid bit when the caller sets this ACL? Linux lets a caller with CAP_FSETID keep the
+ * set-gid bit, but its request does not say whether the caller has that. A caller who passed the kernel's check without
+ * being the owner has capabilities. An owner may lack them, and so keeps the bit only if the mode stays, and if the ACL
+ * lets nobody else run the program. cp -a sets such an ACL after its chmod.
+ */
 static bool keeps_set_group_id(const struct meta_caller *c, const struct meta_inode *i, struct text acl)
 {
     const bool is_harmless =

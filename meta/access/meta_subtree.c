@@ -6,7 +6,7 @@
 
 #include "wire/writeback_flags.h"
 
-#define DEPTH_MAX 65536 /* only damage makes a circle of parents */
+#define DEPTH_MAX 65536 /* only damage makes a cycle of parents */
 
 enum place { INSIDE, ABOVE, OUTSIDE, UNSURE, NOWHERE };
 
@@ -96,7 +96,7 @@ static int place_of(struct run *u, uint64_t id)
     if (S_ISDIR(i.mode))
         return place_of_directory(u, id);
     int place = climb(u, i.parent, u->q->rights.subtree);
-    /* In a delegated directory the mount serves lookups itself, so -ESTALE would not cause a new one. */
+    /* In a delegated directory the mount serves lookups itself, so -ESTALE would not cause a new lookup. */
     if (place == UNSURE && i.delegation_root && i.delegation_session == u->q->caller.session)
         place = climb(u, i.delegation_root, u->q->rights.subtree);
     if (place < 0 || place == INSIDE)
@@ -144,7 +144,7 @@ static int check_above(struct run *u, uint16_t type, uint64_t directory)
 {
     const union meta_message *m = &u->q->message;
     int r;
-    u->q->barrier.refused = true; /* notices would carry its other names */
+    u->q->barrier.refused = true; /* refuse a lease: its notices would reveal the directory's other names */
     switch (type) {
     case MSG_getattr:
     case MSG_access:
@@ -169,7 +169,10 @@ static int check_named(struct run *u, uint16_t type, uint64_t inode)
     }
 }
 
-/* The trash and the write-back of an attachment above have entries of the subtree, too. */
+/*
+ * Checks a request that names an attachment. The trash and the write-back of an attachment above have entries of the
+ * subtree, too.
+ */
 static int check_attachment(struct run *u, uint16_t type, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);

@@ -64,7 +64,7 @@ void attachment_written(struct run *u, uint32_t attachment)
     const struct registry_row *r = registry_find(&u->m->attachments, attachment);
     if (!r || !r->now || r->attachment.written)
         return;
-    struct meta_attachment_row row = r->attachment; /* its texts are read before the row is replaced */
+    struct meta_attachment_row row = r->attachment; /* the copy's texts are read before the row is replaced */
     row.written = true;
     put_attachment(u, &row);
 }

@@ -15,7 +15,7 @@ struct meta_changes {
     struct buf list; /* rec_store_change */
     uint32_t named;
     uint64_t counts[STORE_CHANGES];
-    uint64_t newest_ns; /* see MSG compare_response */
+    uint64_t newest_ns; /* the newest time, as MSG compare_response defines it */
     int error;          /* -ENOMEM: the list is incomplete */
 };
 

@@ -39,7 +39,7 @@ int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_K
         struct text part = n.ufs_at;
         bool whole = is_whole(part);
         if (!part.n)
-            return -ENODATA; /* it was created here */
+            return -ENODATA; /* the inode was created here, and has no object */
         if (part.p[0] == '/')
             part = (struct text){part.p + 1, part.n - 1};
         if (depth > KEY_DEPTH_MAX || !prepend(key, &at, part, depth > 0))
@@ -83,7 +83,7 @@ bool origin_is_plain(const struct run *u, uint32_t attachment)
            !registry_find(&u->m->attachments, attachment)->shows_metadata;
 }
 
-/* The row begins with a version byte, and the inode's `change` at the time of writing. */
+/* The record's row begins with a version byte, and the inode's `change` at the time of writing. */
 int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret)
 {
     const uint32_t head = 1 + sizeof(uint64_t);

@@ -7,13 +7,13 @@
 #include "wire/data_flags.h"
 
 #define COMMITS_MAX  256u
-#define COMMIT_DEPTH 3 /* models--ORG--NAME/snapshots/COMMIT */
+#define COMMIT_DEPTH 3 /* the components of models--ORG--NAME/snapshots/COMMIT */
 
 struct search {
     struct run *u;
     const struct meta_inode *file;
-    struct text path;                 /* below a commit */
-    struct rec_twin found[TWINS_MAX]; /* inode 0: none */
+    struct text path;                 /* the file's path below its commit */
+    struct rec_twin found[TWINS_MAX]; /* unused entries have inode 0 */
     int error; /* the search continues after an error, to fetch the rows of all commits together */
 };
 
@@ -27,7 +27,7 @@ static struct text take_until(struct text *rest, char separator)
     return first;
 }
 
-/* Follow so many names of the path, or all that it has. */
+/* Follows the next `names` components of the path, or all that it has. */
 static int descend(struct run *u, uint64_t from, struct text *path, uint32_t names, struct meta_inode *ret)
 {
     const uint32_t mark = texts_mark(u);

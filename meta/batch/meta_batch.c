@@ -265,7 +265,7 @@ static void rows_undo(struct meta *m, struct row **rows, uint32_t n)
         row_table_replace(&m->overlay, rows[i], NULL);
         m->overlay_rows_of[rows[i]->table]--;
     }
-    /* Names first: a directory made by this batch leaves the tree only when it has none. */
+    /* Restore names first: a directory made by this batch leaves the tree only when it has no names. */
     for (uint32_t i = 0; i < n; i++)
         if (rows[i]->table != META_TABLE_inode)
             row_restore(m, rows[i]);
@@ -303,7 +303,7 @@ void meta_batch_undo(struct meta *m, uint64_t from)
     registry_forget_hints(&m->counter_rows);
     if (from <= m->open.number && m->open.row_count)
         undo(m, row_of_open, &m->open, m->open.row_count);
-    if (from <= m->open.number) /* its number is not used again: somebody may still wait for it */
+    if (from <= m->open.number) /* the open batch's number is not used again: somebody may still wait for it */
         open_reset(m, m->open.number + 1);
     while (!list_empty(&m->inflight)) {
         struct batch *b = list_entry(m->inflight.prev, struct batch, link);

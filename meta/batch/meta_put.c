@@ -94,9 +94,9 @@ static int reserve(struct run *u, uint32_t rows, uint64_t bytes, uint64_t overla
 {
     struct meta *m = u->m;
     assert(!u->dry);
-    rows += 3; /* a slot, a grant, an attachment may come with it */
+    rows += 3; /* a slot, an id grant and an attachment row may come with any change */
     bytes += 256 + m->attachments.largest;
-    rows += u->may_provide; /* and the state of provisional changes */
+    rows += u->may_provide; /* a provisional change also puts the session's state of such changes */
     bytes += u->may_provide ? META_SLOT_MAX + 16 : 0;
     rows += WRITEBACK_HOOK_ROWS;
     bytes += WRITEBACK_HOOK_BYTES;
@@ -232,7 +232,7 @@ void put_inode_without_notice(struct run *u, const struct meta_inode *i)
 
 void put_inode(struct run *u, const struct meta_inode *i)
 {
-    notice_inode(u, i); /* it compares with the old row */
+    notice_inode(u, i); /* notice_inode() compares with the old row, so it comes first */
     put_inode_without_notice(u, i);
 }
 
@@ -272,7 +272,7 @@ void put_op(struct run *u, enum redo_kind kind, uint64_t inode, uint64_t other, 
     uint8_t bytes[64];
     uint32_t n = redo_op_encode(&op, bytes);
     int r = buf_append(&o->ops, bytes, n);
-    assert(r == 0); /* put_reserve() allocated it */
+    assert(r == 0); /* put_reserve() has allocated the memory */
     o->op_count++;
 }
 

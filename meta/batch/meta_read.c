@@ -45,7 +45,7 @@ struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table t
     return NULL;
 }
 
-/* Count the need after the last one, and put it into its bucket. */
+/* Adds the need that follows the last one to the count, and to its hash bucket. */
 static void need_link(struct meta_request *q)
 {
     struct meta_need *n = &q->needs[q->need_count];
@@ -109,7 +109,7 @@ void depend_on_batch(struct run *u, uint32_t batch)
     const struct meta *m = u->m;
     int32_t ahead = (int32_t)(batch - (uint32_t)m->batch_committed);
     if (ahead <= 0 || m->batch_committed + (uint32_t)ahead > m->open.number)
-        return; /* committed, or so old that its number has wrapped */
+        return; /* the batch is committed, or so old that its number has wrapped */
     uint64_t full = m->batch_committed + (uint32_t)ahead;
     if (full > u->q->depends)
         u->q->depends = full;

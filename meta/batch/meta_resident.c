@@ -11,7 +11,7 @@
 
 void purge_wanted(struct meta *m, uint64_t inode)
 {
-    if (m->purge_count == PURGE_RING) { /* a walk over all orphans will find it */
+    if (m->purge_count == PURGE_RING) { /* the ring is full, so a scan of all orphans has to find the inode */
         m->purge_cursor = m->purge_scan ? min(m->purge_cursor, inode) : inode;
         m->purge_scan = true;
         return;
@@ -72,7 +72,7 @@ void slots_forget_all(struct meta *m)
     session_each(&m->sessions, slots_forget, m);
 }
 
-/* Workers need not wait for a commit: a writer that they refuse only has to ask for a new grant. */
+/* Workers need not wait for a commit: a writer that they refuse only has to request a new grant. */
 void grants_fence(struct meta *m, const struct handle *h)
 {
     struct meta_fence f = {.inode = h->by_inode.key, .from = UINT64_MAX};
@@ -132,9 +132,9 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
     int r = handle_add(&m->sessions, s, handle, inode, flags, &h);
     if (r < 0)
         return r;
-    h->orphan = true; /* perhaps; the purge checks whether it is one */
+    h->orphan = true; /* the inode may be an orphan; the purge checks whether it is */
     h->inherited = true;
-    h->overwrites = handle_writes(h); /* the leader before may have allowed it */
+    h->overwrites = handle_writes(h); /* the previous leader may have allowed overwrites */
     return 0;
 }
 

@@ -127,7 +127,7 @@ static void base_pass(struct scan *s, struct text key, struct text value)
     s->need_at += 6 + key.n + value.n;
     assert(key.n <= META_KEY_MAX);
     memcpy(s->from, key.p, key.n);
-    s->from[key.n] = 0; /* the smallest key after it */
+    s->from[key.n] = 0; /* an appended zero byte gives the smallest following key */
     s->from_n = key.n + 1;
 }
 

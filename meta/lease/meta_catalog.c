@@ -30,8 +30,9 @@
 
 #define GROUPS_MAX (1u << 24) /* for up to a billion inodes */
 #define REST_NS    (LEASE_TERM_MS * NS_PER_MS)
-#define PATH_NS    (600 * NS_PER_S) /* a ticket may have been made with another key */
-#define SWEEP      4                /* ended recalls that each new one frees */
+/* A path's lease lasts this long, because its ticket may have been made with another key. */
+#define PATH_NS    (600 * NS_PER_S)
+#define SWEEP      4                /* each new recall frees up to this many ended ones */
 
 static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
 
@@ -71,7 +72,10 @@ static uint64_t silence_ns(const struct run *u)
     return ((uint64_t)u->m->options.session_ms + u->m->options.lease_ms + CATALOG_REGISTER_MS) * NS_PER_MS;
 }
 
-/* Holders of paths get an ordinary notice, which clients of all releases know. */
+/*
+ * Notifies the sessions that have catalogs or paths of these attachments. Holders of paths get an ordinary notice,
+ * which clients of all releases know.
+ */
 static void notify_holders(struct leases *t, struct lease_change *c, uint64_t attachments)
 {
     leases_changed(t, c, 0);
@@ -84,7 +88,7 @@ static void notify_holders(struct leases *t, struct lease_change *c, uint64_t at
 
 /* ---- groups ---- */
 
-/* A holder with a new number has lost the notices that were on their way. */
+/* Has any holder missed the group's recall? A holder with a new number has lost the notices that were on their way. */
 static bool any_has_missed(const struct leases *t, const struct catalog_group *g, uint64_t now_ns)
 {
     const uint64_t stamp = g->recall->barrier.mark.stamp;
@@ -214,7 +218,7 @@ static struct catalog_group *group_get(const struct run *u, struct leases *t, ui
     return g;
 }
 
-/* NULL: the caller gets no leases. */
+/* Returns the caller as a holder of leases, or NULL if it gets none. */
 static struct lease_holder *holder_of(const struct run *u, const struct leases *t, uint64_t now_ns)
 {
     struct lease_holder *h = leases_holder(t, u->q->caller.session);
@@ -278,7 +282,10 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
         p->steps[p->count++] = (struct catalog_step){directory->id, staleness_ns, directory->attachment};
 }
 
-/* Walks within the margin of max_staleness renew the listing of the file's directory. */
+/*
+ * Returns until when a step of a path is fresh. Walks within the margin of max_staleness renew the listing of the
+ * file's directory.
+ */
 static uint64_t fresh_until_ns(const struct run *u, const struct catalog_step *s, bool is_last, bool by_walk)
 {
     if (s->staleness_ns == UINT64_MAX)
@@ -415,7 +422,10 @@ int catalog_append_readable(const struct run *u, struct text reader, uint64_t in
     return r;
 }
 
-/* A directory that moves may take any number of files out of a subtree. */
+/*
+ * Drops the cached read rights that a change of the inode affects. A directory that moves may take any number of files
+ * out of a subtree.
+ */
 static void outdate_rights(const struct run *u, struct leases *t, const struct meta_inode *i)
 {
     struct meta_inode old;
@@ -444,7 +454,7 @@ static void sweep_recalls(const struct run *u, struct leases *t, uint64_t now_ns
     }
 }
 
-/* The session that wants the change gets the recall like any other. */
+/* Recalls a group from all catalogs. The session that wants the change gets the recall like any other. */
 static void begin_recall(const struct run *u, struct leases *t, struct catalog_group *g, uint64_t now_ns)
 {
     sweep_recalls(u, t, now_ns);

@@ -74,15 +74,15 @@ void catalog_inode_ended(const struct run *u, const struct meta_inode *i);
 
 /* The new access times of one request. They go to catalogs in one notice, for which nobody waits. */
 struct catalog_atimes {
-    uint64_t attachments; /* as lease_holder.catalogs */
-    struct buf times;     /* as in NOTICE_CATALOG_ATIMES */
+    uint64_t attachments; /* a bit for each attachment, as in lease_holder.catalogs */
+    struct buf times;     /* the times, encoded as in NOTICE_CATALOG_ATIMES */
 };
 void catalog_atimes_add(const struct run *u, struct catalog_atimes *a, const struct meta_inode *i);
-void catalog_atimes_send(const struct run *u, struct catalog_atimes *a); /* and free them */
+void catalog_atimes_send(const struct run *u, struct catalog_atimes *a); /* Sends the times, and frees them. */
 
 /* May a client have this file open without a handle? */
 bool catalog_may_be_open(const struct run *u, const struct meta_inode *i);
-/* May a client have it open, because that client has not responded to a recall? */
+/* May a client have the file open, because that client has not responded to a recall? */
 bool catalog_recall_failed(const struct run *u, const struct meta_inode *i);
 /* Is it too early to purge this orphan? Then meta_catalog_tick() comes back to it. */
 bool catalog_keeps_orphan(struct run *u, const struct meta_inode *i);

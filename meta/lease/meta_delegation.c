@@ -58,7 +58,10 @@ static int is_delegated(struct run *u, const struct meta_inode *i, const struct 
     return r == 0 ? root.delegation_root != 0 : r == -ENOENT ? 0 : r;
 }
 
-/* These requests need no recall: they change nothing that a log depends on. An owner sends them after its log. */
+/*
+ * May the request use a delegated inode without a recall? Such requests change nothing that the holder's log depends
+ * on. The holder sends them after its log.
+ */
 static bool may_pass(const struct run *u, const struct meta_inode *i)
 {
     const struct meta_request *q = u->q;

@@ -50,7 +50,10 @@ static void show_name(const struct run *u, uint64_t directory, struct text name,
     unlock(u);
 }
 
-/* No call removes a read-only name, so its lease matters only if the attachment becomes writable. */
+/*
+ * Leases a name that a request has found. No call removes a read-only name, so its lease matters only if the attachment
+ * becomes writable.
+ */
 static void show_found(const struct run *u, uint64_t directory, struct text name, const struct rec_attr *a,
                        enum name_use use, uint32_t *lease_ms)
 {
@@ -121,7 +124,7 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
     struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = i->id, .version = i->change, .size = i->size}};
     if (i->id >= u->first_id || i->id == u->new_id || u->logged)
         return;
-    if (u->q->type == MSG_accessed) /* only to the caller: a thousand readers would all notify each other */
+    if (u->q->type == MSG_accessed) /* notify only the caller: a thousand readers would all notify each other */
         return notify_one(u, &c, u->q->caller.session);
     if (S_ISDIR(i->mode) && changes_permissions(u->q))
         c.notice.name = TEXT("."); /* the mount must make the kernel reload permissions: cvfs_notify.h */

@@ -11,7 +11,7 @@
 
 #include "meta/meta_core.h"
 
-/* The first: may the writer overwrite after this grant? The second: does the grant count as an overwrite? */
+/* overwrite_is_granted(): may the writer overwrite after this grant? overwrite_by_grant(): does the grant count as an overwrite? */
 bool overwrite_is_granted(const struct msg_write_grant *msg);
 bool overwrite_by_grant(const struct meta_inode *i, const struct msg_write_grant *msg);
 /* Does new inline content change a byte below the size? */

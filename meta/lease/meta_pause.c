@@ -136,7 +136,7 @@ void pause_follow_request(struct run *u, struct slot *slot)
     slot->paused = u->paused;
 }
 
-/* Writers need a rest only after a copy. */
+/* Only a pause for a copy is followed by REST_NS without a pause. */
 void pause_end(struct run *u, uint64_t inode, enum pause_reason why)
 {
     struct pause *p = pause_of(u->m, inode);

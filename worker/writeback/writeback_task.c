@@ -447,7 +447,7 @@ static void on_previous_stat(struct ufs_op *op)
         return give_up(t, -CV_SYNC_CONFLICT,
                        "both names are one file in the store: it ignores case, or has a hard link");
     t->expect = op->entry.identity;
-    write_instead(t); /* a copy is another file, which the later deletion's condition spares */
+    write_instead(t); /* a copy is another file, which the deletion of the old key does not expect */
 }
 
 static void stat_previous(struct task *t, struct ufs *u)
