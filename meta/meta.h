@@ -275,7 +275,7 @@ struct meta_unlisted {
     struct text key, name;
     uint64_t oldest_ns; /* the result of a query from this time or later will do */
     bool known;         /* we have stale metadata, which may be shown if the store does not respond */
-    uint64_t serves_ns; /* How long the result serves later requests. 0: as long as oldest_ns is past. */
+    uint64_t serves_ns; /* the attachment's max_staleness, for which the result serves later requests; 0: not set */
     enum meta_sought sought;
     bool in_tree;          /* a flat listing of a tree around the directory could renew its listing */
     struct text version;   /* the version of the object at `key`, as in MSG origin; valid as long as `key` */

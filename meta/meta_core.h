@@ -192,8 +192,8 @@ struct meta {
     struct registry attachments, workers, counter_rows;
     struct quotas quotas;
     _Atomic uint64_t cache_bytes; /* the capacity of all workers: meta_set_cache_bytes() */
+    /* The time of the last write-back report, and of the last change of each key: writeback_changed_at(). */
     uint64_t writeback_contact_ns,
-        /* The time of the last write-back report, and of the last change of each key: writeback_changed_at(). */
         writeback_changed_ns[WRITEBACK_CHANGED_SLOTS];
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
@@ -461,7 +461,8 @@ void notice_name_removed(const struct run *u, uint64_t directory, struct text na
 /* After a successful request whose response has no directory lease: grant name leases, or set lease_ms to 0. */
 void notice_names_shown(const struct run *u);
 void notice_all(const struct run *u);
-void notice_repeated(const struct run *u); /* A retry waits for the holders that its first execution notified. */
+/* A retry waits for all holders that an earlier change waits for, such as its first execution. */
+void notice_repeated(const struct run *u);
 void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session);
 void notice_shown_by(const struct run *u, const struct meta_inode *i,

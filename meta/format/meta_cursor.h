@@ -19,7 +19,7 @@
 
 /* --- varints ------------------------------------------------------------------------------------------------------ */
 
-/* Max: 10 bytes. */
+/* Writes at most 10 bytes. */
 static inline uint8_t *varint_put(uint8_t *p, uint64_t v)
 {
     while (v >= 0x80) {
@@ -94,7 +94,7 @@ static inline void cursor_fail(struct cursor *c, int error)
 static inline uint64_t take_varint(struct cursor *c)
 {
     uint64_t v = 0;
-    if (c->p < c->end && *c->p < 0x80) /* most of them */
+    if (c->p < c->end && *c->p < 0x80) /* most varints have one byte */
         return *c->p++;
     if (varint_get(&c->p, c->end, &v) < 0)
         cursor_fail(c, -CV_BAD_FORMAT);

@@ -168,7 +168,7 @@ bool meta_param_next(struct text *params, struct text *name, struct text *value)
 
 uint32_t meta_attachment_bytes(const struct meta_attachment_row *m)
 {
-    const uint32_t numbers = m->freeze_state ? 104 : 64; /* with the version and the lengths */
+    const uint32_t numbers = m->freeze_state ? 104 : 64; /* `numbers` includes the version and the lengths */
     return numbers + m->name.n + m->path.n + m->uri.n + m->params.n + m->freeze_digest.n;
 }
 
@@ -294,7 +294,7 @@ static uint32_t take_bits(struct cursor *c, uint32_t known)
     return c->error ? 0 : (uint32_t)v;
 }
 
-/* The known parts need not be the lowest bits. */
+/* Reads the bits that say which optional fields follow. The known bits need not be the lowest. */
 static uint32_t take_parts(struct cursor *c, uint32_t known)
 {
     const uint32_t which = take_bits(c, known);

@@ -41,8 +41,8 @@
 /* The feature level says which formats a cluster may write. docs/internals/formats.md lists the levels. Rows of all
  * levels stay readable, but a leader raises a lower level to META_LEVEL_MIN before it serves (op/meta_op_level.c). */
 #define META_LEVEL_MIN           13
-#define META_LEVEL_TEMP_PREFIXES 14 /* LEDGER_TEMP_PREFIX of an inode row, ENTRY_TEMP_PREFIX of an entry */
-#define META_FEATURE_LEVEL       14 /* the highest that this program knows */
+#define META_LEVEL_TEMP_PREFIXES 14 /* adds LEDGER_TEMP_PREFIX to inode rows, and ENTRY_TEMP_PREFIX to entries */
+#define META_FEATURE_LEVEL       14 /* the highest level that this program knows */
 
 /* The level that a daemon supports with this value of its option feature_level_max. */
 static inline uint32_t meta_level_max(uint32_t option)
@@ -54,27 +54,27 @@ static inline uint32_t meta_level_max(uint32_t option)
 
 #define META_NAME_MAX        255
 #define META_TARGET_MAX      4095
-#define META_XATTR_MAX       65536 /* value; also the sum of an inode's names */
+#define META_XATTR_MAX       65536 /* the most bytes of an attribute's value, and of all attribute names of an inode */
 #define META_ETAG_MAX        255
-#define META_ACL_MAX         2044 /* 255 entries. Two fit where a symlink has its target */
+#define META_ACL_MAX         2044 /* An ACL of 255 entries. Two ACLs fit where a symlink has its target. */
 #define META_TRASH_MAX       288  /* bytes of an encoded trash row */
 #define META_UFS_AT_MAX      2048
 #define META_KEY_MAX         272
 #define META_VALUE_MAX       (META_XATTR_MAX + 16)
 #define META_INODE_MAX       8192 /* bytes of an encoded inode row */
 #define META_SLOT_MAX        80   /* bytes of an encoded slot row */
-#define META_SLOTS_MAX       1024 /* per session */
+#define META_SLOTS_MAX       1024 /* the most slots of a session */
 #define META_ATTACHMENTS_MAX 1024
 #define META_ATTACHMENT_MAX  16384 /* bytes of an encoded attachment row */
-#define META_PATH_MAX        4096  /* of an attachment, also its uri and the value of a param */
+#define META_PATH_MAX        4096  /* the most bytes of an attachment's path, its URI, or a parameter's value */
 #define META_PARAMS_MAX      64
 #define META_WORKERS_MAX     4096
 #define META_WORKER_MAX      1100 /* bytes of an encoded worker row */
 #define META_RECORD_HEAD     16   /* bytes of a record row before its content, at most */
 #define META_ROOT            1ull
-#define META_FIRST_ID        1024ull      /* ids below are for what exists from the start */
-#define META_ID_LIMIT        (1ull << 48) /* top 16 bits: the shard, 0 */
-#define META_BLOCK_SHIFT     26           /* of files whose row names no other */
+#define META_FIRST_ID        1024ull      /* lower ids are reserved for inodes that exist from the start */
+#define META_ID_LIMIT        (1ull << 48) /* the top 16 bits of an id are the shard, which is 0 */
+#define META_BLOCK_SHIFT     26           /* the block size of files whose row names no other */
 
 /* The column families of the metadata database. */
 #define META_FAMILIES_(F) F(inode) F(dentry) F(extent) F(queue) F(small)
@@ -84,7 +84,7 @@ enum meta_family {
 #undef F
         META_FAMILY_COUNT
 };
-const char *meta_family_name(enum meta_family family); /* "inode" */
+const char *meta_family_name(enum meta_family family); /* for example "inode" */
 
 /* TABLE(name, code, family, letter); codes are retired, never reused */
 // clang-format off
@@ -103,16 +103,17 @@ enum meta_table {
 #undef TABLE
         META_TABLE_COUNT /* the list is in the order of its codes, which may have gaps */
 };
-const char *meta_table_name(enum meta_table table);        /* "inode"; "?" for none of ours */
-enum meta_family meta_table_family(enum meta_table table); /* of a table of ours */
+const char *meta_table_name(enum meta_table table);        /* for example "inode"; "?" if the table is unknown */
+enum meta_family meta_table_family(enum meta_table table); /* the table must be known */
 bool meta_table_known(uint8_t code);
 
 /* --- keys. out has META_KEY_MAX bytes; the length is returned. ------------------------------------------------- */
 uint32_t meta_key_inode(uint64_t inode, uint8_t *out);
 uint32_t meta_key_dentry(uint64_t parent, struct text name, uint8_t *out); /* empty name: the prefix of the directory */
 uint32_t meta_key_extent(uint64_t inode, uint32_t block, uint8_t *out);
-uint32_t meta_key_xattr(uint64_t inode, struct text name, uint8_t *out); /* empty name: the prefix */
-/* Of inline, orphan, quota, quota_walk, job, worker, session. */
+/* empty name: the prefix of the inode's attributes. */
+uint32_t meta_key_xattr(uint64_t inode, struct text name, uint8_t *out);
+/* Builds the key of a row of inline, orphan, quota, quota_walk, job, worker or session. */
 uint32_t meta_key_id(enum meta_table table, uint64_t id, uint8_t *out);
 uint32_t meta_key_slot(uint64_t session, uint32_t slot, uint8_t *out);
 uint32_t meta_key_grant(uint8_t kind, uint8_t *out);
@@ -136,21 +137,22 @@ enum meta_present {
 
 /* flags of an inode row; also in rec_attr.flags */
 enum inode_flag {
-    INODE_HAS_XATTR = 1,   /* xattr_count > 0. Without it, a client needs no request (CURVINE_HAS_XATTR) */
+    INODE_HAS_XATTR = 1,   /* xattr_count > 0. Without this flag, a client needs no request (CURVINE_HAS_XATTR) */
     INODE_HAS_EXTENTS = 2, /* extent rows may exist */
     INODE_HAS_INLINE = 4,  /* an inline row may exist */
-    INODE_ORPHAN = 8,      /* without a name, kept for open handles or until its rows are purged */
-    INODE_DIRTY = 16,      /* holds data the UFS does not have */
+    INODE_ORPHAN = 8,      /* the inode has no name, and is kept for open handles or until its rows are purged */
+    INODE_DIRTY = 16,      /* the inode has data that its under file system lacks */
     /* Only some names of this UFS directory are imported, or none. Without either flag, all are. */
     INODE_LISTING_PARTIAL = 32,
     INODE_LISTING_UNKNOWN = 64,
-    INODE_LOCAL_ATTRS = 128, /* modes, owners, times, links the UFS cannot hold: ours are the truth */
-    INODE_COUNTED = 256,     /* written since level 3: `allocated` is what its extent rows hold */
-    INODE_ACL = 512,         /* these two only in rec_attr.flags: the row has the lists themselves */
+    /* The under file system cannot hold the modes, owners, times or links: ours are the truth. */
+    INODE_LOCAL_ATTRS = 128,
+    INODE_COUNTED = 256,     /* the file was written since level 3, so `allocated` is the sum of its extent rows */
+    INODE_ACL = 512,         /* the two ACL flags occur only in rec_attr.flags: the row has the lists themselves */
     INODE_DEFAULT_ACL = 1024,
     INODE_IMMUTABLE = 2048,    /* chattr +i */
     INODE_APPEND = 4096,       /* chattr +a */
-    INODE_STAGED = 1 << 20,    /* at or below a directory STAGING_NAME (wire/objects.h) */
+    INODE_STAGED = 1 << 20,    /* the inode lies at or below a directory STAGING_NAME (wire/objects.h) */
     INODE_UNCHECKED = 1 << 21, /* a directory of the bucket may have this file's name (meta/meta_sought.h) */
     INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND | INODE_STAGED | INODE_UNCHECKED,
 };
@@ -158,12 +160,12 @@ enum inode_flag {
 /* quota_flags of an inode row */
 enum inode_quota_flag {
     QUOTA_PENDING = 1, /* a directory with a row in quota_walk: its names may still have another quota */
-    QUOTA_FREED = 2,   /* it has no name, and does not count */
+    QUOTA_FREED = 2,   /* the inode has no name, and counts in no quota */
 };
 
 /* What an inode adds to the sums of a quota. */
 struct meta_charge {
-    uint64_t quota; /* 0: nothing */
+    uint64_t quota; /* 0: the inode counts in no quota */
     uint64_t bytes, size, space;
     bool directory, unlisted, pending;
 };
@@ -186,8 +188,8 @@ struct meta_charge {
 /* flags of an extent row */
 enum extent_flag {
     EXTENT_TRACKED = 1,   /* the other flags are reliable. Without this, several replicas may differ */
-    EXTENT_UNSETTLED = 2, /* its replicas may differ below the valid length */
-    EXTENT_SUSPECT = 4,   /* one of them may be damaged */
+    EXTENT_UNSETTLED = 2, /* the block's replicas may differ below the valid length */
+    EXTENT_SUSPECT = 4,   /* a replica may be damaged */
     EXTENT_FLAGS_ALL = 7,
 };
 
@@ -197,7 +199,7 @@ enum extent_flag {
 #define META_STATE_SIZE   65
 
 // clang-format off
-/* struct meta_slot_row, meta_slot_encode(), meta_slot_decode() and so on. */
+/* Generates the struct, encoder and decoder of each row: struct meta_slot_row, meta_slot_encode() and so on. */
 #define VERSION_AND(name)            uint8_t name;
 #define V64(name)                    uint64_t name;
 #define V32(name)                    uint32_t name;
@@ -227,12 +229,12 @@ enum extent_flag {
 #include "meta/format/meta_rows.def"
 // clang-format on
 
-uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out); /* orphan: version, u64. Max: 16 */
+uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out); /* Encodes an orphan row: a version and a u64. Max: 16 bytes. */
 int meta_u64_decode(struct text value, uint64_t *ret);
-uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* grant. Max: 16 */
+uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* Encodes a grant row. Max: 16 bytes. */
 int meta_limit_decode(struct text value, uint64_t *ret);
 
-#define ATTACHMENT_ROW_ACK 8 /* bit in flags */
+#define ATTACHMENT_ROW_ACK 8 /* the lowest bit of enum attachment_ack in the row's flags */
 static inline uint8_t meta_attachment_ack(const struct meta_attachment_row *m)
 {
     return m->flags >> ATTACHMENT_ROW_ACK & 3;
@@ -241,8 +243,11 @@ static inline void meta_attachment_set_ack(struct meta_attachment_row *m, uint8_
 {
     m->flags = (m->flags & ~(3u << ATTACHMENT_ROW_ACK)) | (uint32_t)ack << ATTACHMENT_ROW_ACK;
 }
-/* At most META_ATTACHMENT_MAX in a row that decodes. */
+/* Returns the most bytes that the encoded row takes: at most META_ATTACHMENT_MAX for a row that decodes. */
 uint32_t meta_attachment_bytes(const struct meta_attachment_row *m);
-/* Params one by one. put: writes at most 16 + both lengths; returns the end. next: false after the last. */
+/*
+ * Write and read an attachment's parameters one by one. The first writes at most 16 bytes plus both lengths, and
+ * returns the end. The second returns false after the last parameter.
+ */
 uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value);
 bool meta_param_next(struct text *params, struct text *name, struct text *value);

@@ -150,7 +150,7 @@ int redo_row_check(const struct redo_row *row)
         uint64_t number;
     } u;
     if (row->table == META_TABLE_state)
-        return -CV_BAD_FORMAT; /* never in the log */
+        return -CV_BAD_FORMAT; /* rows of this table never occur in the log */
     if (row->deleted)
         return 0;
     switch (row->table) {

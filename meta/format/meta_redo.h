@@ -90,7 +90,7 @@ struct redo_op {
     uint32_t uid;
     uint64_t session, inode, other, extra;
 };
-uint32_t redo_op_encode(const struct redo_op *op, uint8_t *out); /* max: 64 */
+uint32_t redo_op_encode(const struct redo_op *op, uint8_t *out); /* writes at most 64 bytes */
 
 struct redo_row {
     enum meta_table table;
@@ -107,10 +107,11 @@ struct redo_reader {
     uint32_t ops_left, rows_left;
 };
 int redo_reader_init(struct redo_reader *r, struct text payload);
-int redo_reader_rows(struct redo_reader *r, struct text payload); /* init, and to its first row */
+/* Like redo_reader_init(), but skips to the first row. */
+int redo_reader_rows(struct redo_reader *r, struct text payload);
 int redo_next_op(struct redo_reader *r, struct redo_op *ret);     /* -ENODATA after the last */
-int redo_next_row(struct redo_reader *r, struct redo_row *ret);   /* -ENODATA after the last, when nothing trails; ops
-                                                                   not read yet are passed over unchecked */
+/* Returns -ENODATA after the last row, if no bytes follow. Unread ops are skipped unchecked. */
+int redo_next_row(struct redo_reader *r, struct redo_row *ret);
 
 /* Does the value decode as a row of its table? Errors: those of its decoder. */
 int redo_row_check(const struct redo_row *row);

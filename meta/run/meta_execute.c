@@ -35,7 +35,7 @@ static int read_attr_or_gone(struct run *u, uint64_t id, struct rec_attr *ret)
     if (r == 0)
         attr_fill(u, ret, &i);
     else if (r == -ENOENT)
-        ret->inode = id; /* deleted meanwhile: the response has only its id */
+        ret->inode = id; /* the inode was deleted since, so the response has only its id */
     return r == -ENOENT ? 0 : r;
 }
 
@@ -266,7 +266,7 @@ static int error_for_client(const struct meta_request *q, int r)
     return r == -CV_REPLAYS_AWAITED || (waits_for_store(r) && !(q->message.head.flags & OP_PATIENT)) ? -CV_BUSY : r;
 }
 
-/* The tree keeps only inodes and names. */
+/* Has the request needed a row that the tree caches: an inode or a name? */
 static bool needs_rows_of_tree(const struct meta_request *q)
 {
     for (uint32_t i = 0; i < q->need_count; i++)
@@ -275,7 +275,7 @@ static bool needs_rows_of_tree(const struct meta_request *q)
     return false;
 }
 
-/* Training epochs and sweeps read each of millions of files once in a while. */
+/* Is the request typical of a bulk read? Training epochs and sweeps read each of millions of files once in a while. */
 static bool is_part_of_bulk_read(const struct meta_request *q)
 {
     switch (q->type) {
@@ -309,7 +309,7 @@ int meta_read(const struct meta *m, struct meta_request *q)
     if (must_run_again(r))
         return r;
     if (q->type == MSG_open && !q->response.open.single.count) {
-        q->op_class = META_APPLIER; /* this run has prepared it */
+        q->op_class = META_APPLIER; /* this run has already prepared the request for the apply thread */
         return 0;
     }
     q->error = r == -CV_REPLAYS_AWAITED ? -CV_BUSY : r;
@@ -360,10 +360,10 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
     if (q->changed) {
         m->time_ns = u.now_ns;
         if (q->type == MSG_attachment_update || q->type == MSG_attachment_remove ||
-            q->type == MSG_fsck_repair) /* they change more than their rows */
+            q->type == MSG_fsck_repair) /* these requests change more than their rows */
             notice_all(&u);
         if (q->type == MSG_attachment_add && q->message.attachment_add.mode == ATTACHMENT_FS)
-            notice_all(&u); /* jobs that read its URLs must stop using the store */
+            notice_all(&u); /* jobs that read the attachment's URLs must stop using the store */
         if (m->leading && m->id_requested - m->next_id < m->options.id_grant / 2)
             put_grant(&u);
     }

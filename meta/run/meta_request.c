@@ -36,7 +36,7 @@ void meta_request_fini(struct meta_request *q)
     memset(q, 0, sizeof(*q));
 }
 
-/* meta_read() passes it on to the apply thread if the file needs a handle after all. */
+/* May a network thread serve this open? meta_read() passes it on to the apply thread if the file needs a handle after all. */
 static bool may_open_without_handle(const struct msg_open *m)
 {
     return m->single && !m->head.sequence && !(m->flags & (O_ACCMODE | O_TRUNC));
@@ -145,7 +145,7 @@ static bool fetch_page_row(void *arg, struct text key, struct text value)
     struct buf *store = &p->q->store;
     uint8_t head[6];
     if (p->need->rows == p->need->limit) {
-        p->need->end = false; /* there is more */
+        p->need->end = false; /* more rows follow this page */
         return false;
     }
     if (p->need->keys_only)
@@ -226,8 +226,10 @@ static bool cluster_row(void *arg, struct text key, struct text value)
     return c->at < c->end && !c->error;
 }
 
-/* A scan ends only with its prefix. After a removal, it might pass millions of deleted inodes. So the ids of a cluster
- * differ only in their last byte. */
+/*
+ * May one scan fetch both inodes? A scan ends only with its prefix. After a removal, it might pass millions of deleted
+ * inodes. So the ids of a cluster differ only in their last byte.
+ */
 static bool is_near(uint64_t id, uint64_t next)
 {
     return next - id <= CLUSTER_GAP_MAX && next >> 8 == id >> 8;
@@ -261,7 +263,10 @@ static int fetch_clusters(const struct meta_base *base, struct meta_request *q, 
     return r;
 }
 
-/* A lookup needs the inode after the name. If the name needed the disk, so will the inode, so one fetch gets both. */
+/*
+ * Requests the inode that a fetched name leads to. A lookup needs the inode after the name. If the name needed the
+ * disk, so will the inode, so one fetch gets both.
+ */
 static void need_inode_of(struct meta_request *q, const struct meta_need *n)
 {
     uint8_t key[META_KEY_MAX];
@@ -351,10 +356,10 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
 void meta_install(struct meta *m, struct meta_request *q)
 {
     if (q->type == MSG_fsck_scan || q->type == MSG_remove_below || q->type == MSG_forget_scan ||
-        q->type == MSG_replica_list) /* these read each row once, and must not evict rows in use */
+        q->type == MSG_replica_list) /* these requests read each row once, and must not evict rows in use */
         return;
     need_check(m, q);
-    for (int pass = 0; pass < 3; pass++) /* directories before their names */
+    for (int pass = 0; pass < 3; pass++) /* install directories before their names */
         for (uint32_t i = 0; i < q->need_count; i++) {
             const struct meta_need *n = &q->needs[i];
             struct text key = key_of(q->store.p + n->key_at, n->key_n);

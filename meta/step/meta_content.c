@@ -13,7 +13,7 @@
  * Every stat(2) needs the allocated bytes, so the inode row keeps the sum over its extent rows. A file that was first
  * written before level 3 has no sum, and reports its size.
  *
- * An order may reach its worker at any later time, so it must never cover bytes that were written after the leader
+ * An order to change blocks may reach its worker at any later time, so it must never cover bytes that were written after the leader
  * decided it:
  * - A truncation covers the epochs up to the file's. The next grant takes a later one.
  * - "Saved, and may be evicted" covers the versions below the new base version. Each later version is higher.
@@ -92,7 +92,7 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
 
 /* --- allocated bytes ---------------------------------------------------------------------------------------------- */
 
-/* A file with base content is not counted, because that content also lies in blocks without a row. */
+/* A file with content in its store is not counted, because that content also lies in blocks without a row. */
 void content_count(struct meta_inode *i)
 {
     if (i->flags & INODE_HAS_EXTENTS || i->base_bytes)
@@ -318,8 +318,10 @@ static void truncate_inline(struct run *u, struct meta_inode *i, const struct tr
             key_of(value, (uint32_t)c->size + 1));
 }
 
-/* Programs truncate an empty lock file at each try, which must not cost an upload. A logged change never qualifies,
- * since its mount has already counted a new version. */
+/*
+ * Does the truncation change only the file's times? Programs truncate an empty lock file at each try, which must not
+ * cost an upload. A logged change never qualifies, since its mount has already counted a new version.
+ */
 static bool changes_only_times(const struct run *u, const struct meta_inode *i, const struct truncation *c)
 {
     return !c->size && !i->size && !(i->flags & INODE_HAS_EXTENTS) && !u->logged && !c->capability &&

@@ -15,11 +15,11 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
  * function returns how much it may still grow with that credit. */
 uint64_t content_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_space_on_credit(const struct meta *m, const struct meta_inode *i);
-uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* layout.size_limit */
+uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* the value for layout.size_limit */
 /* Maintain i->allocated: begin counting before the first extent row, and adjust it when a row changes. */
 void content_count(struct meta_inode *i);
 void content_recount(struct meta_inode *i, const struct meta_extent *before, const struct meta_extent *after);
-int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* -ENOENT */
+int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret); /* Errors: -ENOENT */
 void extent_put(struct run *u, uint64_t inode, uint32_t block, const struct meta_extent *e);
 /* Append the extent to the response's data. */
 int extent_append(struct run *u, uint32_t block, const struct meta_extent *e, uint64_t before);
@@ -42,17 +42,17 @@ struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode
 void close_handle(struct run *u, struct handle *h);
 /* Does closing h finalize the file? It does for the last write handle, if its client does not finalize by itself. */
 bool release_finalizes(const struct run *u, const struct handle *h);
-void put_finalized(struct run *u, struct meta_inode *i); /* put an inode whose only change is that */
+void put_finalized(struct run *u, struct meta_inode *i); /* Puts an inode whose only change is its finalization. */
 /* Describe the owner of h for a message. h NULL: a handle that this leader does not know yet. Errors: -ENOMEM. */
 int writer_describe(const struct meta *m, const struct handle *h, const struct meta_extent *row, struct buf *out);
-#define EXTENT_BYTES (META_EXTENT_MAX + 32) /* to reserve for an extent row */
+#define EXTENT_BYTES (META_EXTENT_MAX + 32) /* the bytes to reserve for an extent row */
 
 /* A change of a file's size. Call truncation_read(), _reserve() and _put(), and then put the inode. */
 struct truncation {
     uint64_t size;
     uint32_t rows, boundary; /* extent rows after the new end; the block that has the new end */
     bool capability, has_boundary;
-    struct meta_extent extent; /* the row of that block, if has_boundary */
+    struct meta_extent extent; /* the row of the block `boundary`, if has_boundary */
     uint64_t allocated;        /* bytes of the rows that are removed */
     struct text inlined;
 };

@@ -9,7 +9,7 @@
 
 #define DATE_FLAGS (UFS_FLAG_UNDATED | UFS_FLAG_DATED | UFS_FLAG_LARGE | UFS_FLAG_CROWDED)
 
-/* These keep the queries for dates apart from those for names, in has_response(). */
+/* These query ids keep the queries for dates apart from those for names, in has_response(). */
 #define QUESTION_THIS_DATE      0x6f776e2064617465ull
 #define QUESTION_CHILDREN_DATES 0x6368696c6472656eull
 
@@ -18,9 +18,11 @@ static const struct meta_attachment_row *attachment_of(const struct run *u, cons
     return &registry_find(&u->m->attachments, i->attachment)->attachment;
 }
 
-/* Does the directory take its time from the bucket? Not after a local change of names, which makes mtime differ from
- * btime. A directory without a flag may have been created here, or may have its time from its marker's metadata. The
- * ufs_etag of such a marker is "+". */
+/*
+ * Does the directory take its time from the bucket? Not after a local change of names, which makes mtime differ from
+ * btime. A directory without a flag may have been created here, or may have its time from the metadata of its own
+ * object. The ufs_etag of such a directory is "+".
+ */
 static bool follows_bucket(const struct run *u, const struct meta_inode *i)
 {
     if (!S_ISDIR(i->mode) || !i->nlink || i->flags & (INODE_LOCAL_ATTRS | INODE_STAGED) ||
@@ -52,7 +54,7 @@ bool date_is_lacking(const struct run *u, const struct meta_inode *i)
 
 /* ---- requests that show times ---- */
 
-/* Jobs, the S3 gateway and the lookups before a write show no time of a directory. */
+/* May this request fetch the directory's date? Jobs, the S3 gateway and the lookups before a write show no time of a directory. */
 static bool may_request(const struct run *u, const struct meta_inode *i)
 {
     return is_undated(u, i) && u->q->as_of_ns &&
@@ -71,13 +73,16 @@ int due_dates_add(struct run *u, struct due_dates *due, const struct meta_inode 
     char bytes[META_ORIGIN_KEY_MAX];
     struct text key;
     const int r = origin_key(u, child, bytes, &key);
-    if (r < 0 || (!key.n && child->id != attachment_of(u, child)->inode)) /* it has no key of its own */
+    if (r < 0 || (!key.n && child->id != attachment_of(u, child)->inode)) /* the directory has no key of its own */
         return r == -CV_NOT_PREPARED ? r : 0;
     due->is_renewal |= child->ufs_flags & UFS_FLAG_UNDATED && (uint64_t)child->mtime_ns != DATE_FIXED_NS;
     return undated_append(&due->list, child->id, key);
 }
 
-/* A renewal follows a known change, which older pages may lack. So it needs a query from after the call began. */
+/*
+ * Prepares the query for the dates. A renewal follows a known change, which older pages may lack. So it needs a query
+ * from after the call began.
+ */
 static int request_dates(struct run *u, const struct meta_inode *dir, const struct due_dates *due, uint64_t question)
 {
     struct meta_request *q = u->q;
@@ -162,7 +167,8 @@ bool date_follow(const struct run *u, struct meta_inode *dir, const struct direc
     if (!listed || !listed->is_known || (flags & UFS_FLAG_LARGE && !changed) || (!is_dated && !date_is_lacking(u, dir)))
         return changed && advance_date(dir, flags);
     const int64_t time_ns = directory_date_ns(listed);
-    if (listed->names == listed->directories) { /* its time is borrowed, and only a request can renew it */
+    /* The directory has its time from its subdirectories, and only a request can renew that. */
+    if (listed->names == listed->directories) {
         const bool is_same = dir->mtime_ns % (int64_t)NS_PER_MS / DATE_DIGEST_NS == listed->digest;
         return (changed || (is_dated && !is_same)) && advance_date(dir, 0);
     }

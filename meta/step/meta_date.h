@@ -2,7 +2,7 @@
 /*
  * The times of directories in buckets (attachment/directory_date.h).
  *
- * An import gives a new directory the fixed date. Before a request shows that directory, the leader asks the bucket for
+ * An import gives a new directory the fixed date. Before a request shows that directory, the leader queries the bucket for
  * its date, unless the directory has more than DATE_SIBLINGS_MAX siblings. Each later listing renews the date. A first
  * listing must not change a time that has been shown, because tar would report a change. So a directory among so many
  * siblings keeps the fixed date when it is listed.
@@ -31,8 +31,8 @@ int require_date(struct run *u, const struct meta_inode *i);
 
 /* As require_date(), for the subdirectories in a page of a listing. Their dates are fetched together. */
 struct due_dates {
-    struct buf list; /* the caller frees it */
-    bool is_renewal; /* one of them had a date before */
+    struct buf list; /* the directories whose dates are due; the caller frees the buffer */
+    bool is_renewal; /* one of the directories had a date before */
 };
 int due_dates_add(struct run *u, struct due_dates *due, const struct meta_inode *child);
 int require_dates(struct run *u, const struct meta_inode *parent, const struct due_dates *due);

@@ -2,10 +2,11 @@
 /* Counts the bytes of scratch space that evicts, and makes writers wait for the deleter (meta_eviction.h). */
 #include "meta/step/meta_eviction.h"
 
-#define PATIENCE_NS   5000000000ull /* shorter than the timeout of clients, so that they get the real error */
-#define ATIME_STEP_NS 60000000000ll /* a new atime is stored when the old one is this old, */
-#define ATIME_STEPS   16            /* or older than this part of the file's age */
-#define LARGE_PARTS   4             /* a large file has more than this part of the limit */
+/* Writers wait this long for an idle deleter: less than a client's timeout, so that they get the real error. */
+#define PATIENCE_NS   5000000000ull
+#define ATIME_STEP_NS 60000000000ll /* an open stores a new atime if the old one is this old */
+#define ATIME_STEPS   16            /* an open also stores an atime older than the file's age divided by this */
+#define LARGE_PARTS   4             /* a large file has more than the limit divided by this */
 
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment)
 {
@@ -85,7 +86,7 @@ int eviction_check_new(struct run *u, const struct meta_inode *dir)
     return 0;
 }
 
-/* It sends no notice of the new atime. Otherwise all readers of a file would end each other's leases. */
+/* The new atime causes no notice. Otherwise all readers of a file would end each other's leases. */
 void eviction_opened(struct run *u, struct meta_inode *i)
 {
     if (u->logged || u->replayed || !S_ISREG(i->mode) || !i->nlink || !eviction_limit(u->m, i->attachment))

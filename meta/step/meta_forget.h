@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader *forgets* an imported file: it deletes the file's rows, and changes nothing in the store. The directory is
- * then no longer completely listed, so the next request for that name asks the store. The file then gets a new inode.
+ * then no longer completely listed, so the next request for that name queries the store. The file then gets a new inode.
  *
  * cv free --names forgets whole directories (a sweep of meta_op_import.c). Above the bound on names, a worker has the
  * leader forget the files that nobody uses or caches (op/meta_op_forget.c). Both take the last two steps here.
@@ -16,8 +16,10 @@ void forget_note_use(const struct run *u, const struct meta_inode *i);
 /* A response shows this inode, so a kernel may hold it, whatever its mount has said (meta_mounted.h). Any thread. */
 void forget_note_shown(const struct run *u, const struct meta_inode *i);
 
-/* Call it before the file loses its name, so that workers get no order to drop its blocks. Their blocks_check finds any
- * that they still have. */
+/*
+ * Call this before the file loses its name, so that workers get no order to drop its blocks. Their blocks_check finds
+ * any that they still have.
+ */
 void forget_without_drop(const struct run *u, struct meta_inode *file);
 
 /* Mark the listing as partial: the directory has lost files that its store still has. The caller puts its row. */

@@ -6,7 +6,7 @@
 #include "meta/step/meta_content.h"
 #include "wire/writeback_flags.h"
 
-#define FORGOTTEN_NS 5000000000ull /* an entry may be reused so long after its writer's last request */
+#define FORGOTTEN_NS 5000000000ull /* an entry may be reused this long after its writer's last request */
 
 /* The index of the file's move, or MOVES_MAX if it has none. */
 static uint32_t index_of(const struct meta *m, uint64_t inode)

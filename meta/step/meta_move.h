@@ -8,7 +8,10 @@
 
 #include "meta/meta_core.h"
 
-/* For MSG writeback_room. Returns OUTLOOK_MOVE, OUTLOOK_MOVED, or 0 if the block must stay. Errors: of read_*(). */
+/*
+ * Begins or checks the move of a block, for MSG writeback_room. Returns OUTLOOK_MOVE, OUTLOOK_MOVED, or 0 if the block
+ * must stay. Errors: of read_*().
+ */
 int move_request(struct run *u, const struct meta_inode *i, const struct msg_writeback_room *msg);
 /* The worker that the block is to leave, or 0. */
 uint64_t move_leaves(const struct meta *m, uint64_t inode, uint32_t block);

@@ -11,8 +11,9 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-#define READS_WAIT_MS 500u /* for a replay. A living mount needs a few milliseconds */
-#define FIRST_IDS     64u  /* a range is IDS_GROWTH times the one before, so that short sessions use up few */
+#define READS_WAIT_MS 500u /* A read waits this long for replays. A running mount needs a few milliseconds. */
+/* The size of a session's first range of ids. Each is IDS_GROWTH times the one before, so short sessions use up few. */
+#define FIRST_IDS     64u
 #define IDS_GROWTH    16u
 
 static uint32_t head_flags(const struct run *u)
@@ -37,7 +38,10 @@ void provisional_put_state(struct run *u, const struct session *s, const struct 
             key_of(value, meta_slot_encode(state, value)));
 }
 
-/* A range from an earlier leader is unusable: that leader may have given its ids to files that nobody replays. */
+/*
+ * Has the session ids for new files? A range from an earlier leader is unusable: that leader may have given its ids to
+ * files that nobody replays.
+ */
 static bool has_ids(const struct meta *m, const struct meta_slot_row *state)
 {
     return state->ids_from < state->ids_to && state->ids_from >= m->replays.ids_from;
@@ -118,7 +122,10 @@ int provisional_admit(struct run *u, const struct session *s)
 
 /* --- which changes may be provisional --- */
 
-/* Not where the store is the truth, where calls may wait for the store, or where the attachment demands `quorum`. */
+/*
+ * Changes are not acknowledged early where the store is the truth, where calls may wait for the store, or where the
+ * attachment demands `quorum`.
+ */
 bool attachment_allows_early(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);
@@ -134,7 +141,10 @@ bool is_newborn(const struct run *u, const struct meta_inode *i)
            i->epoch > i->base_version && !i->delegation_session;
 }
 
-/* A replay arrives before the handles are reasserted. So its caller needs the rights that a reassert would check. */
+/*
+ * Has the caller just created this file (is_newborn())? A replay arrives before the handles are reasserted. So its
+ * caller needs the rights that a reassert would check.
+ */
 static bool is_our_newborn(const struct run *u, const struct meta_inode *i)
 {
     const struct meta_caller *c = &u->q->caller;
@@ -152,7 +162,7 @@ static bool keeps_rights(const struct msg_setattr *m, const struct meta_inode *i
            (!(m->valid & SETATTR_UID) || m->uid == i->uid) && (!(m->valid & SETATTR_GID) || m->gid == i->gid);
 }
 
-/* A late replay must not undo what another host has done to the inode meanwhile. */
+/* Has nobody changed the inode since this change? A late replay must not undo what another host has done to the inode since. */
 static bool is_last_change(const struct run *u, const struct meta_inode *i)
 {
     return i->ctime_ns <= inode_time(u);
@@ -178,7 +188,7 @@ static bool fits_inode(const struct run *u, uint16_t type, const struct meta_ino
 struct subject {
     struct meta_inode at; /* the inode or the directory */
     struct text name;
-    uint64_t inode; /* 0: the change creates it */
+    uint64_t inode; /* 0: the change creates the inode */
 };
 
 static int read_subject(struct run *u, uint16_t type, struct subject *ret)
@@ -189,7 +199,8 @@ static int read_subject(struct run *u, uint16_t type, struct subject *ret)
     struct meta_inode i;
     if (!by_name && type != MSG_setattr && type != MSG_setxattr && type != MSG_write_grant && type != MSG_write_commit)
         return 0;
-    *ret = (struct subject){.name = by_name ? m->lookup.name : TEXT("")}; /* all begin like a lookup or a getattr */
+    /* all these messages begin like a lookup or a getattr. */
+    *ret = (struct subject){.name = by_name ? m->lookup.name : TEXT("")};
     int r = read_inode(u, m->getattr.inode, &ret->at);
     if (r < 0)
         return r == -ENOENT ? 0 : r;
@@ -249,7 +260,7 @@ void provisional_read(struct run *u)
 
 /* --- one change --- */
 
-/* Weaker ack modes respond early anyway. */
+/* Would the response wait for a majority? Weaker ack modes respond early anyway. */
 static bool waits_for_majority(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->attachments, attachment);

@@ -22,7 +22,7 @@ int quota_check_size(struct run *u, const struct meta_inode *i, uint64_t size);
 int quota_check_grant(struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg);
 /* Check that i may get its first or a further name in dir. */
 int quota_check_link(struct run *u, const struct meta_inode *i, const struct meta_inode *dir);
-/* leaving: the inode that i replaces, or NULL. */
+/* Checks that i may move to another directory. `leaving` is the inode that i replaces, or NULL. */
 int quota_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *from,
                      const struct meta_inode *to, const struct meta_inode *leaving);
 
@@ -32,7 +32,7 @@ bool quota_follow(struct run *u, struct meta_inode *i, const struct meta_inode *
 /* A file in the trash counts while it is open. Give it an orphan row, so that the next leader finds it too. Reserve:
  * one row. */
 void quota_await_close(struct run *u, const struct meta_inode *i);
-/* Remove that orphan row, because the file is restored or no longer counts. Reserve: one row. */
+/* Remove the orphan row of quota_await_close(), because the file is restored or no longer counts. Reserve: one row. */
 void quota_await_no_more(struct run *u, const struct meta_inode *i);
 
 /* Stop counting an orphan that nobody has open, but that cannot be purged yet. Errors: of put_reserve(). */

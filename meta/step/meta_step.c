@@ -21,7 +21,7 @@
 #include "wire/objects.h"
 #include "attachment/object_growth.h"
 
-#define WITNESSES_MAX 8u /* HEADs that one request tries for a directory: a whole tree may be gone */
+#define WITNESSES_MAX 8u /* A request tries at most this many HEADs to confirm a directory: a whole tree may be gone. */
 
 /* --- reading inodes ----------------------------------------------------------------------------------------------- */
 
@@ -161,7 +161,8 @@ static bool is_stale(struct run *u, const struct meta_inode *dir, uint64_t child
     if (!u->q->as_of_ns || allowed == UINT64_MAX || accepts_stale(u))
         return false;
     struct fresh_verdict v = judge_names(u, dir->id, 0, allowed);
-    if (v.expiring && !job_age_ns(u) && !only_passes_through(u, dir, child)) /* a slow listing is renewed alone */
+    /* A slow listing is not renewed together with others. */
+    if (v.expiring && !job_age_ns(u) && !only_passes_through(u, dir, child))
         u->q->expiring = (struct meta_expiring){dir->id, fresh_at(&u->m->listed, dir->id), allowed, dir->entries,
                                                 is_in_tree(u, dir) && !fresh_at(&u->m->took, dir->id)};
     if (child)
@@ -205,9 +206,11 @@ static void narrow_query(struct meta_unlisted *unlisted, enum meta_sought sought
     unlisted->question = ~unlisted->question;
 }
 
-/* A removed name stays in the store for a while, and writeback_hides() is sure of it only in a directory that was
- * listed before. So read_old_name() lists a writable directory before its first change. Leaders of level 12 do not. One
- * page renews a small directory. */
+/*
+ * May the store be queried for one name, and not for the whole listing? A removed name stays in the store for a while,
+ * and writeback_hides() is sure of it only in a directory that was listed before. So read_old_name() lists a writable
+ * directory before its first change. Leaders of level 12 do not. One page renews a small directory.
+ */
 static bool may_request_one_name(const struct run *u, const struct meta_inode *dir)
 {
     if (!writeback_is_on(u, dir->attachment))
@@ -283,7 +286,7 @@ static int confirm_absent(struct run *u, const struct meta_inode *dir, struct te
     return r;
 }
 
-/* Programs poll the time of a directory that they have listed. */
+/* Is the directory's listing renewed before its times are shown? Programs poll the time of a directory that they have listed. */
 bool is_dated(const struct run *u, const struct meta_inode *i)
 {
     return S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i) && is_cached(u, i->attachment) &&
@@ -301,7 +304,7 @@ static int request_again(struct run *u, uint64_t directory, struct text name, ui
 static int request_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_request *q = u->q;
-    char copy[META_NAME_MAX]; /* a witness's name lies in the tree, which a read may change */
+    char copy[META_NAME_MAX]; /* a name below the directory lies in the tree, which a read may change */
     name.p = memcpy(copy, name.p, name.n);
     const int r = request_again(u, directory, name, oldest);
     if (r != -CV_NOT_LISTED)
@@ -331,7 +334,7 @@ static int request_head_or_list(struct run *u, const struct meta_inode *dir, str
     if (job_age_ns(u))
         return -ENOENT;
     for (bool on_way = u->q->type == MSG_lookup; on_way; on_way = meta_path_only_directory(u->m, &i))
-        if (is_dated(u, &i)) /* all known paths lead to it, so it is listed next anyway */
+        if (is_dated(u, &i)) /* all known paths lead to the directory, so it is listed next anyway */
             return request_again(u, i.id, TEXT(""), oldest);
     const struct text witness =
         u->q->requested.n < WITNESSES_MAX * sizeof(uint64_t) ? meta_path_any_file(u->m, &i) : TEXT("");
@@ -350,7 +353,7 @@ static int confirm_present(struct run *u, const struct meta_inode *dir, struct t
     return r == -ENOENT ? 0 : r;
 }
 
-/* The file is INODE_UNCHECKED: 0, or -CV_NOT_LISTED if the request has to know whether a directory has its name. */
+/* Checks a file with INODE_UNCHECKED. Returns 0, or -CV_NOT_LISTED if the request has to know whether a directory has its name. */
 static int check_file(struct run *u, uint64_t directory, struct text name, uint64_t child)
 {
     struct meta_inode dir;
@@ -436,7 +439,8 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
         return r;
     if (r < 0)
         return r == -ENOENT ? confirm_absent(u, parent, name) : r;
-    used_note(&u->m->forgetting.used, d.child); /* also while the request waits for the store */
+    /* The child counts as used even while the request waits for the store. */
+    used_note(&u->m->forgetting.used, d.child);
     r = confirm_present(u, parent, name, d.child);
     if (r == 0)
         r = read_inode(u, d.child, ret);
@@ -485,7 +489,7 @@ int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_
     if (r != -ENOENT)
         return r == 0 ? -EEXIST : r;
     if (ret->nlink == 0)
-        return -ENOENT; /* it was removed while somebody had it open */
+        return -ENOENT; /* the directory was removed while somebody had it open */
     if (read_only(u, ret->attachment))
         return -CV_READ_ONLY_MOUNT;
     r = may(&u->q->caller, ret, MAY_WRITE | MAY_EXEC);
@@ -541,7 +545,7 @@ struct meta_inode new_node_inode(const struct run *u, const struct meta_inode *p
         i.mode &= ~(uint32_t)S_ISGID; /* only members of a group may create its set-gid programs */
     acl_inherit(parent, n->masked, &i);
     i.ufs_at = n->prefix;
-    i.ufs_etag = n->prefix.n ? TEXT(TAG_IMPLICIT) : TEXT(""); /* it is known to have no object */
+    i.ufs_etag = n->prefix.n ? TEXT(TAG_IMPLICIT) : TEXT(""); /* the directory is known to have no object */
     return i;
 }
 
@@ -557,7 +561,8 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     if (!n->prefix.n)
         writeback_made(u, ret, n->name);
     else if (fresh_at(&u->m->listed, parent->id) && !fresh_at(&u->m->guessed, parent->id))
-        fresh_note(&u->m->listed, ret->id, fresh_at(&u->m->listed, parent->id)); /* no key was below it then */
+        /* No key lay below the new directory when its parent was listed. */
+        fresh_note(&u->m->listed, ret->id, fresh_at(&u->m->listed, parent->id));
     if (S_ISREG(ret->mode) && !n->opened)
         writeback_finalize(u, ret, FINALIZER_PATH, 0);
     put_inode(u, ret);
@@ -586,7 +591,7 @@ void put_orphan(struct run *u, struct meta_inode *i, bool held)
             key_of(value, meta_u64_encode(u->now_ns, value)));
     m->now.orphans++;
     if (held)
-        handle_set_orphan(&m->sessions, i->id); /* the last close purges it, or else the scan of orphans */
+        handle_set_orphan(&m->sessions, i->id); /* the last close purges the orphan, or else the scan of orphans */
     else
         purge_wanted(m, i->id);
 }

@@ -7,12 +7,13 @@
 #include "attachment/attachment_commit.h"
 
 /* In the ufs_flags of a directory. No storage class has such a number. */
-#define UFS_FLAG_FINAL      (1u << 30) /* its names never change */
-#define UFS_FLAG_UNDATED    (1u << 29) /* its time is to come from the bucket (meta_date.h) */
-#define UFS_FLAG_DATED      (1u << 28) /* its time has come from the bucket */
-#define UFS_FLAG_LARGE      (1u << 27) /* when dated, it had more than a page of names */
-#define UFS_FLAG_CROWDED    (1u << 26) /* when dated, it had more than DATE_SIBLINGS_MAX subdirectories */
-#define UFS_FLAG_VACANT     (1u << 25) /* the store has lost it. Its ufs_mtime_ns says when we noticed that */
+#define UFS_FLAG_FINAL      (1u << 30) /* the directory's names never change */
+#define UFS_FLAG_UNDATED    (1u << 29) /* the directory's time is to come from the bucket (meta_date.h) */
+#define UFS_FLAG_DATED      (1u << 28) /* the directory's time has come from the bucket */
+#define UFS_FLAG_LARGE      (1u << 27) /* when dated, the directory had more than a page of names */
+#define UFS_FLAG_CROWDED    (1u << 26) /* when dated, the directory had more than DATE_SIBLINGS_MAX subdirectories */
+/* The store has lost the directory. Its ufs_mtime_ns says when we noticed that. */
+#define UFS_FLAG_VACANT     (1u << 25)
 #define UFS_FLAG_HAD_VACANT (1u << 24) /* a subdirectory has been vacant, and may still be */
 
 /* Lookups and listings hide a vacant directory. It stays for the mounts that may have it (meta_op_import.c). */
@@ -21,7 +22,8 @@ static inline bool is_vacant(const struct meta_inode *i)
     return i->ufs_flags & UFS_FLAG_VACANT;
 }
 
-#define VACANT_STALENESS_NS 30000000000ull /* cv refresh does not reach a hidden directory */
+/* The most staleness of a vacant directory, since cv refresh does not reach a hidden one. */
+#define VACANT_STALENESS_NS 30000000000ull
 
 /* As max_staleness_ns(), for the names of one directory. */
 static inline uint64_t max_staleness_in(const struct run *u, const struct meta_inode *dir)
@@ -66,32 +68,35 @@ int require_listing(struct run *u, const struct meta_inode *dir, bool first);
 int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text name);
 /* Has this request had the store's response to this query (struct meta_unlisted)? */
 bool has_response(const struct meta_request *q, uint64_t question, struct text name);
-/* Before times are shown. A directory's times follow its names, so a stale listing of one page is renewed first. */
+/*
+ * Call this before showing an inode's times. A directory's times follow its names, so a stale listing of one page is
+ * renewed first.
+ */
 int require_times(struct run *u, const struct meta_inode *i);
-bool is_dated(const struct run *u, const struct meta_inode *i); /* does require_times() apply to it? */
+bool is_dated(const struct run *u, const struct meta_inode *i); /* Does require_times() apply to the inode? */
 /* How long the name of child in dir stays fresh; child 0: all its names. It sets q->expiring, as a lookup does. */
 uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child);
 /* For MSG compare: -CV_NOT_LISTED until the request has listed the whole directory. -ENODATA: it has no under file
  * system. -ENOENT: it has no key there, or, with known_only, was never listed. */
 int require_comparison(struct run *u, const struct meta_inode *dir, bool known_only);
-/* A directory lost or gained a name. */
+/* Updates a directory's counts and times after it has lost or gained a name. */
 void directory_changed(struct run *u, struct meta_inode *d, int entries, int links);
 
 /* put_new_node() creates this inode and its name, and puts the directory's row. An empty name changes no directory. */
 struct new_node {
     struct text name, target;
-    uint32_t mode;   /* with the type, and with the umask applied */
+    uint32_t mode;   /* the mode with the file type, and with the umask applied */
     uint32_t masked; /* the bits that the umask took */
     uint64_t rdev;
     struct text prefix;        /* the ufs_at of an implicit directory, which gets no object */
-    bool opened;               /* the create also opens it for writing */
+    bool opened;               /* the create also opens the file for writing */
     struct meta_inode *vacant; /* a directory that mkdir reuses instead (meta_vacant.h), or NULL */
 };
 #define NEW_NODE_ROWS 3
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);
-/* Only the attributes that it would have. It has no id yet. */
+/* Returns the attributes that the new inode would have. It has no id yet. */
 struct meta_inode new_node_inode(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
-/* Will it be INODE_STAGED? */
+/* Will the new inode be INODE_STAGED? */
 bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
 
 /* Drop one link of the inode, and put or delete its row. Returns LINK_*, the `extra` of REDO_unlink. Reserve:

@@ -8,8 +8,8 @@
 #include "wire/meta_flags.h"
 
 #define MS_NS        1000000ull
-#define SLACK_SHARE  16              /* entries expire in groups: late by this part of their time, */
-#define SLACK_MAX_NS (60000 * MS_NS) /* or by this */
+#define SLACK_SHARE  16              /* entries expire in groups, late by up to their time divided by this */
+#define SLACK_MAX_NS (60000 * MS_NS) /* an entry expires at most this late */
 
 struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES])
 {
@@ -93,7 +93,7 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
 {
     struct trash_state *t = &m->trash;
     t->now_ns = max(wall_ns, m->time_ns);
-    if (t->now_ns > t->space_until_ns) /* before that, the workers' figures do not show the freed space */
+    if (t->now_ns > t->space_until_ns) /* before that time, the workers' figures do not show the freed space */
         t->wanted_bytes = wanted_bytes;
     if (t->attachment || (t->now_ns < t->next_ns && t->attachments_version == m->attachments.version && !m->full))
         return;

@@ -14,10 +14,10 @@
 
 #include "meta/meta_core.h"
 
-#define TRASH_WITH_BLOCKS      0 /* in a key, in place of an attachment */
+#define TRASH_WITH_BLOCKS      0 /* stands in a key in place of an attachment, for entries that may have blocks */
 #define TRASH_KEY_BYTES        13
-#define TRASH_ATTACHMENT_BYTES 5     /* of a key, before the time */
-#define TRASH_SCAN_ROWS        1024u /* fetched at a time: the base may still have many that were purged */
+#define TRASH_ATTACHMENT_BYTES 5     /* the bytes of a key before the time */
+#define TRASH_SCAN_ROWS        1024u /* Rows fetched at a time. The database may still have many that were purged. */
 #define TRASH_ROWS             2
 #define TRASH_BYTES            (TRASH_ROWS * (TRASH_KEY_BYTES + META_TRASH_MAX))
 

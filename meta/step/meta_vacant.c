@@ -12,7 +12,7 @@ static bool has_files(const struct meta_inode *dir)
     return dir->entries != dir->nlink - 2ull;
 }
 
-/* A file is left if a program wrote it before the sweep came. It must not be dropped. */
+/* May the vacant directory be dropped? Not if it has a file, which a program wrote before the sweep came. */
 static bool is_droppable(const struct meta_inode *i)
 {
     return is_vacant(i) && !has_files(i) && !i->writeback_due_ns;
@@ -37,7 +37,7 @@ static int read_highest(struct run *u, uint64_t id, struct meta_inode *ret, stru
     }
 }
 
-/* The store lacks the directory. In a bucket, the keys below it will imply it. Other stores need a real one. */
+/* Records that the store lacks the directory. In a bucket, the keys below it will imply it. Other stores need a real one. */
 static void put_missing(struct run *u, struct meta_inode *dir, struct text name, bool has_key)
 {
     if (has_key && writeback_attr_flags(u, dir->attachment) & ATTR_IN_BUCKET) {
@@ -48,14 +48,14 @@ static void put_missing(struct run *u, struct meta_inode *dir, struct text name,
     writeback_made(u, dir, name);
 }
 
-/* Returns 1 if `id` is still vacant. */
+/* Revives the highest vacant directory at or above `id`. Returns 1 if `id` is still vacant. */
 static int revive_highest(struct run *u, uint64_t id, uint64_t seen_ns, bool is_in_store)
 {
     char key[META_ORIGIN_KEY_MAX];
     struct meta_inode dir, parent;
     int r = read_highest(u, id, &dir, &parent);
     if (r < 0 || !parent.nlink)
-        return r ?: -ESTALE; /* it was dropped, and waits for the purge */
+        return r ?: -ESTALE; /* the directory was dropped, and waits for the purge */
     r = origin_key(u, &dir, key, &(struct text){0});
     const bool has_key = r == 0;
     if (r == -CV_NOT_PREPARED || u->dry)
@@ -70,7 +70,8 @@ static int revive_highest(struct run *u, uint64_t id, uint64_t seen_ns, bool is_
     else if (!has_files(&dir) && !dir.writeback_due_ns)
         put_missing(u, &dir, name, has_key);
     put_inode(u, &dir);
-    fresh_note(&u->m->looked_up, dir.id, seen_ns); /* an older listing of the parent must not hide it again */
+    /* An older listing of the parent must not hide the directory again. */
+    fresh_note(&u->m->looked_up, dir.id, seen_ns);
     date_follow(u, &parent, NULL, true);
     parent.change++;
     put_inode(u, &parent);
@@ -92,7 +93,7 @@ int vacant_revive(struct run *u, const struct meta_inode *i)
 {
     if (!is_vacant(i) || !i->nlink || read_only(u, i->attachment) || was_acknowledged(u))
         return 0;
-    u->has_met_vacant = true; /* also if it stops halfway */
+    u->has_met_vacant = true; /* set first, since the revival may stop halfway */
     u->provisional = false;
     return revive_path(u, i->id, u->q->as_of_ns, false) ?: retry(u);
 }
@@ -106,7 +107,7 @@ int vacant_revive_listed(struct run *u, struct meta_inode *dir, uint64_t request
 
 /* --- a name that a vacant directory has --- */
 
-/* ret->id is 0 if no vacant directory has the name. */
+/* Reads the vacant directory that has the name. ret->id is 0 if there is none. */
 static int read_holder(struct run *u, const struct meta_inode *dir, struct text name, struct meta_inode *ret)
 {
     ret->id = 0;
@@ -143,7 +144,10 @@ int vacant_read_reusable(struct run *u, const struct meta_inode *dir, struct tex
     return r < 0 || !ret->id || (is_droppable(ret) && !ret->xattr_count) ? r : drop_holder(u, dir->id, name, ret);
 }
 
-/* It keeps its key if it can, so that the vacant directories below it can stay implicit. */
+/*
+ * Queues an object for a reused directory. The directory keeps its key if it can, so that the vacant directories below
+ * it can stay implicit.
+ */
 static void queue_marker(struct run *u, struct meta_inode *dir, struct text name)
 {
     char key[META_ORIGIN_KEY_MAX];
@@ -260,7 +264,7 @@ int vacant_drop_names(struct run *u, const struct meta_inode *dir)
     r = visit_page(u, &changed, 0, true);
     assert(r == 0);
     if (changed.entries == dir->entries)
-        return -ENOTEMPTY; /* the count is damaged */
+        return -ENOTEMPTY; /* the directory's count of entries is damaged */
     put_inode(u, &changed);
     return retry(u);
 }

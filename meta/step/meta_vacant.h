@@ -22,24 +22,24 @@
 
 /* Revive i, if it is vacant. */
 int vacant_revive(struct run *u, const struct meta_inode *i);
-/* The same for an import that has found names in dir. It returns 0, and reads *dir again. */
+/* Like vacant_revive(), for an import that has found names in dir. It returns 0, and reads *dir again. */
 int vacant_revive_listed(struct run *u, struct meta_inode *dir, uint64_t requested_ns);
 
 /* Prepare for a new name in dir: revive dir, and drop a vacant directory that has the name. */
 int vacant_clear_name(struct run *u, const struct meta_inode *dir, struct text name);
-/* The same for a new directory. *ret is the vacant directory to reuse, or has id 0. */
+/* Like vacant_clear_name(), for a new directory. *ret is the vacant directory to reuse, or has id 0. */
 int vacant_read_reusable(struct run *u, const struct meta_inode *dir, struct text name, struct meta_inode *ret);
 /* Give *vacant the attributes and the object of `model`, and show it. This puts it and dir. Reserve: 2 rows. */
 void vacant_reuse(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *vacant,
                   const struct meta_inode *model);
-/* Reuse it as the directory n on the path of a new file, before that file is created. */
+/* Reuse a vacant directory as the directory n on the path of a new file, before that file is created. */
 int vacant_reuse_first(struct run *u, struct meta_inode *dir, const struct new_node *n, struct meta_inode *vacant);
 
-#define VACANT_PAGE 256u /* names */
+#define VACANT_PAGE 256u /* the names that one check or drop visits */
 
 /* Does the first page of dir have only vacant names? Errors: -ENOTEMPTY. */
 int vacant_check_empty(struct run *u, const struct meta_inode *dir);
-/* Is the name of i the only visible one on that page? */
+/* Is the name of i the only visible one on the first page of dir? */
 int vacant_is_last(struct run *u, const struct meta_inode *dir, const struct meta_inode *i, bool *ret);
-/* Drop that page, after vacant_check_empty(). */
+/* Drop the first page of dir's names, after vacant_check_empty(). */
 int vacant_drop_names(struct run *u, const struct meta_inode *dir);

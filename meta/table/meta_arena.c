@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-/* Classes: one per unit up to 32 units, then eight per doubling. */
+/* Returns the size class of an object: one class per unit up to 32 units, then eight per doubling. */
 static unsigned class_of(uint32_t units, uint32_t *rounded)
 {
     if (units <= 32) {
@@ -14,7 +14,7 @@ static unsigned class_of(uint32_t units, uint32_t *rounded)
     }
     unsigned doubling = 31 - (unsigned)__builtin_clz(units - 1); /* 2^doubling < units <= 2^(doubling + 1) */
     uint32_t step = (1u << doubling) / 8;
-    uint32_t steps = (units - (1u << doubling) + step - 1) / step; /* 1 to 8 */
+    uint32_t steps = (units - (1u << doubling) + step - 1) / step; /* between 1 and 8 */
     *rounded = (1u << doubling) + steps * step;
     return 32 + (doubling - 5) * 8 + steps - 1;
 }

@@ -17,7 +17,7 @@
 
 #define ARENA_SLAB_BYTES (64u << 10)
 #define ARENA_UNIT       8u
-#define ARENA_SLAB_UNITS (ARENA_SLAB_BYTES / ARENA_UNIT) /* 13 bits of a handle; the other 19 are the slab */
+#define ARENA_SLAB_UNITS (ARENA_SLAB_BYTES / ARENA_UNIT) /* a handle has 13 bits for the unit, and 19 for the slab */
 #define ARENA_SLABS_MAX  (1u << 19)
 #define ARENA_OBJECT_MAX (9u << 10)
 #define ARENA_CLASSES    80
@@ -38,10 +38,11 @@ struct arena_object {
 struct arena_slab {
     uint8_t *memory;
     uint32_t free;           /* handle of a free object, 0: none */
-    uint32_t next, previous; /* slab + 1 in the list of its class with free objects, or of empty slabs */
-    uint16_t object_units;   /* size of its objects; 0: empty */
-    uint16_t live;           /* objects */
-    uint16_t fresh;          /* units from here on have never been used */
+    /* links (slab + 1) in the list of the class's slabs with free objects, or of empty slabs. */
+    uint32_t next, previous;
+    uint16_t object_units;   /* the size of the slab's objects; 0: the slab is empty */
+    uint16_t live;           /* the number of allocated objects */
+    uint16_t fresh;          /* the units from this one on have never been used */
 };
 
 struct arena {
@@ -49,7 +50,7 @@ struct arena {
     struct arena_slab *slabs;
     uint32_t slab_count, slab_capacity;
     uint32_t with_free[ARENA_CLASSES]; /* by class: slab + 1 with a free object; 0: none */
-    uint32_t empty;                    /* slab + 1 */
+    uint32_t empty;                    /* the first empty slab + 1; 0: none */
     uint64_t live_bytes;
 };
 
@@ -73,5 +74,5 @@ void arena_free(struct arena *a, uint32_t handle);
 void arena_walk(struct arena *a, uint32_t slab, bool (*each)(void *arg, uint32_t handle, struct arena_object *o),
                 void *arg);
 
-/* Bytes held. */
+/* Returns the bytes that the arena holds. */
 uint64_t arena_bytes(const struct arena *a);

@@ -16,15 +16,15 @@
 #define BOOKMARK_PATH_MAX 1024
 
 struct bookmarks {
-    uint64_t directories[BOOKMARKS]; /* 0: free */
+    uint64_t directories[BOOKMARKS]; /* 0: the bookmark is free */
     struct bookmark {
         uint32_t n;
         char path[BOOKMARK_PATH_MAX];
     } all[BOOKMARKS];
-    uint32_t next; /* to be replaced when none is free */
+    uint32_t next; /* the bookmark to replace when none is free */
 };
 
-/* A path below the directory; empty if there is none. It is valid until the next bookmark_set(). */
+/* Returns the bookmarked path below the directory; empty if there is none. It is valid until the next bookmark_set(). */
 struct text bookmark_get(const struct bookmarks *b, uint64_t directory);
 /* An empty path removes the bookmark. */
 void bookmark_set(struct bookmarks *b, uint64_t directory, struct text path);

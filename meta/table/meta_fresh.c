@@ -9,7 +9,7 @@
  *
  * What a result proves:
  * - Any page of a listing proves that a name exists. To prove that a name does not exist takes a lookup, or a whole
- *   listing that a program has asked for.
+ *   listing that a program has requested.
  * - In a read-only bucket without attributes=metadata, a fresh name also proves that the directories above it exist.
  *
  * A lookup of one of a listing's names is a *use*. If the directory is small and a program has listed it, a lookup of
@@ -17,12 +17,12 @@
  * waits for it.
  *
  * The leader remembers when it last *queried* the store for each name and each whole listing. These times are only in
- * memory, so a new leader asks again. fresh_judge() applies these rules:
- * - A result is fresh if the leader asked for it at most max_staleness before the call began. A retried call begins
+ * memory, so a new leader queries again. fresh_judge() applies these rules:
+ * - A result is fresh if the leader requested it at most max_staleness before the call began. A retried call begins
  *   with its first attempt, and the client says how long ago that was.
  * - A lease ends before its metadata would be older than max_staleness.
  *
- * A job, such as cv load, needs a result that the leader asked for after the job began. That may be a prefetched
+ * A job, such as cv load, needs a result that the leader requested after the job began. That may be a prefetched
  * result.
  */
 #include "meta/table/meta_fresh.h"
@@ -52,7 +52,10 @@ void fresh_fini(struct fresh *f)
     *f = (struct fresh){0};
 }
 
-/* Each inode has two sets, and a new one takes the emptier: the places alternate between them. */
+/*
+ * Returns one of an inode's candidate slots. Each inode has two sets, and the places alternate between them, so a new
+ * inode takes the emptier.
+ */
 static struct fresh_slot *slot_at(const struct fresh *f, uint64_t hash, uint32_t place)
 {
     return &f->slots[((place % 2 ? hash >> 32 : hash) & (f->sets - 1)) * FRESH_WAYS + place / 2];

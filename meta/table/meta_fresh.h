@@ -21,7 +21,7 @@ struct fresh_slot {
 
 struct fresh {
     struct fresh_slot *slots;
-    uint32_t sets, sets_max; /* powers of two */
+    uint32_t sets, sets_max; /* the current and the maximum number of sets; powers of two */
     uint32_t count;
 };
 
@@ -42,15 +42,15 @@ struct fresh_facts {
     uint64_t requested_ns; /* when the store was queried; 0: never */
     uint64_t allowed_ns;   /* max_staleness, but not "never" */
     uint64_t now_ns;
-    uint64_t age_ns;  /* of the call */
-    uint64_t took_ns; /* what a listing of the directory takes; 0: little, or not known */
+    uint64_t age_ns;  /* how long before now_ns the client's call began */
+    uint64_t took_ns; /* how long a listing of the directory takes; 0: little, or not known */
 };
 
 struct fresh_verdict {
     bool fresh;
-    bool expiring;      /* it is within its margin: uses pay for the next listing */
+    bool expiring;      /* the result is within margin_ns of expiring, so its uses count towards a new listing */
     uint64_t oldest_ns; /* the result of a query from this time or later will do */
-    uint64_t left_ns;   /* for so long it is fresh for calls that begin later */
+    uint64_t left_ns;   /* how long the result stays fresh for calls that begin later */
     uint64_t margin_ns; /* the last part of allowed_ns, in which the next listing has to begin */
 };
 

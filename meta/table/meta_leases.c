@@ -20,8 +20,8 @@
 #include "meta/table/meta_leases.h"
 
 #define DRIFT     10 /* a holder's clock may be slower by a tenth */
-#define SWEEP     4  /* ended leases that each new one frees */
-#define ALL_NAMES 1  /* as the hash of a name */
+#define SWEEP     4  /* each new lease frees up to this many ended ones */
+#define ALL_NAMES 1  /* this hash stands for all names of a directory */
 
 struct grant {
     uint64_t session;
@@ -29,15 +29,17 @@ struct grant {
 };
 
 struct lease {
-    struct link link; /* key: that of the lease, xor `name` */
+    struct link link; /* the key is the lease's key, xor `name` */
     struct list of_age;
     uint64_t name;        /* the hash of a name lease; otherwise 0 */
-    uint64_t since;       /* the stamp at which its name was created, or 0; of ALL_NAMES: that of its last grant */
-    uint64_t until_ns;    /* the end of its last grant, or of being hot */
-    uint64_t hot_stamp;   /* shared-hot: nobody gets it, and a NOTICE_ALL with this stamp has ended its grants */
+    /* The stamp at which the lease's name was created, or 0. For ALL_NAMES: the stamp of the last grant. */
+    uint64_t since;
+    uint64_t until_ns;    /* when the last grant ends, or the lease stops being shared-hot */
+    /* If the lease is shared-hot, so that nobody gets it: the stamp of the NOTICE_ALL that ended its grants. */
+    uint64_t hot_stamp;
     struct grant *grants; /* sorted by session */
     uint32_t count, capacity;
-    uint64_t notices; /* how many a lease on ALL_NAMES has cost */
+    uint64_t notices; /* how many notices a lease on ALL_NAMES has cost */
 };
 
 struct lease_call {
@@ -119,7 +121,7 @@ void leases_end(struct leases *t, uint64_t session)
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns)
 {
     const uint64_t until_ns = now_ns + min(with_drift(untracked_ms), t->session_ns);
-    if (h->seen < h->lost || h->catalogs) /* otherwise we still know the names that we have shown it */
+    if (h->seen < h->lost || h->catalogs) /* otherwise we still know the names that we have shown the holder */
         h->untracked_until_ns = max(h->untracked_until_ns, until_ns);
     if (!h->inherited)
         return;
@@ -313,7 +315,7 @@ bool leases_grant_name(struct leases *t, uint64_t session, uint64_t directory, s
                        uint64_t now_ns)
 {
     if (!takes_leases(t, session, now_ns))
-        return true; /* it has no kernel, or gives it no names now */
+        return true; /* the client is no mount, or gives its kernel no names now */
     const uint64_t bytes_max =
         use == NAME_MOVED ? UINT64_MAX : bound(meta_name_lease_bytes) / (use == NAME_IN_BULK ? 2 : 1);
     struct lease *l = lease_get(t, lease_on_names(directory), hash_of_name(name), bytes_max, now_ns);
@@ -342,7 +344,7 @@ static void enqueue(struct leases *t, struct lease_holder *h, const struct rec_n
         h->lost = notice->stamp;
         h->queue.n = h->queued = 0;
         if (rec_notice_append(&h->queue, &(struct rec_notice){.kind = NOTICE_ALL, .stamp = notice->stamp}) < 0) {
-            h->line = NULL; /* as if its connection were lost */
+            h->line = NULL; /* treat the holder as if its connection were lost */
             return;
         }
     }
@@ -384,7 +386,10 @@ static void notify_grants(struct leases *t, struct lease_change *c, const struct
         leases_notify(t, c, l->grants[i].session);
 }
 
-/* Each change would notify too many holders, so notify them one last time. Their kernels keep the names for a while. */
+/*
+ * Makes a lease shared-hot (meta_leases.h). Each change would notify too many holders, so this notifies them one last
+ * time. Their kernels keep the names for a while.
+ */
 static void make_hot(struct leases *t, const struct lease_change *cause, struct lease *l)
 {
     struct lease_change last = *cause;
@@ -398,7 +403,10 @@ static void make_hot(struct leases *t, const struct lease_change *cause, struct 
         leases_grant_name(t, l->grants[i].session, directory, TEXT(""), NAME_MOVED, cause->now_ns);
 }
 
-/* A new leader does not know which kernel has which name, so a removal waits for all but the remover's own. */
+/*
+ * Must a removal wait for the kernel caches that an earlier leader has filled? A new leader does not know which kernel
+ * has which name, so a removal waits for all but the remover's own.
+ */
 static bool waits_for_kernels(const struct leases *t, const struct lease_barrier *barrier, uint64_t now_ns)
 {
     return barrier->removes_inherited && now_ns < t->untracked_until_ns &&

@@ -20,8 +20,8 @@
  *   full. The mount then gets a *name lease*, which covers only this name. It lasts for master.lease_ms, or until its
  *   first notice. So it costs one notice at most, and discloses no other name. If the table has no space for it either,
  *   the kernel must not cache the name. A read-only file is exempt, because no call removes it.
- * - The kernel got the name just before its directory became shared-hot. For the time of one lease, the leader tells
- *   all former holders of each removal. Once that has cost too many notices, removals wait until that time is over
+ * - The kernel got the name just before its directory became shared-hot. For the time of one lease, the leader notifies all
+ * former holders of each removal. Once that has cost too many notices, removals wait until that time is over
  *   instead.
  * - The kernel got the name before its mount lost notices or a catalog. The mount's acknowledgement says when the
  *   kernel's entries expire. A removal that concerns this mount waits until then.
@@ -55,11 +55,12 @@ struct lease_barrier {
     bool refused;           /* the response shows something without a lease */
     uint64_t last_key;      /* the key that was granted last */
     struct buf called;      /* struct lease_call */
-    uint64_t deadline_ns;   /* by then the leases of all notified holders have ended; 0: it waits for nobody */
-    bool removes;           /* it removes, renames or replaces a name */
-    bool removes_inherited; /* and an earlier leader may have shown that name */
-    uint64_t session;       /* of the request, if it changes something */
-    bool blind;             /* not all holders were notified or noted, so it waits until the deadline */
+    /* By this time the leases of all notified holders have ended. 0: the response waits for nobody. */
+    uint64_t deadline_ns;
+    bool removes;           /* the request removes, renames or replaces a name */
+    bool removes_inherited; /* the request removes a name that an earlier leader may have shown */
+    uint64_t session;       /* the request's session, if the request changes something */
+    bool blind;             /* not all holders were notified or noted, so the response waits until deadline_ns */
 };
 
 /* Sessions that may hold leases of an earlier leader, and have not come back. */
@@ -72,42 +73,45 @@ struct lease_absent {
 struct lease_holder {
     struct link link; /* key: the session */
     struct list of_all;
-    uint64_t number;                  /* the stamp at which its stream of notices began; 0: it has none */
-    uint64_t until_ns;                /* its leases end then, unless it renews */
-    uint64_t shown_until_ns;          /* its kernel may show data that notices before `number` have outdated */
-    uint64_t untracked_until_ns;      /* its kernel may have names that no notice reaches */
+    uint64_t number;                  /* the stamp at which the holder's stream of notices began; 0: no stream */
+    uint64_t until_ns;                /* the holder's leases end at this time, unless it renews them */
+    /* Until this time, the holder's kernel may show data that notices before `number` have outdated. */
+    uint64_t shown_until_ns;
+    uint64_t untracked_until_ns;      /* until this time, the holder's kernel may have names that no notice reaches */
     uint64_t notified, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
     uint64_t lost;                    /* notices up to this stamp may never arrive */
-    uint64_t catalogs, paths;         /* bits by attachment: it got pages; it got paths (meta_catalog.h) */
-    uint64_t singles;                 /* the same for single entries, which give its kernel no names */
+    /* A bit for each attachment of which the holder got catalog pages, or paths (meta_catalog.h). */
+    uint64_t catalogs, paths;
+    /* A bit for each attachment of which the holder got single entries, which give its kernel no names. */
+    uint64_t singles;
     uint8_t listens;                  /* enum listens */
-    struct lease_absent *inherited;   /* it may hold an earlier leader's leases, and counts in this set */
-    bool came_back;                   /* and has reported its open files */
-    struct buf queue;                 /* rec_notice */
+    struct lease_absent *inherited;   /* the set that counts this holder, if it may hold an earlier leader's leases */
+    bool came_back;                   /* an inherited holder has reported its open files */
+    struct buf queue;                 /* struct rec_notice: the notices to send */
     uint32_t queued;
-    void *line; /* its connection, opaque to the table; NULL: lost */
+    void *line; /* the holder's connection, opaque to the table; NULL: lost */
 };
 
-/* meta_catalog.h: the inodes of one group and attachment that were given out. */
+/* The inodes of one group and attachment that catalogs have got (meta_catalog.h). */
 struct catalog_group {
     struct link link;               /* key: inode / CATALOG_GROUP_INODES */
     uint64_t given;                 /* a bit for each inode that was in a page */
-    uint64_t passed, reached;       /* bits of the directories on a leased path; of the last one of a path */
-    uint64_t outdated, outdated_ns; /* bits that changes have cleared in those two; the last such time */
+    uint64_t passed, reached;       /* a bit for each directory on a leased path, and for each that ends one */
+    uint64_t outdated, outdated_ns; /* the bits that changes have cleared in `passed` and `reached`, and when last */
     uint32_t attachment;
     struct catalog_recall {
         struct catalog_group *group;
         struct list of_age;
         struct lease_barrier barrier;
         uint64_t changed_ns;
-        uint64_t shown_until_ns; /* holders get notices until then; 0: we still wait for their responses */
+        uint64_t shown_until_ns; /* holders get notices until this time; 0: we still wait for their responses */
         bool no_response;        /* a holder was silent, and may have files open */
-    } * recall;                  /* may be NULL */
+    } * recall;                  /* the group's recall, or NULL */
 };
 
 struct leases {
     uint64_t session_ns; /* how long one renewal keeps a holder's leases */
-    /* A holder has notices to be sent. Unless they are urgent, they may leave with its next response. */
+    /* Called when a holder has notices to be sent. Unless they are urgent, they may leave with its next response. */
     void (*due)(struct lease_holder *h, bool urgent);
 
     uint64_t stamp; /* counts changes */
@@ -117,15 +121,16 @@ struct leases {
         struct list by_age;
         uint64_t bytes, term_ns;
     } directories, names;
-    uint64_t blind_until_ns;               /* a removal waits until then instead of notifying holders */
-    uint64_t unleased_until_ns;            /* kernels may have read-only names whose leases did not fit */
-    uint64_t writable_until_ns;            /* the same, if their attachment may have become writable */
-    struct lease_absent inherited, silent; /* the leases of silent sessions end sooner */
-    uint64_t untracked_until_ns;           /* kernels may have names that an earlier leader has shown */
-    uint64_t untracked_session;            /* the only one with such a kernel; 0: there are several */
+    uint64_t blind_until_ns;               /* a removal waits until this time instead of notifying holders */
+    uint64_t unleased_until_ns;            /* until this time, kernels may have read-only names whose leases did not fit */
+    uint64_t writable_until_ns;            /* like unleased_until_ns, for names whose attachment may have become writable */
+    /* Sessions with an earlier leader's leases. Those of the silent ones end sooner. */
+    struct lease_absent inherited, silent;
+    uint64_t untracked_until_ns;           /* until this time, kernels may have names that an earlier leader has shown */
+    uint64_t untracked_session;            /* the only session whose kernel has such names; 0: there are several */
     struct link_table groups;              /* struct catalog_group */
-    struct list recalls;                   /* ordered by their last change */
-    struct catalog_states {                /* of wire/catalog.h, by id; 0: the next path gets a new one */
+    struct list recalls;                   /* struct catalog_recall, ordered by their last change */
+    struct catalog_states {                /* the catalog states of wire/catalog.h, by id; 0: the next path gets a new one */
         uint64_t attachments[64], directories[4093];
     } states;
     struct readable readable;
@@ -146,15 +151,17 @@ bool leases_is_silent(const struct leases *t, uint64_t session, uint64_t now_ns)
 
 void leases_group_free(struct leases *t, struct catalog_group *g);
 
-/* The holder of a session; NULL: it never listened. */
+/* Returns the session's holder, or NULL if the session never listened for notices. */
 struct lease_holder *leases_holder(const struct leases *t, uint64_t session);
 /* Renew a session's leases. Returns the holder's number: a new one if it was late or has reconnected. 0: no memory. */
 uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, void *line, uint64_t now_ns);
 void leases_end(struct leases *t, uint64_t session);
 /* The session's daemon was replaced. Changes whose notices were lost wait until its kernel's cache has expired. */
 void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64_t now_ns);
-/* Call it before leases_acknowledge(). The holder's kernel has names that no notice reaches, so removals that concern
- * it wait for untracked_ms. */
+/*
+ * Call this before leases_acknowledge(). The holder's kernel has names that no notice reaches, so removals that concern
+ * it wait for untracked_ms.
+ */
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns);
 
 /* Grant the session a lease on the key. If that fails, it sets barrier->refused. */
@@ -162,9 +169,9 @@ void leases_grant(struct leases *t, struct lease_barrier *barrier, uint64_t sess
 
 /* Why a kernel gets a name. */
 enum name_use {
-    NAME_IN_BULK, /* it may use only half of the table, so that the components of paths still fit */
+    NAME_IN_BULK, /* Such names may use only half of the table, so that the components of paths still fit. */
     NAME_FOUND,
-    NAME_MOVED, /* it always fits, because the kernel moves its entry whatever we respond */
+    NAME_MOVED, /* A renamed name always fits, because the kernel moves its entry whatever we respond. */
     NAME_CREATED,
 };
 /* The session's kernel may cache this name for one lease. The empty name stands for all. False: there is no space. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader's queries to mounts about the directories that their kernels hold. A kernel may keep a directory as a
- * root, a working directory or a descriptor, and does not say so. So before the leader forgets a directory, it asks all
- * mounts whether their kernels have it (MSG held_directories).
+ * root, a working directory or a descriptor, and does not say so. So before the leader forgets a directory, it queries all mounts
+ * whether their kernels have it (MSG held_directories).
  *
  * Each query gets the next *stamp*, and a mount responds to all queries up to a stamp at once. A query is cancelled if
  * a mount has the directory, or gets it from the leader. The directory may go when all mounts have responded to a query
@@ -23,17 +23,17 @@
 
 struct mounted {
     struct mounted_slot {
-        _Atomic uint64_t directory; /* 0: none */
+        _Atomic uint64_t directory; /* 0: the slot is free */
         uint64_t stamp;
     } * queries;        /* MOUNTED_QUERIES, by a hash of the directory; NULL: none yet */
-    uint64_t stamp;     /* of the last query. Those of a later leader are higher */
-    uint64_t responded; /* by all mounts, up to this stamp */
-    uint32_t mounts;    /* that are connected */
+    uint64_t stamp;     /* the stamp of the last query. Those of a later leader are higher */
+    uint64_t responded; /* all mounts have responded up to this stamp */
+    uint32_t mounts;    /* the number of connected mounts */
 };
 
 void mounted_fini(struct mounted *t);
 
-/* Returns true if no mount has the directory. Otherwise it asks the mounts, unless too many queries are open. */
+/* Returns true if no mount has the directory. Otherwise it queries the mounts, unless too many queries are open. */
 bool mounted_query(struct mounted *t, uint64_t directory);
 /* Cancel the query about the directory. Returns whether there was one. */
 bool mounted_cancel(const struct mounted *t, uint64_t directory);

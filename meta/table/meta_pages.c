@@ -20,7 +20,7 @@ static uint8_t *chunk_map(void)
     uint8_t *wide = mmap(NULL, 2 * CHUNK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (wide == MAP_FAILED)
         return NULL;
-    /* The upper end, so that chunks lie side by side and share one mapping. */
+    /* Keep the upper end, so that chunks lie side by side and share one mapping. */
     const size_t after = (uintptr_t)wide % CHUNK_BYTES, before = CHUNK_BYTES - after;
     uint8_t *chunk = wide + before;
     if (after)
@@ -35,7 +35,7 @@ void *pages_take(struct pages *p, size_t n)
     size_t count;
     assert(CHUNK_BYTES % n == 0 && p->left % n == 0);
     if (!p->left) {
-        const bool is_first = !p->chunks.n; /* a small tree touches little of it */
+        const bool is_first = !p->chunks.n; /* a small tree touches little of the first chunk */
         uint8_t *chunk = chunk_map();
         if (!chunk)
             return NULL;

@@ -8,10 +8,10 @@
 #include "base/text.h"
 
 struct pages {
-    struct buf chunks; /* a pointer each */
+    struct buf chunks; /* a pointer to each chunk */
     size_t left;       /* free bytes in the last chunk */
 };
 
-/* n bytes, which are undefined; n divides 2 MiB, and is the same in each call. NULL: no memory. */
+/* Returns n uninitialized bytes, or NULL without memory. n divides 2 MiB, and is the same in each call. */
 void *pages_take(struct pages *p, size_t n);
 void pages_fini(struct pages *p);

@@ -17,30 +17,32 @@
 
 struct registry_row {
     uint64_t id;
-    uint8_t *now, *committed; /* values; NULL: there is no such row */
+    uint8_t *now, *committed; /* the row's value as executed and as committed; NULL: no such row */
     uint32_t now_n, committed_n;
     uint32_t batch;                        /* low bits of the batch that wrote `now` */
-    struct meta_attachment_row attachment; /* of an attachment: `now`, decoded */
-    struct attachment_owner owner;         /* its uid, gid and umask */
-    uint64_t staleness_ns;                 /* its max_staleness; UINT64_MAX: never stale */
-    bool shows_metadata;                   /* attributes=metadata was given */
+    struct meta_attachment_row attachment; /* for an attachment: `now`, decoded */
+    struct attachment_owner owner;         /* the attachment's uid, gid, umask, file_mode and dir_mode */
+    uint64_t staleness_ns;                 /* the attachment's max_staleness; UINT64_MAX: never stale */
+    bool shows_metadata;                   /* the attachment has attributes=metadata */
     struct attachment_writeback writeback;
     struct attachment_replicas replicas;
-    /* The leader's note. Of a counter row: no queued inode is due before it. Of a worker: when it last asked for
-     * write-back work. Of an attachment: when an upload last made progress. */
+    /*
+     * A time that the leader notes in memory. For a counter row: no queued inode is due earlier. For a worker: its last
+     * poll for write-back tasks. For an attachment: the last progress of an upload.
+     */
     uint64_t hint_ns;
-    uint64_t awaited_ns; /* of an attachment: when a program last waited for its store */
-    uint64_t served_ns;  /* of a counter row with a ledger: all inodes due before it have been served */
-    uint64_t swept;      /* of a counter row: the inode at which writeback_pass_sweep() continues */
-    uint64_t sweep_ns;   /* and when it continues */
+    uint64_t awaited_ns; /* for an attachment: when a program last waited for its store */
+    uint64_t served_ns;  /* for a counter row with a ledger: all inodes due before this time were visited */
+    uint64_t swept;      /* for a counter row: the inode at which writeback_pass_sweep() continues */
+    uint64_t sweep_ns;   /* for a counter row: when writeback_pass_sweep() continues */
     struct {
         uint64_t wanted_bytes, waited_ns, progress_ns;
         uint64_t large, large_bytes; /* the largest file's inode, and its size */
-    } eviction;                      /* step/meta_eviction.h */
+    } eviction;                      /* the state of step/meta_eviction.h */
 };
 
 struct registry {
-    struct registry_row **rows; /* by id */
+    struct registry_row **rows; /* sorted by id */
     uint32_t count, capacity;
     uint32_t largest; /* bytes of the largest row ever */
     uint64_t version; /* counts committed changes */

@@ -18,10 +18,10 @@
 
 /* The result of a slot's last request. Results without a row (errors, opens) last only as long as this leader. */
 struct slot {
-    struct meta_slot_row now, committed; /* sequence 0: nothing yet */
-    int error;                           /* of `now`, which then has no row */
-    uint32_t batch;                      /* low bits; of now, when it has a row */
-    uint64_t paused;                     /* run.paused of its last try */
+    struct meta_slot_row now, committed; /* the result as executed and as committed; sequence 0: nothing yet */
+    int error;                           /* the error of the request in `now`, which then has no row */
+    uint32_t batch;                      /* the low bits of the batch that wrote `now`, if that has a row */
+    uint64_t paused;                     /* the file whose writers the request's last try has paused (run.paused) */
 };
 
 struct session {
@@ -29,31 +29,35 @@ struct session {
     bool now_open, committed_open;
     bool now_silent, committed_silent;
     bool now_uses_locks;
-    bool uses_locks; /* as committed */
+    bool uses_locks; /* the session uses file locks, as committed */
     bool is_mount;
-    bool takes_leases; /* it is a mount, or has a name cache */
-    bool replays;      /* it may have provisional changes that were undone, and has not sent them again yet */
-    bool reported;     /* this leader knows all its handles */
-    bool finalizes;    /* OP_FINALIZES, as of its last open or reassert */
+    bool takes_leases; /* the client is a mount, or has a name cache */
+    bool replays;      /* the session may have provisional changes that were undone, and has not resent them yet */
+    bool reported;     /* this leader knows all handles of the session */
+    bool finalizes;    /* the client sent OP_FINALIZES with its last open or reassert */
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
-    bool opens_again;  /* until it has reported, its opens replace handles of an earlier process of this term */
-    uint32_t batch;    /* low bits; of the last opening or closing */
+    /* Until the session has reported, its opens replace the handles of an earlier process of this term. */
+    bool opens_again;
+    uint32_t batch;    /* the low bits of the batch that last opened or closed the session */
     uint32_t slot_count, handle_count;
-    uint32_t restarts;     /* of its mount's daemon, as far as this leader knows (meta_op_resume.c) */
-    struct slot **slots;   /* each made at first use. After slot_count of them come SESSION_EXTRA_SLOTS */
-    _Atomic bool awaited;  /* a request has waited for one of its delegations since it last sent changes */
-    uint64_t gave_back_ns; /* when it last gave a delegation back to this leader */
-    uint64_t silent_ns;    /* when this master saw committed_silent begin, by the clock of the leases; 0: not known */
+    uint32_t restarts;     /* the restarts of the mount's daemon that this leader knows (meta_op_resume.c) */
+    struct slot **slots;   /* Each slot is made at its first use. SESSION_EXTRA_SLOTS follow the first slot_count. */
+    _Atomic bool awaited;  /* a request has waited for a delegation of the session since it last sent changes */
+    uint64_t gave_back_ns; /* when the session last gave a delegation back to this leader */
+    uint64_t silent_ns;    /* when committed_silent began on this master, by the clock of the leases; 0: not known */
     struct list handles;   /* struct handle.of_session */
-    uint8_t *row;          /* encoded, as it was first seen: session_row() */
+    uint8_t *row;          /* the encoded row, as this master first got it: session_row() */
     uint32_t row_n;
-    _Atomic uint64_t held_stamp; /* its mount has responded to the queries of meta_mounted.h up to this one */
-    _Atomic uint64_t holder;     /* as in the row; if that has none, the first key that has used it with this master */
+    /* The session's mount has responded to the queries of meta_mounted.h up to this stamp. */
+    _Atomic uint64_t held_stamp;
+    /* The row's holder. If the row has none, the first key that has used the session with this master. */
+    _Atomic uint64_t holder;
 };
 
 #define SESSION_ROW_MAX 1024u
 #define SESSION_EXTRA_SLOTS                                                                                            \
-    2u /* one for its log (meta_delegation.h), one for its provisional changes (meta_provisional.h) */
+    /* One slot serves the log of delegations (meta_delegation.h), and one the provisional changes (meta_provisional.h). */
+    2u
 
 static inline uint32_t session_provisional_slot(const struct session *s)
 {
@@ -67,25 +71,26 @@ struct handle {
     struct session *session;
     uint64_t granted;              /* extent rows with this epoch or a later one were made for this session; 0: none */
     uint64_t granted_to;           /* the last epoch given through this handle */
-    uint64_t write_queue_position; /* its place in the queue of writers; 0: it does not wait (meta_op_write_lease.c) */
-    uint64_t emptied_ns;           /* when it began to rewrite the file (writeback/writeback_hold.c); 0: it did not */
-    uint64_t reopened_ns;          /* when it opened a closed file with content for writing; 0: it did not */
-    uint64_t credit;               /* bytes of the file that this unnamed one will replace (meta_quota.h) */
-    uint32_t flags;                /* of open(2) */
-    bool wrote;                    /* its session has changed the content while it was open */
-    bool rewrites;                 /* it has emptied the file, and has not finalized it since */
-    bool preallocated;             /* its session has extended the file with fallocate (writeback_early.c) */
+    /* The handle's place among the waiting writers; 0: it does not wait (meta_op_write_lease.c). */
+    uint64_t write_queue_position;
+    uint64_t emptied_ns;           /* when the handle emptied the file (writeback/writeback_hold.c), or 0 */
+    uint64_t reopened_ns;          /* when the handle opened a closed file with content for writing, or 0 */
+    uint64_t credit;               /* for an unnamed file: the bytes of the file that it will replace (meta_quota.h) */
+    uint32_t flags;                /* the flags of open(2) */
+    bool wrote;                    /* the session has changed the content while this handle was open */
+    bool rewrites;                 /* the handle has emptied the file, and has not finalized it since */
+    bool preallocated;             /* the session has extended the file with fallocate (writeback_early.c) */
     bool joined;                   /* another session has written since emptied_ns */
-    bool inherited;                /* an earlier leader opened it */
-    uint64_t called_ns;            /* since then a truncation waits for it to yield; 0: none does */
-    bool got_write_lease;          /* from this leader, perhaps with its open */
-    bool needs_write_lease;        /* it was opened beside another writer, and has not had the lease since */
-    bool yielded;                  /* it must not write before it gets the write lease */
-    bool lost_write_lease;         /* its lease was revoked, and its session has not requested or yielded it since */
-    bool overwrites;               /* its session may change existing bytes unannounced (meta_overwrite.h) */
-    bool made;      /* it came with the create of a newborn file (meta_provisional.h), from this leader */
-    bool orphan;    /* its inode lost its last name while open */
-    bool unclaimed; /* a former daemon of the mount had it, and the present one has not reasserted it */
+    bool inherited;                /* an earlier leader opened the handle */
+    uint64_t called_ns;            /* since when a truncation waits for the handle to yield; 0: none does */
+    bool got_write_lease;          /* this leader has given the handle the write lease, perhaps with its open */
+    bool needs_write_lease;        /* the handle was opened beside another writer, and has not had the lease since */
+    bool yielded;                  /* the handle must not write before it gets the write lease */
+    bool lost_write_lease;         /* the write lease was revoked, and the session has not requested or yielded it since */
+    bool overwrites;               /* the session may change existing bytes unannounced (meta_overwrite.h) */
+    bool made;      /* this leader opened the handle when it created a newborn file (meta_provisional.h) */
+    bool orphan;    /* the inode lost its last name while the handle was open */
+    bool unclaimed; /* a former daemon of the mount had the handle, and the present one has not reasserted it */
 };
 
 #define SESSION_HANDLES_MAX (1u << 20)
@@ -99,7 +104,7 @@ struct session_table {
     uint32_t replaying;  /* sessions with `replays` */
 };
 
-int session_table_init(struct session_table *t); /* -ENOMEM */
+int session_table_init(struct session_table *t); /* Errors: -ENOMEM */
 void session_table_fini(struct session_table *t);
 
 /* Also finds a session whose opening or closing is uncommitted, so check now_open. NULL: there is none. */
@@ -144,7 +149,7 @@ void handle_remove(struct session_table *t, struct handle *h);
 bool handle_may_link(const struct session_table *t, uint64_t inode, uint64_t session);
 /* The handle that came with an O_TMPFILE; NULL: none is open. */
 const struct handle *handle_of_unnamed(const struct session_table *t, uint64_t inode);
-/* Has the session a handle of the inode that is `made`? */
+/* Has the session the handle with which it created the inode (handle.made)? */
 bool handle_has_made(const struct session_table *t, uint64_t inode, uint64_t session);
 /* May this handle write? */
 bool handle_writes(const struct handle *h);

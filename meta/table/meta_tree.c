@@ -17,7 +17,7 @@ static_assert(offsetof(struct directory, row) == 28, "a directory is 28 bytes an
 static_assert(offsetof(struct name, text) == 28, "a name is 28 bytes and its text");
 static_assert(offsetof(struct directory, row) + META_INODE_MAX <= ARENA_OBJECT_MAX, "rows fit");
 
-#define SEGMENT     4096u /* buckets */
+#define SEGMENT     4096u /* buckets in one segment of a hash table */
 #define EVICT_SLABS 4     /* slabs to sweep before an allocation gives up */
 
 static struct arena_object *object_at(const struct tree *t, uint32_t handle)
@@ -29,7 +29,8 @@ static struct arena_object *object_at(const struct tree *t, uint32_t handle)
 
 static uint32_t bucket_of(const struct tree_index *x, uint32_t hash)
 {
-    uint32_t mask = (2u << (31 - (unsigned)__builtin_clz(x->buckets))) - 1; /* of the power of two above */
+    /* The mask of the next higher power of two. */
+    uint32_t mask = (2u << (31 - (unsigned)__builtin_clz(x->buckets))) - 1;
     uint32_t bucket = hash & mask;
     return bucket < x->buckets ? bucket : bucket & (mask >> 1);
 }
@@ -265,7 +266,7 @@ static bool evict_one(struct tree *t, uint32_t handle, struct arena_object *o)
     if (o->kind == TREE_NAME) {
         const struct name *n = (const struct name *)o;
         if (n->object.type == DT_DIR && directory_of(t, name_child(n)))
-            return false; /* it leads to a cached directory */
+            return false; /* the name leads to a cached directory */
         if (name_child(n))
             directory_of(t, name_parent(n))->node.flags &= (uint8_t)~NODE_COMPLETE;
         name_free(t, handle);
@@ -367,7 +368,7 @@ static void node_move(struct tree *t, uint32_t handle, struct text row, uint32_t
     bool directory = old->object.kind == TREE_DIRECTORY;
     uint64_t id = node_id(old);
     uint32_t fresh = tree_alloc(t, node_size(directory, row.n), old->object.kind);
-    handle = node_find(t, id); /* eviction may have taken the old one */
+    handle = node_find(t, id); /* eviction may have taken the old node */
     if (!fresh) {
         if (handle)
             tree_forget_node(t, id);
@@ -409,7 +410,7 @@ void tree_put_node(struct tree *t, uint64_t id, bool directory, struct text row,
         if (row.n == 0) { /* the kind of an absent inode does not matter */
             directory = !directory;
         } else {
-            tree_forget_node(t, id); /* it was cached as absent */
+            tree_forget_node(t, id); /* the inode was cached as absent */
             handle = node_find(t, id);
             assert(!handle);
             n = NULL;
@@ -485,7 +486,7 @@ void tree_put_name(struct tree *t, uint64_t parent, struct text name, uint32_t h
     if (!d || (child == 0 && d->node.flags & NODE_COMPLETE))
         return;
     handle = tree_alloc(t, (uint32_t)offsetof(struct name, text) + name.n, TREE_NAME);
-    d = directory_of(t, parent); /* eviction may have taken it */
+    d = directory_of(t, parent); /* eviction may have taken the directory */
     if (!handle || !d) {
         if (d && child)
             d->node.flags &= (uint8_t)~NODE_COMPLETE;

@@ -27,14 +27,14 @@
 enum tree_kind { TREE_FILE = 1, TREE_DIRECTORY = 2, TREE_NAME = 3 };
 
 enum tree_flag {
-    NODE_COMPLETE = 1, /* directory: all its names are here */
+    NODE_COMPLETE = 1, /* all names of the directory are cached */
     NODE_ABSENT = 2,   /* there is no such inode */
     NODE_UNKNOWN = 4,  /* a directory that stays only for its cached names: its row is not cached */
 };
 
-/* 19 bytes, then the row; a directory has first and names before it. */
+/* A cached inode: 19 bytes, then its row. A directory has `first` and `names` before the row. */
 struct node {
-    struct arena_object object; /* next: in its bucket; size: of the row */
+    struct arena_object object; /* `next` links the hash bucket, and `size` is the row's */
     uint32_t batch;             /* low bits of the batch of the last change */
     uint32_t id_low;
     uint16_t id_high;
@@ -44,15 +44,17 @@ struct node {
 
 struct directory {
     struct node node;
-    uint32_t first; /* handle of a name; they are linked both ways */
-    uint32_t names; /* in that list */
+    uint32_t first; /* the handle of the directory's first name; names are linked both ways */
+    uint32_t names; /* the length of the directory's list of names */
     uint8_t row[];
 };
 
-/* 28 bytes, then the name. child 0: absent. A name stores no batch. Each change of a name also changes its directory's
- * row, which every reader of the name has read before. */
+/*
+ * A cached name: 28 bytes, then its text. Child 0 means absent. A name stores no batch. Each change of a name also
+ * changes its directory's row, which every reader of the name has read before.
+ */
 struct name {
-    struct arena_object object; /* next: in its bucket; length of the name; type: DT_* */
+    struct arena_object object; /* `next` links the hash bucket, `length` is the name's, `type` is DT_* */
     uint32_t sibling_next, sibling_previous;
     uint32_t parent_low, child_low;
     uint16_t parent_high, child_high;
@@ -129,5 +131,5 @@ void tree_forget_name(struct tree *t, uint64_t parent, struct text name, uint32_
 void tree_evict(struct tree *t, uint32_t n);
 
 uint64_t tree_bytes(const struct tree *t);
-bool tree_is_full(const struct tree *t);                   /* new objects evict others */
-uint64_t tree_names_of(const struct tree *t, uint64_t id); /* names of a directory that are here, absent ones too */
+bool tree_is_full(const struct tree *t);                   /* Do new objects evict others? */
+uint64_t tree_names_of(const struct tree *t, uint64_t id); /* counts a directory's cached names, absent ones too */

@@ -7,7 +7,7 @@
 
 #include "base/hash.h"
 
-/* A listing gives its names consecutive ids. A run of so many ids shares one cache line. */
+/* A listing gives its names consecutive ids. This many consecutive ids shares one cache line. */
 #define RUN_BITS UINT64_C(512)
 
 int used_next_period(struct used *t, uint64_t bits)

@@ -14,11 +14,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* All zero: it notes nothing. */
+/* A table that is all zero notes nothing. */
 struct used {
     _Atomic uint64_t *current, *previous;
-    uint64_t bits;   /* of each; a power of two */
-    uint64_t period; /* the number of the current one */
+    uint64_t bits;   /* the size of each bitmap; a power of two */
+    uint64_t period; /* the number of the current period */
 };
 
 /* Begin the next period. The first call fixes the number of bits, which it rounds up. Errors: -ENOMEM the current
@@ -28,5 +28,5 @@ void used_fini(struct used *t);
 
 /* Mark the inode as used. Returns false if the current period had its bit already. */
 bool used_note(const struct used *t, uint64_t inode);
-/* False: nobody has used it for at least one whole period. */
+/* Returns false only if nobody has used the inode for at least one whole period. */
 bool used_lately(const struct used *t, uint64_t inode);
