@@ -66,7 +66,7 @@ struct meta_base {
 /* --- creating and freeing ----------------------------------------------------------------------------------------- */
 
 struct meta_options {
-    uint64_t memory_bytes;    /* the memory budget of the tree; 0: 1 GiB; at most 32 GiB */
+    uint64_t memory_bytes; /* the memory budget of the tree; 0: 1 GiB; at most 32 GiB */
     /* How long new attachments in the modes fs and scratch keep removed files. 0: they have no trash. */
     uint64_t trash_ms;
     uint32_t whole_dir_names; /* directories with at most this many names are loaded whole; 0: 1000 */
@@ -74,11 +74,11 @@ struct meta_options {
     uint32_t slots;           /* the default and maximum number of a session's slots; 0: 64; at most META_SLOTS_MAX */
     uint32_t lease_ms;        /* the length of the leases in responses; 0: 1000 */
     uint32_t session_ms;      /* silence after which the daemon ends a session */
-    uint32_t level_max;       /* The feature level of a new namespace, and the highest that we read. 0: META_FEATURE_LEVEL. */
-    uint32_t block_shift;     /* new files have blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
+    uint32_t level_max; /* The feature level of a new namespace, and the highest that we read. 0: META_FEATURE_LEVEL. */
+    uint32_t block_shift; /* new files have blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     /* The replicas of a written block, unless meta_on_replicas() decides. 0: 1; at most META_REPLICAS_MAX. */
     uint32_t replicas;
-    bool notes_birth;         /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
+    bool notes_birth; /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
     /* The number of inodes whose last comparison with their store is remembered. 0: memory_bytes decides. */
     uint32_t fresh_slots;
     /* Handle numbers begin above this one. Each process needs a different one, since two may lead in one term. */
@@ -150,8 +150,8 @@ struct meta_rights {
     bool read_only;
     uint64_t subtree; /* the directory that confines the request; 0: the whole namespace */
     enum auth_squash squash;
-    uint32_t uid, gid;         /* the ids that squashed users get */
-    struct text id_map;        /* the id map for SQUASH_UNMAPPED (wire/id_map.h); borrowed */
+    uint32_t uid, gid;  /* the ids that squashed users get */
+    struct text id_map; /* the id map for SQUASH_UNMAPPED (wire/id_map.h); borrowed */
     /* A cache of subtree_reached(): META_REACHED_SLOTS words that all requests share. May be NULL. */
     _Atomic uint64_t *reached;
 };
@@ -290,7 +290,7 @@ struct meta_described {
     struct text etag, record; /* empty record: the store was not queried yet */
     uint64_t mtime_ns;
     uint32_t storage_class;
-    const struct msg_object_list_response *page;        /* the store's page for MSG object_list; NULL: not queried yet */
+    const struct msg_object_list_response *page; /* the store's page for MSG object_list; NULL: not queried yet */
     /* The store's staging keys for MSG writeback_strays, with the owned ones. NULL: not queried yet. */
     const struct msg_writeback_strays_response *staged;
     /* Unless the caller is root: the directories that the page mentions, parents first. */
@@ -319,12 +319,12 @@ struct meta_catalog_use {
 /* A row, or a range of rows, that was not in memory. Private to the core. */
 struct meta_need {
     uint8_t table;
-    bool done, absent;                  /* done: fetched from the base. absent: the row does not exist */
-    bool scan, keys_only, end;          /* scan: a range of rows. keys_only: without values. end: no row follows those fetched */
-    uint16_t hash, next;                /* the key's hash, and the index + 1 of the previous need in its bucket */
-    uint16_t bucket;                    /* the newest need whose hash leads to this index, + 1: see need_bucket() */
-    uint16_t key_n, prefix_n;           /* the length of the key or of a scan's first key, and of a scan's prefix */
-    uint32_t limit, rows;               /* the rows that a scan requests, and the rows that it got */
+    bool done, absent;         /* done: fetched from the base. absent: the row does not exist */
+    bool scan, keys_only, end; /* scan: a range of rows. keys_only: without values. end: no row follows those fetched */
+    uint16_t hash, next;       /* the key's hash, and the index + 1 of the previous need in its bucket */
+    uint16_t bucket;           /* the newest need whose hash leads to this index, + 1: see need_bucket() */
+    uint16_t key_n, prefix_n;  /* the length of the key or of a scan's first key, and of a scan's prefix */
+    uint32_t limit, rows;      /* the rows that a scan requests, and the rows that it got */
     /* Offsets and length in the request's `store`. A scan's rows follow one another. */
     uint32_t key_at, value_at, value_n;
 };
@@ -350,7 +350,7 @@ struct meta_request {
     bool one_user;             /* set by the daemon: the sender may act only as the caller */
     uint64_t opened_session;   /* set by the daemon: the session that the connection has opened */
     uint32_t restarts;         /* set by the daemon: the connection's number in MSG session_resume */
-    bool quorum;               /* Set by the daemon if the ack mode waits for a majority. Provisional changes need that. */
+    bool quorum; /* Set by the daemon if the ack mode waits for a majority. Provisional changes need that. */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
     uint64_t depends;    /* the batch that the response depends on; 0: committed */
@@ -364,7 +364,7 @@ struct meta_request {
     uint64_t being_listed; /* the daemon sets bit `inode % 64` for each directory of to_list that is being listed */
     /* Set by the daemon for MSG forget and forget_scan: the running listings by directory % META_LISTING_COUNTS, or NULL. */
     const _Atomic uint16_t *listings;
-    uint32_t hold_ms;     /* A long poll has found nothing: delay the response this long, or until META_EFFECT_WRITEBACK. */
+    uint32_t hold_ms; /* A long poll has found nothing: delay the response this long, or until META_EFFECT_WRITEBACK. */
     bool awaits_counters; /* for MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends hold_ms early */
     uint32_t prepares;    /* how often the request went back to be prepared; for metrics */
     uint32_t rows_read;   /* the rows that all runs of the request have read; for metrics */
@@ -376,7 +376,7 @@ struct meta_request {
     union meta_response response;
     /* If this has a number, the change is provisional: respond before `depends` commits. `done` holds after the commit. */
     struct rec_provision provision;
-    struct lease_barrier barrier;   /* the response waits until leases_settled() holds for this barrier */
+    struct lease_barrier barrier; /* the response waits until leases_settled() holds for this barrier */
 
     /* --- Private to the core. */
     const struct meta_op *op;
@@ -454,7 +454,7 @@ struct meta_import {
     uint64_t total;
     uint64_t took_ns;                  /* with complete: how long the listing took; 0: not known */
     const struct directory_date *date; /* the listing's date, for its last part and its sweep; may be NULL */
-    struct text dated;                 /* If not empty, an array of struct dated_directory. Only these dates are imported then. */
+    struct text dated; /* If not empty, an array of struct dated_directory. Only these dates are imported then. */
 
     /* A sweep covers the names after `after` (after_n 0: from the start). listed() returns whether the listing had a
      * name. It must be quick: any thread may call it under the lock, more than once for a name. */
@@ -654,11 +654,11 @@ enum meta_effect_kind {
     META_EFFECT_PURGED = 1, /* The inode is deleted. `a` is 1 if workers may have blocks of it to delete. */
     /* The inode was truncated to the size `a`. Data beyond that, up to `epoch`, may be deleted. Epoch 0: never written. */
     META_EFFECT_TRUNCATED,
-    META_EFFECT_ORPHANED,   /* inode lost its last name */
-    META_EFFECT_SAVED,      /* the store has the inode's written blocks; a: its new base_version */
-    META_EFFECT_WRITEBACK,  /* write-back has work, or has finished some */
-    META_EFFECT_COUNTERS,   /* the write-back counters of attachment a have changed */
-    META_EFFECT_FENCED,     /* workers are to refuse writes under the epochs from a to epoch */
+    META_EFFECT_ORPHANED,  /* inode lost its last name */
+    META_EFFECT_SAVED,     /* the store has the inode's written blocks; a: its new base_version */
+    META_EFFECT_WRITEBACK, /* write-back has work, or has finished some */
+    META_EFFECT_COUNTERS,  /* the write-back counters of attachment a have changed */
+    META_EFFECT_FENCED,    /* workers are to refuse writes under the epochs from a to epoch */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* `session` has ended */
     META_EFFECT_ATTACHMENTS,    /* an attachment was added, changed or removed: inode is its directory, a its id */

@@ -101,21 +101,21 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 
 /* The leader's progress in emptying the trash (meta_trash.h). */
 struct trash_state {
-    bool kept;                             /* freeing space has skipped files that a silent session may have open */
-    uint64_t now_ns;                       /* the time of the last tick */
+    bool kept;       /* freeing space has skipped files that a silent session may have open */
+    uint64_t now_ns; /* the time of the last tick */
     /* The next pass over the trash begins at next_ns, or when the attachments change. */
     uint64_t next_ns, attachments_version;
-    uint32_t attachment;                   /* the attachment whose trash is being passed; 0: no pass is under way */
+    uint32_t attachment; /* the attachment whose trash is being passed; 0: no pass is under way */
     uint64_t from_ns;
     /* The bytes to free for a full cache, and the time before which no trash entry has blocks. */
     uint64_t wanted_bytes, blocks_from_ns;
-    uint64_t space_until_ns;               /* until this time, workers may still be deleting released blocks */
+    uint64_t space_until_ns; /* until this time, workers may still be deleting released blocks */
 };
 
 /* The state of keeping the number of names within its bound (op/meta_op_forget.c). */
 struct forgetting {
     struct used used;
-    struct used shown;    /* The directories that this leader has shown to a mount. Unlike `used`, this set never ages. */
+    struct used shown; /* The directories that this leader has shown to a mount. Unlike `used`, this set never ages. */
     uint64_t shown_below; /* a mount may have got the ids below this one from an earlier leader */
     struct mounted mounted;
     uint64_t responded_ns; /* when all mounts last responded, or had no query */
@@ -193,8 +193,7 @@ struct meta {
     struct quotas quotas;
     _Atomic uint64_t cache_bytes; /* the capacity of all workers: meta_set_cache_bytes() */
     /* The time of the last write-back report, and of the last change of each key: writeback_changed_at(). */
-    uint64_t writeback_contact_ns,
-        writeback_changed_ns[WRITEBACK_CHANGED_SLOTS];
+    uint64_t writeback_contact_ns, writeback_changed_ns[WRITEBACK_CHANGED_SLOTS];
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
     struct fresh guessed;           /* directories whose listing was speculative; UINT64_MAX: all earlier ones too */
@@ -241,7 +240,7 @@ struct meta {
     } moves[MOVES_MAX]; /* blocks that leave a full worker: meta_move.h */
     struct hold_wait hold_waits[HOLD_WAITS_MAX];
     struct meta_lease_lock leases;
-    uint64_t write_queue_positions;      /* the last queue position that a waiting writer got */
+    uint64_t write_queue_positions; /* the last queue position that a waiting writer got */
     /* No delegation is granted until this time, because a request waits for all to end. */
     _Atomic uint64_t no_claims_until_ns;
     uint64_t installed, prepare_again;
@@ -269,13 +268,13 @@ struct run {
     struct meta *m; /* only a real run on the apply thread may change the namespace */
     struct meta_request *q;
     bool dry;
-    uint64_t now_ns;                 /* the leader's time of this operation */
-    uint64_t first_id;               /* inodes from this id on were created by this run */
-    uint64_t made;                   /* how many ids this run has taken */
-    uint32_t lease_reduction_ms;     /* shortens the response's lease, since its metadata goes stale sooner */
-    struct meta_slot_row result;     /* stored in the slot, to respond to a retry */
-    uint64_t called_root;            /* the last delegated directory that the run has recalled */
-    uint64_t paused;                 /* the file whose writers the run has paused, to truncate it; 0: none */
+    uint64_t now_ns;             /* the leader's time of this operation */
+    uint64_t first_id;           /* inodes from this id on were created by this run */
+    uint64_t made;               /* how many ids this run has taken */
+    uint32_t lease_reduction_ms; /* shortens the response's lease, since its metadata goes stale sooner */
+    struct meta_slot_row result; /* stored in the slot, to respond to a retry */
+    uint64_t called_root;        /* the last delegated directory that the run has recalled */
+    uint64_t paused;             /* the file whose writers the run has paused, to truncate it; 0: none */
     /* The run has met a vacant directory, so it may change rows although it fails (meta_vacant.h). */
     bool has_met_vacant;
     const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
@@ -283,8 +282,8 @@ struct run {
     /* The following fields serve provisional changes (meta_provisional.h). */
     /* The change is of a kind that may be provisional. A new file is then a *newborn* (meta_provisional.h). */
     bool may_provide;
-    bool provisional; /* the change is provisional */
-    uint64_t new_id;  /* the id for the file that the run creates; 0: the next free id */
+    bool provisional;                     /* the change is provisional */
+    uint64_t new_id;                      /* the id for the file that the run creates; 0: the next free id */
     const struct rec_provision *replayed; /* a replay: the choices of the first execution; else NULL */
 };
 
@@ -374,7 +373,7 @@ struct scan {
     const struct row **overlay;
     uint32_t overlay_count, overlay_at;
     struct order_cursor delta, immutable;
-    uint32_t need;              /* the index + 1 of the need with the base's current page; needs move when one is added */
+    uint32_t need; /* the index + 1 of the need with the base's current page; needs move when one is added */
     uint32_t need_row, need_at; /* the number and offset of that page's next row */
 };
 int scan_init(struct scan *s, struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t page,
@@ -466,12 +465,12 @@ void notice_repeated(const struct run *u);
 void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session);
 void notice_shown_by(const struct run *u, const struct meta_inode *i,
-                     uint64_t session);                           /* Sends the session the notices of `i` from now on. */
+                     uint64_t session); /* Sends the session the notices of `i` from now on. */
 /* May another session have a lease on the directory's names? */
 bool notice_others_know(const struct run *u, uint64_t directory);
 /* Calls leases_missed() for the session. */
 void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms);
-void notice_came_back(const struct run *u);  /* the caller has reported its handles to this leader */
+void notice_came_back(const struct run *u); /* the caller has reported its handles to this leader */
 /* Has some holder of an earlier leader's leases yet to report to this leader? */
 bool notice_inheriting(const struct run *u);
 

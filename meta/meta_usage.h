@@ -32,8 +32,8 @@ struct quotas {
     struct list changed; /* the quotas that the running operation has changed */
     /* u64 each: directories whose quota the running operation has changed. Their names still need the new quota. */
     struct buf queued;
-    bool walking;        /* the table quota_walk may have rows */
-    bool purge_first;    /* alternates, so that the walk and purging share the apply thread */
+    bool walking;     /* the table quota_walk may have rows */
+    bool purge_first; /* alternates, so that the walk and purging share the apply thread */
     uint64_t walk_from;
 };
 

@@ -147,8 +147,8 @@ enum inode_flag {
     INODE_LISTING_UNKNOWN = 64,
     /* The under file system cannot hold the modes, owners, times or links: ours are the truth. */
     INODE_LOCAL_ATTRS = 128,
-    INODE_COUNTED = 256,     /* the file was written since level 3, so `allocated` is the sum of its extent rows */
-    INODE_ACL = 512,         /* the two ACL flags occur only in rec_attr.flags: the row has the lists themselves */
+    INODE_COUNTED = 256, /* the file was written since level 3, so `allocated` is the sum of its extent rows */
+    INODE_ACL = 512,     /* the two ACL flags occur only in rec_attr.flags: the row has the lists themselves */
     INODE_DEFAULT_ACL = 1024,
     INODE_IMMUTABLE = 2048,    /* chattr +i */
     INODE_APPEND = 4096,       /* chattr +a */

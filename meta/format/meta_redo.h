@@ -109,7 +109,7 @@ struct redo_reader {
 int redo_reader_init(struct redo_reader *r, struct text payload);
 /* Like redo_reader_init(), but skips to the first row. */
 int redo_reader_rows(struct redo_reader *r, struct text payload);
-int redo_next_op(struct redo_reader *r, struct redo_op *ret);     /* -ENODATA after the last */
+int redo_next_op(struct redo_reader *r, struct redo_op *ret); /* -ENODATA after the last */
 /* Returns -ENODATA after the last row, if no bytes follow. Unread ops are skipped unchecked. */
 int redo_next_row(struct redo_reader *r, struct redo_row *ret);
 

@@ -31,8 +31,8 @@
 #define GROUPS_MAX (1u << 24) /* for up to a billion inodes */
 #define REST_NS    (LEASE_TERM_MS * NS_PER_MS)
 /* A path's lease lasts this long, because its ticket may have been made with another key. */
-#define PATH_NS    (600 * NS_PER_S)
-#define SWEEP      4                /* each new recall frees up to this many ended ones */
+#define PATH_NS (600 * NS_PER_S)
+#define SWEEP   4 /* each new recall frees up to this many ended ones */
 
 static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
 

@@ -8,11 +8,11 @@
 /* Read the tag of the inode's OBJECT_XATTR (wire/objects.h) into `tag`. *ret stays as it is if there is none. */
 int read_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETAG_MAX], struct text *ret);
 
-/* meta_op_object.c. The record as clients see it, appended to out. Errors: -ENODATA. */
+/* Appends the inode's record, as clients get it, to `out` (meta_op_object.c). Errors: -ENODATA. */
 int object_record_show(struct run *u, const struct meta_inode *i, struct buf *out);
 /* Put the record's row. The caller puts the inode. had: the row exists already. Reserve: PUT_RECORD_BYTES(record). */
 void object_record_put(struct run *u, struct meta_inode *i, struct text record, bool had);
-/* A new record replaces all headers of the object. -CV_DIRTY: the caller cannot have known them. */
+/* Checks a new record, which replaces all headers of the object. Errors: -CV_DIRTY the caller cannot have known those headers. */
 int object_record_check(struct run *u, const struct meta_inode *i, struct text record);
 /* Build the record that the inode needs after a change of an xattr. `out` stays empty if it needs no new one. */
 int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf *out);
@@ -24,5 +24,5 @@ int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf 
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use,
                           struct wire_list *ret);
 
-/* meta_op_publish.c */
+/* Gives a complete file its name (meta_op_publish.c). */
 int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, struct rec_attr *ret_parent);

@@ -97,7 +97,7 @@ static int pack_params(const struct wire_list *params, uint8_t *p, uint32_t capa
     return meta_attachment_bytes(row) > META_ATTACHMENT_MAX ? -E2BIG : 0;
 }
 
-/* Apply the parameters uid, gid and umask to the top directory too. Returns whether it has changed. */
+/* Apply the parameters for owner and mode to the top directory too. Returns whether it has changed. */
 static bool take_owner(const struct meta_attachment_row *row, struct meta_inode *dir)
 {
     struct text left = row->params, name, value;
@@ -216,7 +216,7 @@ int op_attachment_remove(struct run *u)
         return -CV_DIRTY;
     if ((writeback_has_fences(u, msg->attachment) || writeback_may_keep_copies(u, msg->attachment)) &&
         !(msg->flags & ATTACHMENT_FORCE))
-        return -CV_STORE_WORKS; /* the next attachment would not know of these fences and copies */
+        return -CV_STORE_WORKS; /* the next attachment would not know of the pending requests and staging copies */
     int r = writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE)
                 ? trash_has_entries(u, msg->attachment)
                 : 0;
@@ -240,7 +240,7 @@ int op_attachment_remove(struct run *u)
     int left = drop_link(u, &dir);
     put_op(u, REDO_rmdir, dir.id, parent.id, (uint64_t)left);
     writeback_detached(u, msg->attachment);
-    put_no_row(u, META_TABLE_attachment, key_of(key, meta_key_attachment(msg->attachment, key))); /* k is freed */
+    put_no_row(u, META_TABLE_attachment, key_of(key, meta_key_attachment(msg->attachment, key))); /* This frees k. */
     u->result.inode = dir.id;
     return 0;
 }
@@ -263,7 +263,7 @@ int op_attachment_set(struct run *u)
     r = put_reserve(u, 1, META_ATTACHMENT_MAX + 16);
     if (r < 0)
         return r;
-    struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
+    struct meta_attachment_row row = k->attachment; /* the copy's texts are read before the row is replaced */
     meta_attachment_set_ack(&row, msg->ack_mode);
     put_op(u, REDO_attachment_set, row.inode, row.attachment, msg->ack_mode);
     put_attachment(u, &row);
@@ -316,10 +316,11 @@ int op_attachment_update(struct run *u)
         return -ENOENT;
     if (msg->freezes)
         return freeze_step(u, &k->attachment);
-    struct meta_attachment_row row = k->attachment; /* its texts are read before the row is replaced */
+    struct meta_attachment_row row = k->attachment; /* the copy's texts are read before the row is replaced */
     struct meta_inode dir;
     int r = update_params(u, msg, params, sizeof(params), &row);
-    if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment)) /* its files were meant to stay */
+    /* The attachment's existing files were meant to stay. */
+    if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment))
         r = -EINVAL;
     if (r == 0)
         r = read_inode(u, row.inode, &dir);
@@ -421,7 +422,10 @@ int op_attachment_list(struct run *u)
 
 /* --- workers ------------------------------------------------------------------------------------------------------ */
 
-/* A temporary worker that has gone leaves no row, so any number of them may come and go. If it returns, it is new. */
+/*
+ * Removes a worker's row. A temporary worker that has gone leaves no row, so any number of them may come and go. If it
+ * returns, it is new.
+ */
 static int forget_worker(struct run *u, const struct registry_row *k, uint64_t worker)
 {
     uint8_t key[META_KEY_MAX];
@@ -449,7 +453,7 @@ int inner_worker(struct run *u)
     if (!k && u->m->workers.count >= META_WORKERS_MAX)
         return -ENOSPC;
     struct meta_worker_row row = *w;
-    row.duty = meta_worker_duty(u->m, w->worker); /* only an administrator changes it */
+    row.duty = meta_worker_duty(u->m, w->worker); /* only an administrator changes a worker's duty */
     uint32_t n = meta_worker_encode(&row, value);
     if (k)
         depend_on_batch(u, k->batch);

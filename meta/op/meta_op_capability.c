@@ -37,7 +37,10 @@ static struct meta_caller acting_as(const struct run *u, uint32_t uid, uint32_t 
     return c;
 }
 
-/* The owner has all rights, since an owner could change the mode. */
+/*
+ * Returns the file rights of the caller when it acts as this user and group. The owner has all rights, since an owner
+ * could change the mode.
+ */
 static uint8_t rights_as(const struct run *u, const struct meta_inode *i, uint32_t uid, uint32_t gid)
 {
     const struct meta_caller c = acting_as(u, uid, gid);
@@ -62,7 +65,7 @@ static uint8_t rights_by_mode(const struct run *u, const struct meta_inode *i)
     return rights;
 }
 
-/* An open file stays usable when its mode changes. */
+/* Returns the caller's rights to the file. An open file stays usable when its mode changes. */
 static uint8_t rights_to(const struct run *u, const struct meta_inode *i)
 {
     const struct session_table *t = &u->m->sessions;
@@ -90,8 +93,8 @@ struct survey {
     struct text reader;
     uint64_t begun;
     uint32_t attachment;
-    uint64_t parent; /* of the last file */
-    int inside;      /* the result of mark_ancestors() for that parent */
+    uint64_t parent; /* the parent of the last file */
+    int inside;      /* the result of mark_ancestors() for `parent` */
 };
 
 /* Encode all inputs of rights_by_mode() and of the subtree check. Callers with equal bytes share their bits. */
@@ -171,7 +174,7 @@ static int add_span(struct run *u, uint64_t inode)
     return min(r, 0);
 }
 
-/* A key for all files needs no bits. */
+/* Does the caller need a check for each file? A key for all files needs no bitmap. */
 static bool is_restricted(const struct meta_rights *rights)
 {
     return !holder_is_key(rights->holder) || rights->subtree || rights->squash;

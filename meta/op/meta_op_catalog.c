@@ -22,8 +22,8 @@
 #include "attachment/object_growth.h"
 
 #define FRESH_MAX_NS (3600 * NS_PER_S)
-#define USES_MIN     4u   /* so many uses pay for the listing of a small directory, */
-#define NAMES_A_USE  250u /* and a large one needs one more for so many names */
+#define USES_MIN     4u   /* this many uses justify renewing the listing of a small directory */
+#define NAMES_A_USE  250u /* a large directory needs one more use for each this many names */
 
 static_assert(ATTR_INLINE == INODE_HAS_INLINE, "clients see the flags of the row");
 static_assert(CATALOG_INLINE_INODES * INLINE_MAX <= CATALOG_INLINE_BYTES, "a run always fits");
@@ -52,7 +52,10 @@ static int read_readable(struct run *u, uint64_t id, struct meta_inode *ret)
     return subtree_holds(u, id);
 }
 
-/* A directory may leave the caller's subtree without a notice about its files. So confined callers renew each lease. */
+/*
+ * Returns the longest time for which a catalog may keep the directory. A directory may leave the caller's subtree
+ * without a notice about its files. So confined callers renew each lease.
+ */
 static uint64_t fresh_max_ns(const struct run *u, const struct meta_inode *dir)
 {
     return u->q->rights.confined && !read_only(u, dir->attachment) ? LEASE_TERM_MS * NS_PER_MS : FRESH_MAX_NS;
@@ -115,7 +118,7 @@ static int append_directories(struct run *u, const struct directories *d, struct
 
 /* ---- files ---- */
 
-/* An inode does not know its name, but its key in the store nearly always ends with that. */
+/* An inode does not know its name, but its key in the store nearly always ends with the name. */
 static struct text name_by_key(const struct meta_inode *i)
 {
     const char *slash = i->ufs_at.n ? memrchr(i->ufs_at.p, '/', i->ufs_at.n) : NULL;
@@ -135,7 +138,10 @@ static bool is_for_mount(const struct run *u)
     return s && s->is_mount;
 }
 
-/* Why pages omit an inode. They have directories, and saved files with one name, no writer and an equal object. */
+/*
+ * Returns why pages omit an inode, if they do. Pages have directories, and saved files with one name, no writer and an
+ * equal object.
+ */
 static enum catalog_left_out left_out_reason(struct run *u, const struct meta_inode *i)
 {
     const bool is_object = !(i->flags & INODE_HAS_INLINE) && i->base_bytes == i->size && !object_grows(i->ufs_version);
@@ -187,7 +193,7 @@ static bool is_readable_object(struct run *u, const struct meta_inode *i)
            left_out_reason(u, i) == CATALOG_HAS_IT && may(&u->q->caller, i, MAY_READ) == 0;
 }
 
-/* A file that catalogs have needs a recall before its next change anyway, so a further entry costs no more. */
+/* A file that catalogs have needs a recall before its next change anyway, so leasing a further entry costs no more. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
 {
     struct buf record cleanup(buf_fini) = {0};
@@ -234,7 +240,10 @@ static int walk_cached_path(struct run *u, struct rec_catalog_path use, struct c
     return 0;
 }
 
-/* *ret stays as it is for a file that can have no ticket. A directory's state covers only files with that parent. */
+/*
+ * Describes the object of a name for a ticket. *ret stays as it is for a file that can have no ticket. A directory's
+ * state covers only files with that parent.
+ */
 static int read_object(struct run *u, uint64_t directory, struct text name, struct rec_catalog_object *ret)
 {
     struct meta_dentry d;
@@ -259,7 +268,7 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
 
 static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
-    struct catalog_path p; /* its steps are not cleared: a request has hundreds of short paths */
+    struct catalog_path p; /* The struct is not cleared, since a request has hundreds of short paths. */
     uint8_t bytes[CATALOG_STATE_SIZE];
     struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
     p.refused = false;
@@ -273,7 +282,7 @@ static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
     return rec_catalog_path_state_append(&u->q->data, &state);
 }
 
-/* A path that fails gets no state. The client's own walk will report the error. */
+/* Leases the paths of a client's tickets again. A path that fails gets no state. The client's own walk will report the error. */
 static int renew_paths(struct run *u, const struct wire_list *paths, struct wire_list *ret)
 {
     uint32_t index = 0, count = 0;
@@ -324,12 +333,12 @@ int op_catalog_renew(struct run *u)
 struct page {
     struct directories *fresh;
     uint32_t attachment, count;
-    uint32_t flags, inline_bytes; /* of the request; the bytes that are left */
-    uint64_t parent;              /* of the last inode */
-    int readable;                 /* the result of read_readable() for that parent */
+    uint32_t flags, inline_bytes; /* the request's flags, and the inline bytes that the page may still take */
+    uint64_t parent;              /* the parent of the last inode */
+    int readable;                 /* the result of read_readable() for `parent` */
 };
 
-/* No worker stands between a client and inline content, so the page itself needs the right to read it. */
+/* May the page have this inode? No worker checks the access to inline content, so the caller needs the right to read that. */
 static bool is_wanted(const struct run *u, const struct page *p, const struct meta_inode *i)
 {
     return (!(i->flags & INODE_UNCHECKED) || p->flags & CATALOG_UNCHECKED) &&
@@ -339,7 +348,7 @@ static bool is_wanted(const struct run *u, const struct page *p, const struct me
 static int add_entry(struct run *u, struct page *p, const struct meta_inode *i)
 {
     struct rec_catalog_entry e;
-    p->inline_bytes -= is_inline(i) ? (uint32_t)i->size : 0; /* before the read, to limit the rows fetched */
+    p->inline_bytes -= is_inline(i) ? (uint32_t)i->size : 0; /* subtract before the read, to limit the rows fetched */
     int r = read_entry(u, i, &e);
     if (r <= 0)
         return r;
@@ -400,7 +409,7 @@ int op_catalog_page(struct run *u)
         return r ?: -EINVAL;
     if (!knows_writes_of_caller(u, wanted.attachment))
         return 0;
-    u->q->barrier.refused = true; /* it needs no lease for each directory */
+    u->q->barrier.refused = true; /* a page needs no lease for each directory */
     struct page p = {.fresh = &fresh,
                      .attachment = wanted.attachment,
                      .flags = msg->flags,

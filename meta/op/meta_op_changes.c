@@ -38,7 +38,7 @@ struct changes_run {
     struct session *session;
     struct meta_slot_row log;
     struct msg_changes_response response;
-    bool hidden[DELEGATION_QUOTAS_MAX]; /* by msg.quotas: the quota lies outside the key's subtree */
+    bool hidden[DELEGATION_QUOTAS_MAX]; /* for each of msg.quotas: the quota lies outside the key's subtree */
 };
 
 static bool is_passing(int r)
@@ -83,7 +83,7 @@ static const struct change_kind {
 #undef KIND
 };
 
-/* NULL: no log may have this change. */
+/* Returns the kind of a logged change, or NULL if no log may have this change. */
 static const struct change_kind *kind_of(const struct changes_run *t, const struct rec_change *c)
 {
     bool next_inode = c->inode == t->log.ids_from && c->inode < t->log.ids_to && c->block_shift >= SHIFT_MIN &&
@@ -94,7 +94,10 @@ static const struct change_kind *kind_of(const struct changes_run *t, const stru
     return NULL;
 }
 
-/* Supplementary groups are ignored, because the client acknowledges no change that depends on them. */
+/*
+ * Runs a logged change as an ordinary operation. Supplementary groups are ignored, because the client acknowledges no
+ * change that depends on them.
+ */
 static int run_as_request(struct changes_run *t, struct run *u)
 {
     struct meta_request *q = u->q;
@@ -173,7 +176,7 @@ static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
 {
     const struct run *u = t->u;
     const struct meta *m = u->m;
-    return !m->full && !u->q->rights.squash /* a mount does not squash */ && u->now_ns >= m->no_claims_until_ns &&
+    return !m->full && !u->q->rights.squash /* a mount does not squash ids */ && u->now_ns >= m->no_claims_until_ns &&
            t->log.ids_to && is_plain_and_empty(d) && attachment_allows_early(u, d->attachment) &&
            !writeback_is_at_cutoff(u, d->attachment) && !eviction_limit(m, d->attachment) &&
            (!u->q->one_user || d->uid == t->msg.head.uid) && (t->msg.budgets || !quota_within(u, d)) &&
@@ -192,7 +195,7 @@ static void claim(struct changes_run *t)
             return;
         d.delegation_session = t->msg.session;
         d.delegation_root = d.id;
-        writeback_attributes(u, &d, 0); /* so write-back is not finished before the directory is given back */
+        writeback_attributes(u, &d, 0); /* Write-back must not count as finished before the directory is given back. */
         put_inode_without_notice(u, &d);
         t->log.delegation_count++;
     }
@@ -348,6 +351,6 @@ int op_changes(struct run *u)
     q->caller = sender;
     q->message.changes = t.msg;
     q->response.changes = t.response;
-    q->barrier.deadline_ns = 0; /* nobody else has a lease on what it changed */
+    q->barrier.deadline_ns = 0; /* nobody else has a lease on what the log has changed */
     return r;
 }

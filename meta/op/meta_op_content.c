@@ -51,11 +51,11 @@ struct grant {
     struct text inlined;
     struct {
         uint32_t block;
-        bool old, ours;  /* the block has a row; the session has its grant already */
-        uint64_t before; /* the row's previous epoch, if it is granted anew */
+        bool old, ours;  /* old: the block has a row. ours: the session has its grant already */
+        uint64_t before; /* the row's previous epoch, if the block is granted anew */
         struct meta_extent row;
     } blocks[GRANT_BLOCKS_MAX + 1];
-    uint32_t count, fresh; /* fresh: those whose row changes */
+    uint32_t count, fresh; /* `fresh` counts the blocks whose row changes */
 };
 
 static int grant_read_block(struct grant *g, uint32_t block)
@@ -130,7 +130,10 @@ static bool grant_replace(struct grant *g, uint32_t k, uint64_t avoid)
     return false;
 }
 
-/* Scratch space that evicts prefers no worker, or its whole limit would displace the cache on the writer's host. */
+/*
+ * Returns the worker that a new block should prefer. Scratch space that evicts prefers none, or its whole limit would
+ * displace the cache on the writer's host.
+ */
 static uint64_t grant_near(const struct grant *g, const struct msg_write_grant *msg)
 {
     return eviction_limit(g->u->m, g->inode.attachment) ? 0 : msg->near;
@@ -159,7 +162,10 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     return true;
 }
 
-/* A writer that cannot mark replicas stale would fail with any of them. So it gets one, and the repair adds more. */
+/*
+ * Chooses the workers for a new block. A writer that cannot mark replicas stale would fail with any of them. So it gets
+ * one, and the repair adds more.
+ */
 static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
     struct meta *m = g->u->m;
@@ -205,7 +211,10 @@ static bool grant_unchecked(const struct grant *g)
     return false;
 }
 
-/* An overwrite unsettles the row. Older writers do not announce overwrites, so all their grants do. */
+/*
+ * Returns the extent flags that the grant sets. An overwrite makes the row unsettled (meta_replica.h). Older writers do
+ * not announce overwrites, so all their grants do.
+ */
 static uint32_t grant_flags(const struct grant *g, uint32_t k)
 {
     const struct msg_write_grant *msg = &g->u->q->message.write_grant;
@@ -220,7 +229,7 @@ static bool grant_renews(const struct grant *g, uint32_t k)
     return msg->flags & GRANT_RENEW && g->blocks[k].block == msg->first_block;
 }
 
-/* The session keeps its grant of the block, and is about to overwrite. */
+/* Does the session keep its grant of the block, and begin to overwrite a settled row? */
 static bool grant_unsettles(const struct grant *g, uint32_t k)
 {
     const struct meta_extent *row = &g->blocks[k].row;
@@ -254,7 +263,8 @@ static void grant_put(struct grant *g)
     const bool overwrites = overwrite_by_grant(i, &u->q->message.write_grant);
     if (overwrites)
         i->overwrites++;
-    if (g->fresh && !was_acknowledged(u) && !u->provisional) /* else the file has its epoch since its creation */
+    /* otherwise the file has had its epoch since its creation. */
+    if (g->fresh && !was_acknowledged(u) && !u->provisional)
         i->epoch = next_epoch(u, i);
     else if (g->fresh && !u->logged)
         assert(is_newborn(u, i));
@@ -293,8 +303,10 @@ static int grant_fill_response(struct grant *g)
     return 0;
 }
 
-/* A grant waits for an upload only if the file has no other writer. That one would wait for the write lease meanwhile,
- * and its deadline does not move. */
+/*
+ * A grant waits for an upload only if the file has no other writer. Such a writer would wait for the write lease all
+ * that time, and its deadline does not move.
+ */
 static int grant_await_upload(struct grant *g, const struct msg_write_grant *msg)
 {
     struct run *u = g->u;
@@ -306,12 +318,12 @@ static int grant_await_upload(struct grant *g, const struct msg_write_grant *msg
 int op_write_grant(struct run *u)
 {
     const struct msg_write_grant *msg = &u->q->message.write_grant;
-    struct grant g; /* large: only what is used is set */
+    struct grant g; /* the struct is large, so only the used fields are set */
     int r = grant_read(&g, u, msg);
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, msg->inode);
-    if (!h && !was_acknowledged(u)) /* a new leader gets a log before its handles */
+    if (!h && !was_acknowledged(u)) /* a new leader gets a delegation's log before its handles */
         return -EBADF;
     if (h && handle_lacks_write_lease(u, h))
         return -CV_STALE_EPOCH;
@@ -340,7 +352,7 @@ int op_write_grant(struct run *u)
             return r;
         grant_put(&g);
     }
-    if (h) { /* also if no row has changed: the end of a copy may have given one of them a later epoch */
+    if (h) { /* Update the handle even if no row has changed: the end of a copy may have given a row a later epoch. */
         h->granted = from ?: g.inode.epoch;
         h->granted_to = g.inode.epoch;
         h->overwrites |= overwrite_is_granted(msg);
@@ -354,7 +366,7 @@ int op_write_grant(struct run *u)
 int write_grant_again(struct run *u)
 {
     const struct msg_write_grant *msg = &u->q->message.write_grant;
-    struct grant g; /* large: only what is used is set */
+    struct grant g; /* the struct is large, so only the used fields are set */
     int r = grant_read(&g, u, msg);
     if (r < 0)
         return r == -ESTALE ? -CV_STALE_EPOCH : r;
@@ -392,7 +404,10 @@ static int fence_rows(struct run *u, const struct meta_inode *i, bool put, uint3
     return r == -ENODATA ? 0 : r;
 }
 
-/* The new epoch refuses the ended session's late commits. Workers of 0.3 know no fences, and learn it from readers. */
+/*
+ * Gives the blocks of an ended session a new epoch. The new epoch refuses the ended session's late commits. Workers of
+ * 0.3 know no fences, and learn it from readers.
+ */
 int inner_fence(struct run *u)
 {
     struct meta_inode i;
@@ -405,7 +420,7 @@ int inner_fence(struct run *u)
     if (r < 0 || u->dry || !rows)
         return r;
     r = put_reserve(u, rows + 1, PUT_INODE_BYTES + (uint64_t)rows * EXTENT_BYTES);
-    if (r == 0 && rows == FENCE_ROWS) /* there may be more */
+    if (r == 0 && rows == FENCE_ROWS) /* a full page: more rows may follow */
         r = buf_append(&u->m->fences, &u->q->fence, sizeof(u->q->fence));
     if (r < 0)
         return r;
@@ -468,7 +483,10 @@ static int commit_read(struct run *u, const struct meta_inode *i, const struct m
     return v & COMMIT_LENGTHS ? lengths_read(u, i, msg) : 0;
 }
 
-/* After another grant the row may name workers that never saw the writer's version. */
+/*
+ * Records what a commit says about a block's replicas. After another grant, the row may name workers that never got the
+ * writer's version.
+ */
 static void commit_replicas(const struct run *u, const struct rec_written_length *w, struct meta_extent *row)
 {
     if (!w->unsettled && !w->min_epoch)
@@ -482,7 +500,8 @@ static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_wr
 {
     rec_for_each (written_length, w, &msg->lengths) {
         struct meta_extent row, before;
-        int r = extent_read(u, i->id, w.block, &before); /* again: one block may be named twice */
+        /* read the row again, since a commit may name one block twice. */
+        int r = extent_read(u, i->id, w.block, &before);
         assert(r == 0);
         row = before;
         row.valid_length = max(row.valid_length, w.valid_length);
@@ -525,7 +544,7 @@ static void commit_times(const struct run *u, const struct meta_inode *before, c
     i->ctime_ns = max(t.ctime_ns, inode_time(u) - minute_ns);
 }
 
-/* Returns whether it has changed *i. */
+/* Finalizes the file if the commit says so. Returns whether *i has changed. */
 static bool commit_finalize(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
 {
     const struct handle *h = write_handle(u, msg->handle, i->id);
@@ -546,7 +565,7 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     uint64_t size = v & COMMIT_INLINE ? msg->inline_data.n : i->size;
     if (v & COMMIT_SIZE)
         size = max(size, msg->size);
-    content_changed(u, i); /* always: a commit of an overwrite may carry only a time */
+    content_changed(u, i); /* even a commit that carries only a time may follow an overwrite */
     if (v & COMMIT_LENGTHS)
         lengths_put(u, i, msg);
     if (v & COMMIT_INLINE)

@@ -30,7 +30,7 @@ struct plan {
     enum repair_state state;
 };
 
-/* A writer that no notice reaches, so that it cannot be made to yield. */
+/* Returns a writer that no notice reaches, so that it cannot be made to yield. */
 static const struct handle *deaf_writer(const struct run *u, uint64_t inode)
 {
     return active_writer(u, inode, REACHABLE_NEVER) ?: active_writer(u, inode, REACHABLE_NO_MORE);
@@ -54,7 +54,10 @@ static uint64_t choose_target(const struct meta *m, uint64_t inode, uint32_t ind
     return s.count == s.wanted ? s.workers[s.count - 1] : 0;
 }
 
-/* Writers pause only for a missing, damaged or leaving replica: the next overwrite would unsettle the row again. */
+/*
+ * Returns the state of a block's repair. Writers pause only for a missing, damaged or leaving replica: the next
+ * overwrite would unsettle the row again.
+ */
 static enum repair_state state_of(const struct run *u, const struct meta_inode *i, const struct meta_extent *row,
                                   const struct plan *p)
 {
@@ -143,7 +146,7 @@ struct copied {
     struct meta_extent row;
 };
 
-/* Errors: -ENOENT the block or its file is gone. */
+/* Reads a block and its file. Errors: -ENOENT either is gone. */
 static int copied_read(struct run *u, uint64_t inode, uint32_t index, struct copied *c)
 {
     texts_release(u, 0);
@@ -202,7 +205,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
         return 0;
     }
     int r = buf_reserve(&u->q->data, 512);
-    extent_flag(u->m, &c->row, 0); /* before the new version hides that the row is old */
+    extent_flag(u->m, &c->row, 0); /* upgrade the row first, before the new version hides that it is old */
     if (r < 0 || (r = copied_put(u, c, true)) < 0)
         return r;
     handle_end_grants(&u->m->sessions, c->inode.id, 0);
@@ -263,7 +266,7 @@ static void order_surplus(const struct meta *m, const struct copied *c, uint64_t
             }
 }
 
-/* A worker that drains leaves the row only when enough others have the block. */
+/* Makes the equal copies the row's replicas. A worker that drains leaves the row only when enough others have the block. */
 static void take_equal(const struct meta *m, struct copied *c, const uint64_t *equal, uint32_t count)
 {
     struct meta_extent *row = &c->row;
@@ -324,8 +327,10 @@ int op_copy_end(struct run *u)
 
 /* --- accepting a stale replica, as the last resort ---------------------------------------------------------------- */
 
-/* The block keeps its length, so bytes that the replica lacks at its end give errors, never zeros. The content may
- * change, so an upload begins anew. */
+/*
+ * Makes a stale replica the block's only one. The block keeps its length, so bytes that the replica lacks at its end
+ * give errors, never zeros. The content may change, so an upload begins anew.
+ */
 static int accept_stale(struct run *u, struct copied *c, uint64_t worker)
 {
     const struct meta_extent before = c->row;

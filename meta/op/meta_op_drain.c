@@ -92,7 +92,7 @@ int op_worker_blocks(struct run *u)
     for (uint32_t seen = 0; r == 0 && (r = scan_next(&s, &key, &value)) == 0 && seen < page; seen++)
         r = list_if_held(u, key, value, &count);
     uint32_t list_bytes = (uint32_t)data->n;
-    if (r == 0) /* the first row of the next page */
+    if (r == 0) /* note the first row of the next page */
         r = buf_append(data, key.p, key.n);
     scan_fini(&s);
     u->q->response.worker_blocks.blocks = (struct wire_list){data->p, list_bytes, count};

@@ -15,10 +15,10 @@
  * - while its directory is being listed, or is completely listed and in use. A program may be going through that
  *   listing;
  * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the
- *   worker asks again.
+ *   worker repeats the request.
  *
  * An empty directory goes by the same rules, in a later pass than its files. It also stays while the kernel of a mount
- * holds it, because it may be a working directory. So `forget` first asks the mounts (meta_mounted.h), and forgets it
+ * holds it, because it may be a working directory. So `forget` first queries the mounts (meta_mounted.h), and forgets it
  * when the worker asks again.
  */
 #include "base/bytes.h"
@@ -32,9 +32,10 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
-#define LOW_TENTHS      9  /* forgetting stops at so many tenths of the bound */
-#define MEMORY_A_BIT    32 /* bytes of the tree for each bit of a period. A name in the tree takes about 180 */
-#define RESPONSE_LEASES 3  /* the worker waits so long for the responses of mounts */
+#define LOW_TENTHS 9 /* forgetting stops at this many tenths of the bound */
+/* The bitmap of uses has one bit for this many bytes of the tree. A name in the tree takes about 180. */
+#define MEMORY_A_BIT    32
+#define RESPONSE_LEASES 3 /* the worker waits this many leases for the responses of mounts */
 
 /* ---- the bound ---- */
 
@@ -159,7 +160,7 @@ static int may_forget(struct run *u, const struct meta_inode *dir, const struct 
 /* The state of forget_scan and forget, which both visit names directory by directory. */
 struct visit {
     struct run *u;
-    uint64_t id; /* of the last directory */
+    uint64_t id; /* the id of the last directory */
     struct meta_inode dir;
     bool may_lose_files;
     int missing; /* -CV_NOT_PREPARED once a row was missing. The visit goes on, to fetch all at once */
@@ -231,10 +232,10 @@ int op_forget_scan(struct run *u)
     if (!meta_forget_is_due(u->m))
         return 0;
     uint32_t n = meta_key_dentry(msg->directory, msg->after, key);
-    key[n++] = 0; /* the smallest name after it */
+    key[n++] = 0; /* an appended zero byte gives the smallest following name */
     int r = scan_init(&s, u, META_TABLE_dentry, key_of(key, n), 0, FORGET_NAMES_MAX, false);
     for (uint32_t rows = 0; r == 0 && rows < FORGET_NAMES_MAX && (r = scan_next(&s, &k, &value)) == 0; rows++) {
-        uint8_t row[16]; /* a read may move the rows of the scan */
+        uint8_t row[16]; /* a copy, since a read may move the rows of the scan */
         if (k.n <= 8 || k.n > 8 + META_NAME_MAX || value.n > sizeof(row)) {
             r = -CV_BAD_FORMAT;
             break;
@@ -244,7 +245,7 @@ int op_forget_scan(struct run *u)
         r = enter_directory(&v, get_be64(k.p)) ?: offer_file(&v, last, value, &count);
     }
     scan_fini(&s);
-    if (r == -CV_NOT_PREPARED && last.n) /* the rows so far make a page */
+    if (r == -CV_NOT_PREPARED && last.n) /* return the rows so far as a page */
         r = 0;
     if ((r < 0 && r != -ENODATA) || v.missing)
         return v.missing ?: r;
@@ -264,7 +265,7 @@ int op_forget_scan(struct run *u)
 
 /* ---- held_directories ---- */
 
-/* A held directory counts as used, so the mounts are not asked about it again for a period. */
+/* A held directory counts as used, so the mounts are not queried about it again for a period. */
 int op_held_directories(struct run *u)
 {
     const struct msg_held_directories *msg = &u->q->message.held_directories;
@@ -299,7 +300,7 @@ static int read_named_file(struct visit *v, const struct rec_file_name *f, struc
 
 struct plan {
     bool may_go[FORGET_NAMES_MAX];
-    uint64_t bytes; /* of the rows, if each file had a directory of its own */
+    uint64_t bytes; /* the size of the rows to put, if each file had a directory of its own */
 };
 
 static int read_all(struct run *u, struct plan *p)
@@ -383,7 +384,8 @@ int op_forget(struct run *u)
         }
         r = enter_directory(&v, f.directory);
         const uint32_t mark = texts_mark(u);
-        const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0; /* it may be named twice */
+        /* The request may name a file twice. */
+        const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0;
         if (may_go && !catalog_withdraw(u, &i)) {
             a->recalled++;
         } else if (may_go && S_ISDIR(i.mode) && may_be_in_a_kernel(u->m, i.id)) {

@@ -6,12 +6,13 @@
 #include "meta/step/meta_fsck.h"
 #include "meta/op/meta_op.h"
 
-#define TREE_NAMES_MAX 4096u /* of a compared directory. The tree is unordered, so each page visits all */
+/* A larger directory is not compared with the tree, which is unordered: each page would visit all names. */
+#define TREE_NAMES_MAX 4096u
 
 struct page {
     struct run *u;
     enum meta_table table;
-    uint8_t key[META_KEY_MAX]; /* of the current row; a copy, since noting a need moves fetched rows */
+    uint8_t key[META_KEY_MAX]; /* a copy of the current row's key, since noting a need moves fetched rows */
     uint32_t key_n;
     uint32_t count;            /* rows in the response */
     struct rec_fsck_row owner; /* the inode in the previous row's key */
@@ -44,7 +45,7 @@ static void compare_name(struct page *p, const struct rec_fsck_row *row, struct 
             n ? name_child(n) != d.child || n->object.type != d.type : directory && directory->flags & NODE_COMPLETE;
 }
 
-/* Whether the tree has more names after `after`, up to `last` (empty: to the end), than the page. */
+/* Has the tree more names than the page after `after`, up to `last` (empty: to the end)? */
 static bool tree_has_more(const struct page *p, uint64_t id, struct text after, struct text last)
 {
     const struct tree *t = &p->u->m->tree;
@@ -109,7 +110,7 @@ static int take_keyed(struct page *p, struct text value)
 
 static const struct range {
     enum meta_table table;
-    uint32_t prefix_n; /* bytes that all its keys begin with */
+    uint32_t prefix_n; /* the length of the prefix that all keys of the range share */
     int (*take_row)(struct page *p, struct text value);
 } ranges[] = {
     [FSCK_DIRECTORY] = {META_TABLE_dentry, 8, take_entry},
@@ -125,7 +126,7 @@ static const struct range {
     [FSCK_JOBS] = {META_TABLE_record, 1, take_keyed},
 };
 
-/* A scan misses the deltas of an unordered table, so look for a newer row there. */
+/* Checks the newest version of a row. A scan misses the deltas of an unordered table, so this searches those. */
 static int take_newest(struct page *p, const struct range *range, struct text value)
 {
     struct text key = key_of(p->key, p->key_n);

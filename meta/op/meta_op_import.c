@@ -64,7 +64,7 @@ struct import {
     bool was_unlisted, is_bucket;
     bool follows_growth, is_freezing;
     uint64_t bytes;
-    uint32_t made; /* names to be made */
+    uint32_t made; /* the number of names to create */
     uint32_t unsaved, skipped, xattrs;
     uint64_t children[META_IMPORT_NAMES];
     uint8_t actions[META_IMPORT_NAMES];
@@ -73,13 +73,15 @@ struct import {
 
 static struct text etag_of(const struct meta_import_name *n)
 {
-    return n->etag.n <= META_ETAG_MAX ? n->etag : (struct text){NULL, 0}; /* without it, times and sizes are compared */
+    /* without an ETag, times and sizes are compared. */
+    return n->etag.n <= META_ETAG_MAX ? n->etag : (struct text){NULL, 0};
 }
 
 static bool same_object(const struct meta_inode *i, const struct meta_import_name *n)
 {
     struct text etag = etag_of(n);
-    if (i->ufs_length != n->size) /* even with the same ETag, which may date from the middle of a change */
+    /* The size counts even with the same ETag, which may date from the middle of a change. */
+    if (i->ufs_length != n->size)
         return false;
     /* The same bytes were written again, perhaps with other headers than the record has. A HEAD gives whole seconds. */
     if (i->xattr_count && i->ufs_mtime_ns && n->mtime_ns >= i->ufs_mtime_ns + REWRITTEN_NS)
@@ -188,7 +190,8 @@ static bool seen_later(const struct import *m, uint64_t child)
 /* A HEAD gives whole seconds, and a listing may give more. The time must not depend on which one found the object. */
 static int64_t time_of(const struct import *m, const struct meta_import_name *n)
 {
-    if (n->directory && m->is_bucket) /* only the marker of a file system has a time */
+    /* In a bucket, a directory has a time only if a file system has written its object. */
+    if (n->directory && m->is_bucket)
         return n->time_ns && n->mode ? store_time_ns(n->time_ns) : (int64_t)DATE_FIXED_NS;
     if (n->time_ns || !n->mtime_ns)
         return n->time_ns ? store_time_ns(n->time_ns) : (int64_t)DATE_FIXED_NS;
@@ -238,8 +241,10 @@ static bool has_new_facts(const struct import *m, const struct meta_import_name 
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* The ufs_etag of a directory, which tells whether it has a marker object. A marker with a mode is a file system's, and
- * the gateway does not list it. */
+/*
+ * Returns the ufs_etag of a directory, which says whether it has an object of its own. Such an object with a mode is a
+ * file system's, and the gateway does not list it.
+ */
 static struct text marker_of(const struct import *m, const struct meta_import_name *n)
 {
     const uint32_t attachment = m->dir.attachment;
@@ -422,7 +427,7 @@ static void vacate(struct import *m, struct text name, struct meta_inode *dir)
     m->dir.ufs_flags |= UFS_FLAG_HAD_VACANT;
     dir->ufs_flags |= UFS_FLAG_VACANT;
     dir->ufs_mtime_ns = date_of(m->u);
-    if (writeback_is_on(m->u, dir->attachment)) { /* its marker has gone, and its parent may be renamed */
+    if (writeback_is_on(m->u, dir->attachment)) { /* The directory's object has gone, and its parent may be renamed. */
         dir->ufs_at = writeback_name_of(dir);
         dir->ufs_etag = TEXT("");
     }
@@ -432,7 +437,7 @@ static void vacate(struct import *m, struct text name, struct meta_inode *dir)
     fresh_note(&m->u->m->looked_up, dir->id, m->what->requested_ns);
 }
 
-/* The name goes, and so does its inode if that was its last name. is_gone: nothing takes its place. */
+/* Removes a name, and its inode if that was the last name. With is_gone, nothing takes the name's place. */
 static void import_drop(struct import *m, struct text name, uint64_t child, bool is_gone)
 {
     struct run *u = m->u;
@@ -484,7 +489,8 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
         i.ufs_mtime_ns = 0;
         date_follow(m->u, &i, &(struct directory_date){.is_known = true}, true);
         put_name(m->u, m->dir.id, n->name, i.id, DT_DIR);
-        if (fresh_at(&m->u->m->listed, i.id) < m->what->requested_ns) { /* we may have seen it empty */
+        /* An older listing may have found the directory empty. */
+        if (fresh_at(&m->u->m->listed, i.id) < m->what->requested_ns) {
             forget_listing(m->u, &i);
             i.change++;
         }
@@ -500,12 +506,12 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
     if (i.mtime_ns != old.mtime_ns && is_uploaded_again(m, n, &old))
         i.ufs_mtime_ns = n->mtime_ns;
     if (i.mtime_ns != old.mtime_ns && (old.mtime_ns == old.btime_ns || read_only(m->u, i.attachment)))
-        set_all_times(&i, i.mtime_ns); /* as a new import would */
+        set_all_times(&i, i.mtime_ns); /* set all times, as a new import would */
     else if (!S_ISDIR(i.mode) || i.mode != old.mode || i.uid != old.uid || i.gid != old.gid ||
              !(i.ufs_flags & (UFS_FLAG_UNDATED | UFS_FLAG_DATED)))
         i.ctime_ns = (int64_t)date_of(m->u);
     else
-        i.change += has_new_marker(m, n, &old); /* gateways cache the marker by this and the ctime */
+        i.change += has_new_marker(m, n, &old); /* Gateways cache a directory's object by `change` and the ctime. */
     put_inode(m->u, &i);
     texts_release(m->u, mark);
 }
@@ -530,7 +536,7 @@ static void import_put(struct import *m)
     for (uint32_t k = 0; k < w->count; k++) {
         const struct meta_import_name *n = &w->names[k];
         if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
-            continue; /* named twice */
+            continue; /* the import has this name twice */
         w->replaced += m->actions[k] == REVIVE;
         if (m->actions[k] >= GROW) {
             import_update(m, n, m->children[k], m->actions[k]);
@@ -602,7 +608,8 @@ static void import_note(const struct import *m)
         note_guess(m);
     if (w->took_ns)
         fresh_forget(&m->u->m->took, w->directory);
-    if (w->took_ns > max_staleness_ns(m->u, m->dir.attachment) / 8) /* faster ones fit the usual margin */
+    /* faster listings fit the usual margin of renewal. */
+    if (w->took_ns > max_staleness_ns(m->u, m->dir.attachment) / 8)
         fresh_note(&m->u->m->took, w->directory, w->took_ns);
     if (w->complete && !w->more_here)
         note_listed(m->u->m, w);
@@ -619,7 +626,10 @@ static void import_report(const struct import *m)
             meta_changes_add(w->changes, says[m->actions[k]], w->names[k].directory, w->names[k].name);
 }
 
-/* Equal counts prove nothing while the listing may have names that write-back is about to delete. */
+/*
+ * Must names be swept after this listing? Equal counts prove nothing while the listing may have names that write-back
+ * is about to delete.
+ */
 static bool needs_sweep(const struct import *m)
 {
     const struct meta_import *w = m->what;
@@ -628,7 +638,7 @@ static bool needs_sweep(const struct import *m)
     return w->complete && (m->dir.entries != w->total || may_hide);
 }
 
-/* Returns whether the directory has a new time or date. */
+/* Updates the directory's time after an import. Returns whether it has a new time or date. */
 static bool date_directory(struct import *m, const struct directory_date *listed, bool changed)
 {
     const struct meta_inode old = m->dir;
@@ -673,7 +683,7 @@ static bool takes_names(const struct import *m)
     return writeback_is_settled(m->u, &dir, m->what->requested_ns);
 }
 
-/* Import the dates that requests wait for. Their directories may have gone or changed meanwhile. */
+/* Import the dates that requests wait for. Their directories may have gone or changed since. */
 static int import_dates(struct run *u, struct text dated)
 {
     const uint32_t count = dated.n / sizeof(struct dated_directory), mark = texts_mark(u);
@@ -710,7 +720,8 @@ int inner_import(struct run *u)
     if (r == 0 && (late || ((m.truth || !takes_names(&m)) && !(m.dir.flags & unlisted)))) {
         w->unsaved = w->count;
         if (w->changes && w->complete && !late && !u->dry && writes_back(u, m.dir.attachment))
-            meta_changes_add(w->changes, STORE_UNSAVED, true, TEXT("")); /* the directory itself: it was not compared */
+            /* The directory itself is unsaved, so it was not compared. */
+            meta_changes_add(w->changes, STORE_UNSAVED, true, TEXT(""));
         return 0;
     }
     if (r == 0)

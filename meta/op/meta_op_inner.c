@@ -44,7 +44,8 @@ int op_session_open(struct run *u)
     uint64_t id = id_take(u);
     put_session(u, id, &row);
     put_op(u, REDO_session_open, id, 0, 0);
-    session_find(&u->m->sessions, id)->held_stamp = u->m->forgetting.mounted.stamp; /* it holds no directory yet */
+    /* A new session holds no directory yet. */
+    session_find(&u->m->sessions, id)->held_stamp = u->m->forgetting.mounted.stamp;
     a->session = id;
     a->slots = slots;
     a->lease_ms = u->m->options.lease_ms;
@@ -84,7 +85,8 @@ int op_evict(struct run *u)
 {
     const uint64_t session = u->q->message.evict.session;
     int r = !is_root(&u->q->caller) ? -EPERM : session == u->q->caller.session ? -EINVAL : end_session(u, session);
-    return r == -CV_SESSION_ENDED || r == -CV_SESSION_UNKNOWN ? -ENOENT : r; /* not the caller's own session */
+    /* The missing session is not the caller's own. */
+    return r == -CV_SESSION_ENDED || r == -CV_SESSION_UNKNOWN ? -ENOENT : r;
 }
 
 int inner_end_session(struct run *u)
@@ -233,7 +235,7 @@ static void purge_inode(struct run *u, const struct meta_inode *i)
 
 struct purge_step {
     uint32_t names;
-    uint64_t bytes; /* of rows to put */
+    uint64_t bytes; /* the size of the rows to put */
     char last[META_NAME_MAX];
     uint32_t last_n;
 };
@@ -271,7 +273,7 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
         if (r == -CV_NOT_PREPARED)
             missing = r;
         if (r == -ENOENT)
-            child = (struct meta_inode){0}; /* a dangling name is damage, but it has to go too */
+            child = (struct meta_inode){0}; /* a dangling name is damage, but has to be removed too */
         if (r == -CV_NOT_PREPARED || r == -ENOENT)
             r = 0;
         if (r == 0 && remove)

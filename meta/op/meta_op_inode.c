@@ -94,7 +94,7 @@ static int check_size(struct run *u, const struct msg_setattr *msg, const struct
         return -EFBIG;
     if (msg->size > i->size && exceeds_object(writeback_attr_flags(u, i->attachment), msg->size))
         return -EFBIG;
-    /* a handle opened for writing lets its owner truncate, whatever the mode has become (ftruncate(2)) */
+    /* A handle that is open for writing may truncate, whatever the mode has become (ftruncate(2)). */
     return write_handle(u, msg->handle, i->id) ? 0 : may(&u->q->caller, i, MAY_WRITE);
 }
 
@@ -121,7 +121,7 @@ static int check_times(const struct meta_caller *c, const struct msg_setattr *ms
     return v & SETATTR_SIZE ? 0 : may(c, i, MAY_WRITE); /* any writer may set the current time */
 }
 
-/* chattr(1). Of an append-only inode, only "touch" is allowed. */
+/* Checks a setattr against the flags of chattr(1). An append-only inode allows only "touch". */
 static int check_protection(const struct run *u, const struct msg_setattr *msg, const struct meta_inode *i)
 {
     const uint32_t touch = SETATTR_ATIME | SETATTR_MTIME | SETATTR_ATIME_NOW | SETATTR_MTIME_NOW;
@@ -145,7 +145,7 @@ static void set_owner(struct run *u, const struct msg_setattr *msg, struct meta_
         i->gid = msg->gid;
     if (S_ISDIR(i->mode))
         return;
-    i->mode &= ~(uint32_t)S_ISUID; /* for root too, as Linux does */
+    i->mode &= ~(uint32_t)S_ISUID; /* even root's chown clears the bit, as in Linux */
     if (i->mode & S_IXGRP || (!is_privileged(&u->q->caller) && !in_group(&u->q->caller, i->gid)))
         i->mode &= ~(uint32_t)S_ISGID;
 }

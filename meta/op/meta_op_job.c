@@ -11,7 +11,8 @@
 
 #define PAGE_KEY_BYTES 13
 #define LIST_BYTES     (128u << 10)
-#define FORGET_MAX     2 /* for each new job: more than one, so that a history that is too large shrinks */
+/* Each new job deletes up to this many ended ones: more than one, so that a history that is too large shrinks. */
+#define FORGET_MAX 2
 
 static struct text page_key(uint8_t key[PAGE_KEY_BYTES], uint64_t id, uint32_t page)
 {
@@ -196,7 +197,7 @@ int op_job_list(struct run *u)
             break;
         if ((msg->active && !job_needs_driver(&j)) || (u->q->rights.subtree && !is_of_key(u, &j)))
             continue;
-        if (msg->active || !is_owner(u, &j)) { /* they hold names of files */
+        if (msg->active || !is_owner(u, &j)) { /* a job's details hold names of files */
             j.cursor_name = j.reason = (struct text){0};
             j.uploads = (struct wire_list){0};
         }
@@ -219,7 +220,8 @@ int op_job_page(struct run *u)
         return -EPERM;
     if (!meta_record_find(u->m, RECORD_JOB, page_key(key, msg->id, msg->page), &page))
         return -ENOENT;
-    int r = buf_append(&u->q->data, page.value.p, page.value.n); /* the response is encoded without the lock */
+    /* copy the page, since the response is encoded without the lock. */
+    int r = buf_append(&u->q->data, page.value.p, page.value.n);
     u->q->response.job_page.content = key_of(u->q->data.p, u->q->data.n);
     return r;
 }

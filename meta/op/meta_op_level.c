@@ -80,7 +80,10 @@ uint32_t migration_next_attachment(struct meta *m)
     return next && !notice_inheriting(&u) ? next : 0;
 }
 
-/* After a step that changes nothing, the rest is left to the workers' polls, which continue the conversion too. */
+/*
+ * Converts a page of an old write-back queue. After a step that changes nothing, the rest is left to the workers'
+ * polls, which continue the conversion too.
+ */
 int inner_convert(struct run *u)
 {
     const uint32_t attachment = (uint32_t)u->q->arg;

@@ -25,8 +25,8 @@
 #define ENTRIES_PAGE 1024u
 #define BYTES_MAX    (FRAME_BODY_MAX - 4096u)
 #define BYTES_PAGE   (256u << 10)
-#define EXTENTS_MAX  256u /* of a listed layout */
-#define SCANS_MAX    128u /* for the extents of one page */
+#define EXTENTS_MAX  256u /* the most extents in the layout of a listed file */
+#define SCANS_MAX    128u /* one page scans the extents of at most this many files */
 /* An *early* page shows imported names before the listing is complete. The rest of the directory is a new call, which
  * would often need a second listing with a shorter max_staleness than this. */
 #define EARLY_STALENESS_NS 10000000000ull
@@ -35,14 +35,17 @@ struct listing {
     struct run *u;
     bool attrs, tags, layouts, missing, full;
     const struct meta_inode *early; /* the directory, if this is an early page */
-    bool doubtful;                  /* that page has a name that only the whole listing can confirm */
-    const struct meta_inode *dir;   /* without its texts */
+    bool doubtful;                  /* the early page has a name that only the whole listing can confirm */
+    const struct meta_inode *dir;   /* the directory; its texts are not valid */
     struct due_dates *due;
     uint32_t scans;
-    uint32_t count, entries_max, bytes_max, used; /* used: bytes the entries so far take */
+    uint32_t count, entries_max, bytes_max, used; /* `used` is the size of the entries so far */
 };
 
-/* layout_read() overwrites the response's data, so the entries are set aside meanwhile. */
+/*
+ * Encodes a listed file's layout into `out`. layout_read() overwrites the response's data, so the entries are set aside
+ * during that call.
+ */
 static int read_layout(struct listing *l, const struct meta_inode *i, struct buf *out)
 {
     struct meta_request *q = l->u->q;
@@ -154,7 +157,7 @@ static int list_layers(struct listing *l, const struct meta_inode *dir, struct t
     struct meta_dentry d;
     uint32_t n = meta_key_dentry(dir->id, after, key), whole = l->u->m->options.whole_dir_names;
     if (after.n)
-        key[n++] = 0; /* the smallest name after it */
+        key[n++] = 0; /* an appended zero byte gives the smallest following name */
     uint32_t page = (dir->entries <= whole ? max(l->entries_max, whole) : l->entries_max) + 1;
     int r = scan_init(&s, l->u, META_TABLE_dentry, key_of(key, n), 8, page, false);
     while (r == 0 && !l->full && (r = scan_next(&s, &k, &value)) == 0) {
@@ -163,7 +166,7 @@ static int list_layers(struct listing *l, const struct meta_inode *dir, struct t
             r = list_entry_add(l, (struct text){k.p + 8, k.n - 8}, d.child, d.type);
     }
     if (r == -CV_NOT_PREPARED && l->count && !l->missing) {
-        l->full = true; /* the rows so far make a page */
+        l->full = true; /* return the rows so far as a page */
         r = 0;
     }
     scan_fini(&s);
@@ -198,7 +201,7 @@ static int list_early_page(struct listing *l, struct meta_inode *dir)
     const int r = list_page(&early, dir, TEXT(""));
     if (r == 0 && (early.doubtful || !early.count)) {
         l->u->q->data.n = 0;
-        return read_inode(l->u, dir->id, dir) ?: -ENODATA; /* the page has overwritten its texts */
+        return read_inode(l->u, dir->id, dir) ?: -ENODATA; /* the page has overwritten the directory's texts */
     }
     *l = early;
     l->full = true;
@@ -260,7 +263,7 @@ int op_compare(struct run *u)
     if (r == 0 && msg->flags & (COMPARE_TAKE | COMPARE_FORGET) && freeze_is_closed(u, dir.attachment))
         r = -CV_FROZEN;
     if (r == 0 && writes_back(u, dir.attachment) && !writeback_is_on(u, dir.attachment))
-        r = -EOPNOTSUPP; /* made by version 0.1, which did not track its changes */
+        r = -EOPNOTSUPP; /* version 0.1 made the attachment, and did not track its changes */
     if (r == 0)
         r = require_comparison(u, &dir, msg->flags & COMPARE_KNOWN);
     *a = (struct msg_compare_response){.listed = r != -ENOENT && !(msg->flags & COMPARE_FORGET)};

@@ -4,7 +4,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 
-#define LISTED_MAX 1000u /* entries in a response */
+#define LISTED_MAX 1000u /* the most entries in a response */
 
 int op_lock(struct run *u)
 {
@@ -29,7 +29,7 @@ int op_lock(struct run *u)
     return 0;
 }
 
-/* The session's row tells the next leader whether to wait for it. */
+/* Records in the session's row whether it uses locks, so that the next leader knows whether to wait for it. */
 static void put_uses_locks(struct run *u, bool uses)
 {
     uint64_t session = u->q->caller.session;
@@ -57,7 +57,7 @@ int op_locks_tell(struct run *u)
     int r = check_reported(u, msg);
     rec_for_each (lock, l, &msg->locks)
         if (r == 0 && (r = subtree_check_inode(u, l.inode)) == -ESTALE)
-            r = 0; /* it is refused below */
+            r = 0; /* a lock outside the subtree is refused below */
     if (r < 0 || u->dry)
         return r;
     r = put_reserve(u, 1, SESSION_ROW_MAX + META_KEY_MAX);

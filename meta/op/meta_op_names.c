@@ -15,7 +15,7 @@
 #include "wire/objects.h"
 #include "wire/catalog.h"
 
-/* The time until the margin in which uses renew the listing. */
+/* Returns the time until the listing's renewal margin begins (meta_fresh.c). */
 static uint32_t until_renewal_ms(struct fresh_verdict v)
 {
     return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
@@ -81,7 +81,7 @@ int op_parent(struct run *u)
         return -ENOTDIR;
     if (dir.id == META_ROOT || !dir.nlink || dir.flags & INODE_ORPHAN)
         return -ESTALE;
-    u->q->barrier.refused |= dir.id == u->q->rights.subtree; /* notices would carry names outside it */
+    u->q->barrier.refused |= dir.id == u->q->rights.subtree; /* notices would reveal names outside the subtree */
     r = read_target(u, dir.parent, &above);
     if (r == 0)
         attr_fill(u, &u->q->response.parent.attr, &above);
@@ -94,7 +94,7 @@ int op_walk(struct run *u)
     struct msg_walk_response *a = &u->q->response.walk;
     struct text path = msg->path, name;
     struct meta_inode i, next;
-    struct catalog_path passed; /* its steps are not cleared: most walks need none */
+    struct catalog_path passed; /* The struct is not cleared, since most walks need no steps. */
     passed.refused = !(msg->head.flags & OP_FOR_TICKET);
     passed.count = 0;
     if (path.n > 4096)
@@ -199,13 +199,13 @@ int op_mknod(struct run *u)
     bool device = type == S_IFCHR || type == S_IFBLK;
     if (type == S_IFDIR)
         return -EPERM;
-    bool whiteout = type == S_IFCHR && !msg->rdev; /* anybody may make one */
+    bool whiteout = type == S_IFCHR && !msg->rdev; /* any user may make a whiteout of overlayfs */
     struct meta_inode dir;
     if (device && !whiteout && !is_privileged(&u->q->caller)) {
         int r = read_new_name(u, msg->parent, msg->name, &dir);
         return r < 0 ? r : -EPERM;
     }
-    if (whiteout) { /* with --rw, no flush would report that the store lacks it */
+    if (whiteout) { /* with --rw, no flush would report that the store lacks the whiteout */
         int r = read_new_name(u, msg->parent, msg->name, &dir);
         if (r < 0 || writeback_goes_first(u, dir.attachment))
             return r < 0 ? r : -EOPNOTSUPP;
@@ -233,7 +233,7 @@ int op_symlink(struct run *u)
     return make_node(u, msg->parent, &n, REDO_symlink, &a->attr, &a->parent);
 }
 
-/* An older client renames such a name at once, and only the final name should go to the bucket. */
+/* Is this a client's temporary name? An older client renames it at once, and only the final name should go to the bucket. */
 static bool is_temporary(struct text name)
 {
     return text_equal((struct text){name.p, min(name.n, TEXT(TEMPORARY_NAME).n)}, TEXT(TEMPORARY_NAME));
@@ -272,7 +272,7 @@ int op_link(struct run *u)
     if ((r = writeback_first_admit_name(u, &dir, msg->name)) < 0 || writeback_has_intent(&i))
         return r < 0 ? r : -CV_STORE_FIRST;
     subtree_reached(u, dir.id, &i);
-    r = origin_pin(u, &i, key); /* its first name, and the directory of that name, may be removed */
+    r = origin_pin(u, &i, key); /* the file's first name, and the directory of that name, may be removed */
     if (r == 0)
         r = vacant_clear_name(u, &dir, msg->name);
     if (r < 0 || u->dry)
@@ -282,7 +282,7 @@ int op_link(struct run *u)
         return r;
     if (i.nlink == 0)
         orphan_adopt(u, &i, &dir);
-    else if (u->m->quotas.walking) /* the walk may have passed the new name */
+    else if (u->m->quotas.walking) /* the quota's walk may have passed the new name */
         quota_follow(u, &i, &dir);
     i.nlink++;
     writeback_made(u, &i, msg->name);

@@ -22,7 +22,7 @@ static_assert(ATTR_UNLISTED == INODE_LISTING_UNKNOWN, "attr_fill() passes it on"
 
 /* --- showing --- */
 
-/* The response to a PUT does not tell the object's time. */
+/* Is the object's time unknown? The response to a PUT does not include it. */
 static bool lacks_time(const struct run *u, const struct meta_inode *i)
 {
     return !i->ufs_mtime_ns && is_cached(u, i->attachment);
@@ -42,7 +42,7 @@ static void format_facts(struct run *u, const struct meta_inode *i, bool saved, 
                  !record.n || has_old_xattrs(record) || lacks_time(u, i), TEXT_ARG(i->ufs_etag));
 }
 
-/* A saved file without a record shows the ETag of its object. */
+/* Reads the tag and the facts that a gateway shows. A saved file without a record shows the ETag of its object. */
 static int read_shown(struct run *u, const struct meta_inode *i, struct text *tag, char facts[FACTS_SIZE],
                       struct text *rest)
 {
@@ -182,8 +182,10 @@ static int take_description(struct run *u, struct meta_inode *i, struct text old
     return 0;
 }
 
-/* For an unsaved file without a record, whose headers and tags only the bucket knows. Returns -ENODATA it inherits
- * none; -CV_BUSY retry after the upload; -CV_DIRTY waiting does not help. */
+/*
+ * Returns the error for an unsaved file without a record, whose headers and tags only the bucket knows: -ENODATA it
+ * inherits none; -CV_BUSY retry after the upload; -CV_DIRTY waiting does not help.
+ */
 static int await_upload(struct run *u, const struct meta_inode *i)
 {
     int r = inherits_headers(u, i);
@@ -238,7 +240,7 @@ int op_object_tag(struct run *u)
 /* --- pages of keys --- */
 
 struct page_level {
-    uint64_t inode; /* 0: it is not imported */
+    uint64_t inode; /* 0: the directory is not imported */
     uint32_t uid, gid;
 };
 
@@ -248,7 +250,8 @@ static int read_page_directory(struct run *u, const struct attachment_owner *o, 
 {
     const struct text name = {d->path.p + d->name_at, d->path.n - d->name_at - 1};
     struct meta_dentry found;
-    if (check_name(name) < 0 || writeback_key_begins(name, TEXT("%~"))) /* it may be here under an escaped name */
+    /* The directory may be here under an escaped name. */
+    if (check_name(name) < 0 || writeback_key_begins(name, TEXT("%~")))
         return -EOPNOTSUPP;
     int r = parent->inode ? read_name(u, parent->inode, name, &found) : -ENOENT;
     if (r != -ENOENT)
@@ -286,7 +289,7 @@ static int may_read_page(struct run *u, const struct meta_inode *top)
     }
     if (missing)
         return missing;
-    int r = writeback_first_fills(u, top); /* a directory that moves may get its marker after its files */
+    int r = writeback_first_fills(u, top); /* A directory that moves may get its own object after its files. */
     return r > 0 ? -EOPNOTSUPP : r;
 }
 

@@ -74,7 +74,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     struct session *s = session_find(t, u->q->caller.session);
     struct handle *h;
     uint64_t number;
-    if (u->replayed) { /* the client reasserts it, unless it has closed it */
+    if (u->replayed) { /* the client reasserts the handle, unless it has closed it */
         *ret = u->result.handle = u->replayed->handle;
         return 0;
     }
@@ -276,10 +276,12 @@ int op_close(struct run *u)
 
 /* --- handles of an earlier leader --------------------------------------------------------------------------------- */
 
-#define REASSERT_MAX 4096u /* in one message: the apply thread's other work waits */
+#define REASSERT_MAX 4096u /* the most handles in one message, since the apply thread's other work waits */
 
-/* A retry of a create or open. If an earlier leader or process executed it, the client never got the handle and could
- * not reassert it. So register it now. */
+/*
+ * Handles a retry of a create or open. If an earlier leader or process executed it, the client never got the handle and
+ * could not reassert it. So register it now.
+ */
 int open_again(struct run *u, uint32_t flags)
 {
     const struct meta_slot_row *first = &u->result;
@@ -329,7 +331,8 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         return 0;
     }
     bool numbered_by_client = i.delegation_session == u->q->caller.session && is_delegation_handle(h->handle, i.id);
-    if (h->handle >> 32 >= u->m->epoch && !numbered_by_client) { /* closed, or from an earlier process of this term */
+    /* The handle is closed, or from an earlier process of this term. */
+    if (h->handle >> 32 >= u->m->epoch && !numbered_by_client) {
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
         s->opens_again = !s->reported;
         return -EBADF;

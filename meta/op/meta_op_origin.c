@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * MSG origin and MSG object find the object that a file's content comes from, for workers and users. MSG blocks_check
- * tells a worker which of its blocks are obsolete.
+ * reports to a worker which of its blocks are obsolete.
  */
 #include "meta/op/meta_op.h"
 #include "meta/attachment/meta_freeze.h"
@@ -18,7 +18,7 @@
 #define CHECK_BLOCKS_MAX 2048u
 #define YOUNG_NS         (3600ll * 1000000000)
 
-/* Texts of the response lie in the request's data. */
+/* Describes the object that an inode's content comes from. The response's texts lie in the request's data. */
 static int find_origin(struct run *u, const struct meta_inode *inode, bool with_twins, struct msg_origin_response *a)
 {
     struct meta_inode i = *inode;
@@ -63,7 +63,7 @@ int op_origin(struct run *u)
 {
     struct meta_inode i;
     int r = read_inode(u, u->q->message.origin.inode, &i);
-    if (r == 0 && !S_ISDIR(i.mode)) /* a worker is about to cache it */
+    if (r == 0 && !S_ISDIR(i.mode)) /* a worker is about to cache the file */
         forget_note_use(u, &i);
     return r < 0 ? r : find_origin(u, &i, true, &u->q->response.origin);
 }
@@ -77,7 +77,7 @@ int op_object(struct run *u)
         r = may(&u->q->caller, &i, MAY_READ);
     const int saved = r ?: writeback_has_obsolete_blocks(u, &i);
     if (saved > 0)
-        i.base_version = i.base_version ?: 1; /* it has an object, although nobody reads that yet */
+        i.base_version = i.base_version ?: 1; /* the file has an object, although nobody reads from that yet */
     r = saved < 0 ? saved : find_origin(u, &i, false, &o);
     if (r < 0)
         return r;
@@ -113,7 +113,7 @@ static bool is_given_up(const struct meta *m, const struct rec_held_block *h, co
     return given_up(m, h->epoch, row->epoch) || (given_up(m, h->epoch, 0) && given_up(m, h->version, row->version));
 }
 
-/* A stale replica is kept too, because its repair sends only the chunks that differ. */
+/* Does the row name the worker? A stale replica is kept too, because its repair sends only the chunks that differ. */
 static bool is_named(const struct meta_extent *row, uint64_t worker)
 {
     return extent_held_by(row, worker) || workers_have(row->stale, row->stale_count, worker);

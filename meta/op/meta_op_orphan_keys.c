@@ -4,7 +4,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/writeback/writeback.h"
 
-/* The first component of a staging key; empty for any other key. */
+/* Returns the first component of a staging key; empty for any other key. */
 static struct text staging_name(struct text key)
 {
     const struct text staging = TEXT(WRITEBACK_STAGING);
@@ -14,7 +14,10 @@ static struct text staging_name(struct text key)
     return (struct text){key.p, slash ? (uint32_t)(slash - key.p) : key.n};
 }
 
-/* 1 or 0. A key with a name here is no orphan: a user may have created it, and version 0.4 imported some. */
+/*
+ * Is this a staging key that no file owns? 1 or 0. A key with a name here is no orphan: a user may have created it, and
+ * version 0.4 imported some.
+ */
 static int is_orphan_key(struct run *u, uint64_t top, struct text key)
 {
     const struct text name = staging_name(key);
@@ -26,7 +29,7 @@ static int is_orphan_key(struct run *u, uint64_t top, struct text key)
     return r < 0 ? r : !r;
 }
 
-/* The loop continues after a missing row, so that all are fetched at once. */
+/* Collects the orphaned keys of a listed page. The loop continues after a missing row, so that all are fetched at once. */
 static int read_orphan_keys(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
 {
     const uint64_t top = registry_find(&u->m->attachments, attachment)->attachment.inode;

@@ -21,17 +21,18 @@
 
 #define XATTRS_PAGE    64u
 #define XATTRS_BYTES   (4 * META_XATTR_MAX)
-#define CONTENT_XATTRS "user.object." /* of the Rust store: they describe the old content */
+#define CONTENT_XATTRS "user.object." /* the Rust object store's attributes, which describe the old content */
 
 struct publishing {
     struct run *u;
     const struct msg_publish *msg;
-    struct writeback_xattr_change xattr_changes;        /* that come with the copied attributes */
-    struct meta_inode draft, staging, source, replaced; /* id 0: there is none */
+    struct writeback_xattr_change xattr_changes; /* the write-back changes that come with the copied attributes */
+    struct meta_inode draft, staging, source, replaced; /* id 0 means no such inode */
     struct meta_inode dir;                              /* the deepest existing directory of the path */
-    struct text rest;                                   /* the path from there */
+    struct text rest;                                   /* the rest of the path, below `dir` */
     uint32_t missing;                                   /* directories of `rest` to create */
-    bool inherits_later, owes_headers;                  /* in mode fs */
+    /* In mode fs: the upload inherits the old object's headers, or must send the draft's. */
+    bool inherits_later, owes_headers;
     char replaced_at[META_ORIGIN_KEY_MAX], key[META_UFS_AT_MAX];
 };
 
@@ -156,7 +157,7 @@ static int check_place(struct publishing *p)
         r = quota_check_move(u, i, &p->staging, &p->dir, replaced);
     else if ((r = quota_check_link(u, i, &p->dir)) == 0)
         r = quota_check_credit(u, i, replaced);
-    if (r == -EDQUOT && writeback_has_intent(&p->draft)) /* the bucket may have it already */
+    if (r == -EDQUOT && writeback_has_intent(&p->draft)) /* the bucket may have the file already */
         r = 0;
     return r < 0 ? r : writeback_read_doomed(u, &p->dir);
 }
@@ -173,7 +174,7 @@ static const struct meta_inode *model_of(const struct publishing *p)
     return wanted && (c->uid == i->uid || may(c, i, MAY_WRITE) == 0) ? i : NULL;
 }
 
-/* A draft that has a record or attributes of its own gets none. */
+/* Does the draft take the model's extended attributes? A draft with a record or attributes of its own does not. */
 static bool takes_xattrs(const struct publishing *p, const struct meta_inode *model)
 {
     return model && model->xattr_count && !p->draft.xattr_count && p->msg->inode;
@@ -347,7 +348,10 @@ static int check_source(struct publishing *p)
     return r < 0 ? r : r ? may(&p->u->q->caller, i, MAY_READ) : -CV_SOURCE_CHANGED;
 }
 
-/* A local git clone fails if its link turns out to be another inode. If the link is refused, git copies the file. */
+/*
+ * Refuses a link that must keep its inode. A local git clone fails if its link turns out to be another inode. If the
+ * link is refused, git copies the file.
+ */
 static int check_link(struct publishing *p)
 {
     struct writeback_item dir;
@@ -378,7 +382,7 @@ static int read_all(struct publishing *p)
     return r < 0 || !p->replaced.id ? r : writeback_read_leaving(u, &p->replaced, p->replaced_at);
 }
 
-/* Returns 0 once the bucket has the file. */
+/* Publishes the draft in the bucket first. Returns 0 once the bucket has the file. */
 static int query_bucket(struct publishing *p)
 {
     struct text rest = p->rest;

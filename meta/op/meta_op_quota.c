@@ -70,7 +70,7 @@ int op_quota_set(struct run *u)
         return -CV_NO_QUOTA;
     if (msg->flags == QUOTA_REMOVE && eviction_limit(u->m, dir.attachment) &&
         registry_find(&u->m->attachments, dir.attachment)->attachment.inode == dir.id)
-        return -EBUSY; /* eviction needs this quota */
+        return -EBUSY; /* eviction needs this directory's quota */
     if (!q && u->m->quotas.all.count >= subtree_share(u, bound(meta_quotas)))
         return -CV_TABLE_FULL;
     if (u->dry || (r = ids_left(u, 1)) < 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
@@ -129,7 +129,7 @@ int op_quota_get(struct run *u)
 {
     struct msg_quota_get_response *a = &u->q->response.quota_get;
     struct meta_inode dir;
-    int r = read_inode(u, u->q->message.quota_get.inode, &dir); /* this recalls no delegation */
+    int r = read_inode(u, u->q->message.quota_get.inode, &dir); /* unlike read_target(), this recalls no delegation */
     if (r < 0)
         return r == -ENOENT ? -ESTALE : r;
     const struct quota *q = quota_on(u->m, &dir);
@@ -138,7 +138,7 @@ int op_quota_get(struct run *u)
     if ((r = meets_cache(u, &dir)) < 0)
         return r;
     a->quota = describe_quota(u, q, &dir);
-    if (u->q->message.head.flags & OP_IF_UNUSED) /* a request of the deleter */
+    if (u->q->message.head.flags & OP_IF_UNUSED) /* the request comes from the worker that evicts scratch files */
         a->quota.bytes_used = eviction_counted(u->m, dir.attachment, a->quota.bytes_used);
     a->settled = !u->m->quotas.walking && !q->now.pending;
     a->wanted = eviction_wanted(u->m, dir.attachment);
@@ -203,8 +203,8 @@ int op_quota_grow(struct run *u)
 
 struct walk {
     struct run *u;
-    struct meta_inode dir;   /* mode 0: it is gone */
-    struct meta_inode above; /* only of a directory with a quota of its own: see quota_move() */
+    struct meta_inode dir;   /* mode 0: the directory is gone */
+    struct meta_inode above; /* the parent, only for a directory with a quota of its own: see quota_move() */
     char after[META_NAME_MAX];
     uint32_t after_n, count;
     bool end;
@@ -271,7 +271,7 @@ static int visit_inodes(struct walk *w, bool put)
         if (r == 0 && put && (r = put_reserve(u, 2, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES)) == 0 &&
             quota_follow(u, &i, &w->dir)) {
             put_inode_without_notice(u, &i);
-            if (i.delegation_root == i.id) /* its mount has no budget in this quota */
+            if (i.delegation_root == i.id) /* the delegation's mount has no budget in this quota */
                 notice_give_back(u, i.id, i.delegation_session);
         }
         if (r == -CV_NOT_PREPARED)

@@ -7,7 +7,7 @@
 #include "meta/op/meta_op.h"
 #include "wire/operate.h"
 
-#define PAGE_BYTES (128u << 10) /* a page of a list ends with the record that passes it */
+#define PAGE_BYTES (128u << 10) /* a page of a list ends with the record that exceeds this size */
 
 static int check_kind(const struct run *u, uint8_t kind)
 {
@@ -75,7 +75,7 @@ void record_erase(struct run *u, uint8_t kind, struct text key)
 
 /* The record that a change is about. */
 struct target {
-    uint64_t revision; /* RECORD_ABSENT: there is none */
+    uint64_t revision; /* RECORD_ABSENT: the record does not exist */
     uint32_t value_bytes;
 };
 
@@ -92,7 +92,10 @@ static int read_record(struct run *u, uint8_t kind, struct text key, uint64_t if
     return if_revision == RECORD_ANY || if_revision == t->revision ? 0 : -CV_CONFLICT;
 }
 
-/* Only committed records are counted. Near the bound a put therefore waits for the changes that are in flight. */
+/*
+ * Checks the limits on the number and size of records. Only committed records are counted. Near the bound a put
+ * therefore waits for the changes that are uncommitted.
+ */
 static int check_limits(const struct run *u, const struct msg_record_put *msg, const struct target *t)
 {
     const struct record_set *s = &u->m->records[msg->kind];
@@ -152,7 +155,8 @@ int op_record_get(struct run *u)
         return r;
     if (!meta_record_find(u->m, msg->kind, msg->key, record))
         return -ENOENT;
-    r = buf_append(&u->q->data, record->value.p, record->value.n); /* the response is encoded without the lock */
+    /* copy the value, since the response is encoded without the lock. */
+    r = buf_append(&u->q->data, record->value.p, record->value.n);
     record->key = msg->key;
     record->value.p = (const char *)u->q->data.p;
     return r;

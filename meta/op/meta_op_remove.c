@@ -23,7 +23,7 @@ static bool is_managed(struct run *u, const struct meta_inode *dir)
     return quota_on(u->m, dir) || subtree_begins_at(u->m, dir->id);
 }
 
-/* only_here: the store has no object to delete. is_last: the directory has no other visible name. */
+/* Puts the rows of a removal. only_here: the store has no object to delete. is_last: the directory has no other visible name. */
 static int put_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i, bool only_here,
                        bool is_last)
 {
@@ -40,7 +40,7 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
     if (!only_here)
         writeback_left(u, i, TEXT(""));
     else if (!text_equal(i->ufs_etag, TEXT(TAG_IMPLICIT)))
-        fresh_forget(&u->m->listed, dir->id); /* the bucket may have an object for it after all */
+        fresh_forget(&u->m->listed, dir->id); /* the bucket may have an object for the directory after all */
     const bool is_implied = is_dir && u->q->message.head.flags & OP_IF_IMPLICIT;
     notify_removal(u, i, (struct meta_removal){is_implied ? META_IMPLIED : META_REMOVED, dir->id, .name = name});
     int left = trash_drop_link(u, i, dir->id, name);
@@ -85,7 +85,7 @@ static int read_name_to_remove(struct run *u, uint64_t parent, struct text name,
         r = -CV_READ_ONLY_MOUNT;
     if (r == 0)
         r = read_old_name(u, dir, name, i);
-    return r == 0 && i->attachment != dir->attachment ? -EBUSY : r; /* an attachment begins there */
+    return r == 0 && i->attachment != dir->attachment ? -EBUSY : r; /* the name is the top of an attachment */
 }
 
 /* Remove one name. same: the condition of unlink_same, or NULL. */
@@ -108,7 +108,7 @@ static int remove_one_name(struct run *u, uint64_t parent, struct text name, boo
         r = check_tidying(u, &i);
     if (r == 0 && is_dir && u->q->message.head.flags & OP_IF_IMPLICIT)
         r = check_implicit(u, &i);
-    if (r == 0 && is_dir) /* the store may have names in it */
+    if (r == 0 && is_dir) /* the store may have names in the directory */
         r = require_listing(u, &i, true) ?: vacant_drop_names(u, &i);
     if (r == 0)
         r = vacant_revive(u, &dir) ?: vacant_is_last(u, &dir, &i, &is_last);
@@ -161,7 +161,8 @@ int op_remove_check(struct run *u)
     int r = read_name_to_remove(u, msg->parent, msg->name, &dir, &i);
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
-    if (r == 0 && S_ISDIR(i.mode) && u->m->full) /* a full master lists it for this request, but not for a readdir */
+    /* A full master lists the directory for this request, but not for a readdir. */
+    if (r == 0 && S_ISDIR(i.mode) && u->m->full)
         r = require_listing(u, &i, false);
     if (r == 0 && i.entries)
         r = may(&u->q->caller, &i, MAY_WRITE | MAY_EXEC);
@@ -175,16 +176,16 @@ int op_remove_check(struct run *u)
 /* --- removing a tree --- */
 
 #define DEPTH_MAX        128
-#define STEP_BYTES       (256u << 10) /* of the batch: a step ends when it has more */
-#define STEP_NEEDS       2048         /* with more needs, a step fetches only those of its first name */
-#define UNREAD_DIR_NAMES 8            /* a guess, until its row is fetched */
+#define STEP_BYTES       (256u << 10) /* a step ends when the open batch has more than this */
+#define STEP_NEEDS       2048 /* with more missing rows than this, a step fetches only those of its first name */
+#define UNREAD_DIR_NAMES 8    /* the assumed number of names in a directory whose row is not fetched yet */
 #define STEP_FULL        (-EAGAIN)
 
 /* One remove_below request. Its dry run walks the same tree, and continues after a missing row, so that all are fetched
  * at once. Each removal is atomic. An error ends the step, and the removals so far stay. */
 struct step {
     struct run *u;
-    uint64_t names; /* removed; in a dry run those that would be, with guesses for what is missing */
+    uint64_t names; /* The names removed. A dry run counts those that would be, and guesses for missing rows. */
     bool missing;
     struct bookmark at; /* the path of the current name, as far as it fits; each component ends with '/' */
 };
@@ -253,7 +254,7 @@ static int64_t read_removable_names(struct run *u, uint64_t id, uint32_t attachm
     texts_release(u, 0);
     int r = read_inode(u, id, &dir);
     if (r == 0 && dir.attachment != attachment)
-        r = -EBUSY; /* an attachment begins there */
+        r = -EBUSY; /* the directory is the top of an attachment */
     if (r == 0)
         r = delegation_check(u, &dir) ?: catalog_recall(u, &dir);
     if (r == 0)

@@ -21,8 +21,8 @@ struct rename {
     struct run *u;
     const struct msg_rename *msg;
     struct meta_inode parent, new_parent_store, moved, other;
-    struct meta_inode *new_parent; /* &parent when the same */
-    char *moved_at, *other_at;     /* buffers for their ufs_at */
+    struct meta_inode *new_parent; /* points to `parent` if the directory stays the same */
+    char *moved_at, *other_at;     /* buffers for the ufs_at of `moved` and `other` */
     bool has_other, exchange;
     bool is_last; /* the old directory has no other visible name */
 };
@@ -137,7 +137,7 @@ static int check_rights(struct rename *n)
         r = -ENOENT;
     else
         r = may(c, n->new_parent, MAY_WRITE | MAY_EXEC);
-    if (r == 0 && elsewhere && is_dir) /* its ".." changes */
+    if (r == 0 && elsewhere && is_dir) /* the moved directory's ".." changes */
         r = may(c, &n->moved, MAY_WRITE);
     if (r == 0 && elsewhere && n->exchange && S_ISDIR(n->other.mode))
         r = may(c, &n->other, MAY_WRITE);
@@ -180,7 +180,7 @@ static int clear_vacant(struct rename *n)
     return r == 0 && n->has_other && !n->exchange ? vacant_drop_names(n->u, &n->other) : r;
 }
 
-/* Under another parent, ufs_at must hold the whole key. */
+/* Gives the moving inodes their whole key: under another parent, ufs_at must hold that. */
 static int pin_origins(struct rename *n)
 {
     int r = writeback_read_leaving(n->u, &n->moved, n->moved_at);
@@ -208,7 +208,7 @@ static void put_whiteout(struct rename *n)
     struct meta_inode i;
     put_new_node(n->u, &n->parent, &(struct new_node){.name = n->msg->name, .mode = S_IFCHR}, &i);
     put_op(n->u, REDO_mknod, i.id, n->parent.id, 0);
-    n->u->result.other = 0; /* a rename keeps the replaced inode here */
+    n->u->result.other = 0; /* a rename's result keeps the replaced inode in this field */
 }
 
 static int rename_put(struct rename *n)
@@ -224,7 +224,8 @@ static int rename_put(struct rename *n)
     if (n->exchange)
         notify_removal(u, &n->other,
                        (struct meta_removal){META_RENAMED, n->new_parent->id, n->parent.id, msg->new_name, msg->name});
-    else if (replaced && (other_dir || leaves_staging(n))) /* the first report omits it, or was suppressed */
+    /* The rename's own report omits the replaced inode, or was suppressed. */
+    else if (replaced && (other_dir || leaves_staging(n)))
         notify_removal(
             u, &n->other,
             (struct meta_removal){other_dir ? META_IMPLIED : META_REPLACED, n->new_parent->id, .name = msg->new_name});

@@ -16,7 +16,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback_fsck.h"
 
-#define LEFTOVER_ROWS_MAX 4000u /* of one table in one request */
+#define LEFTOVER_ROWS_MAX 4000u /* one request removes at most this many rows of a table */
 #define DEPTH_MAX         2048u
 #define REPAIR_ROWS       (4 + DROP_LINK_ROWS)
 
@@ -24,7 +24,7 @@ struct repair {
     struct run *u;
     const struct rec_fsck_row *requested;
     struct rec_fsck_row now;         /* the requested row, as it is now */
-    struct meta_inode inode, parent; /* mode 0: there is none */
+    struct meta_inode inode, parent; /* mode 0: no such inode */
 };
 
 /* Reserve the rows of a repair. Returns 1 if they may be put, and 0 in a dry run. */
@@ -69,7 +69,7 @@ static void forget_in_tree(struct tree *t, uint64_t id)
     tree_forget_node(t, id);
 }
 
-/* The commit tells the workers to drop its blocks. */
+/* Deletes the inode. The commit notifies the workers to drop its blocks. */
 static void purge(struct repair *p)
 {
     put_no_inode(p->u, &p->inode);
@@ -135,7 +135,7 @@ static void set_counts(struct repair *p)
     p->inode.nlink = p->requested->inode.nlink;
     p->inode.entries = p->requested->inode.entries;
     p->inode.parent = p->requested->inode.parent;
-    if (p->inode.flags & INODE_ORPHAN) { /* it has a name after all */
+    if (p->inode.flags & INODE_ORPHAN) { /* the inode has a name after all */
         p->inode.flags &= ~(uint32_t)INODE_ORPHAN;
         p->inode.trashed_ns = 0;
         p->u->m->now.orphans -= p->u->m->now.orphans > 0;
@@ -193,7 +193,7 @@ static int remove_rows(struct repair *p)
     if (r < 0 || p->u->dry || (r = put_reserve(p->u, rows, (uint64_t)rows * META_KEY_MAX)) < 0)
         return r;
     if (!p->inode.mode) {
-        (void)leftover_content(p, true); /* without memory some stay for the next pass */
+        (void)leftover_content(p, true); /* without memory, some rows stay for the next pass */
         inline_drop(p->u, &p->inode);
     }
     put_no_row(p->u, META_TABLE_orphan, orphan_key(p->inode.id, key));
@@ -224,7 +224,7 @@ static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct te
 
 /* --- inodes without a name ---------------------------------------------------------------------------------------- */
 
-/* Whether the directories above the inode still lead to the root: 1 or 0. */
+/* Do the directories above the inode still lead to the root? 1 or 0. */
 static int has_home(struct repair *p)
 {
     struct rec_fsck_row above;
@@ -258,7 +258,7 @@ static int adopt(struct repair *p)
     if ((r = reserve_repair(u)) <= 0)
         return r;
     i->nlink = S_ISDIR(i->mode) ? max(i->nlink, 2u) : 1;
-    if (is_copy(u, i) && !is_top) { /* the store brings it back under its own name */
+    if (is_copy(u, i) && !is_top) { /* the store brings the file back under its own name */
         drop_inode(p);
         p->parent.flags |= INODE_LISTING_PARTIAL;
     } else {

@@ -108,7 +108,7 @@ static void store_in_slot(struct run *u, struct slot *slot, uint16_t type)
             key_of(value, meta_slot_encode(&u->result, value)));
 }
 
-/* NULL: such a change is never provisional. */
+/* Returns the operation for a replayed message, or NULL if such a change is never provisional. */
 static int (*operation_of(uint16_t type))(struct run *)
 {
     switch (type) {
@@ -150,7 +150,7 @@ static int run_as_request(struct replay *t, struct run *u, const struct rec_prov
     return r;
 }
 
-/* Returns 0, or why the message stops here. */
+/* Replays one change. Returns 0, or why the message stops here. */
 static int run_change(struct replay *t, const struct rec_provisional *c)
 {
     struct run u = {.m = t->u->m,

@@ -39,7 +39,10 @@ static bool has_failed(const struct marking *k, uint64_t worker)
     return false;
 }
 
-/* A read-only key may mark only the first replica of an unsettled row, so that it can read from the next one. */
+/*
+ * May the caller mark these replicas as stale? A read-only key may mark only the first replica of an unsettled row, so
+ * that it can read from the next one.
+ */
 static bool has_reason(const struct marking *k, const struct meta_extent *row, uint32_t failed)
 {
     return !k->u->q->rights.read_only || (k->msg->flags & STALE_READ && extent_is_unsettled(k->u->m, row) &&
@@ -230,8 +233,10 @@ int op_replica_report(struct run *u)
 
 /* --- after a restore ---------------------------------------------------------------------------------------------- */
 
-/* Has the found replica the content of this version? An earlier restore has discarded the versions between `until` and
- * the replica's incarnation. */
+/*
+ * Has the found replica the content of this version? An earlier restore has discarded the versions between
+ * lineage.until and the replica's incarnation.
+ */
 static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
 {
     bool given_up =
@@ -248,7 +253,8 @@ static bool adopt_replica(const struct meta *m, uint64_t worker, const struct re
     const bool named = extent_held_by(row, worker);
     if (f->epoch >= base || !row->valid_length || f->length < row->valid_length)
         return false;
-    if (row->version >= base) { /* too late, so it may lack a write: keep it for cv fsck --accept-stale */
+    /* The replica comes too late, and may lack a write. Keep it for cv fsck --accept-stale. */
+    if (row->version >= base) {
         if (named || workers_have(row->stale, row->stale_count, worker) || !has_content_of(f, row->min_epoch))
             return false;
         extent_add_stale(m, row, worker);

@@ -37,14 +37,14 @@ static int scan_after(struct scan *s, struct run *u, uint64_t directory, struct 
     return scan_init(s, u, META_TABLE_dentry, key_of(key, n), 8, names, false);
 }
 
-/* Errors: -ENODATA the next name in the parent is no directory of the same attachment. */
+/* Finds the directory that follows dir in its parent. Errors: -ENODATA the next name is no directory of the same attachment. */
 static int find_next_directory(struct run *u, const struct meta_inode *dir, uint64_t *ret)
 {
     struct scan s;
     struct text key, value;
     struct meta_dentry d;
     struct meta_inode next;
-    if (!dir->ufs_at.n || dir->ufs_at.n > META_NAME_MAX) /* an imported directory has its name there */
+    if (!dir->ufs_at.n || dir->ufs_at.n > META_NAME_MAX) /* an imported directory has its name in ufs_at */
         return -ENODATA;
     int r = scan_after(&s, u, dir->parent, dir->ufs_at, 1) ?: scan_next(&s, &key, &value) ?: meta_dentry_decode(value, &d);
     scan_fini(&s);

@@ -9,7 +9,7 @@
  */
 #include "meta/op/meta_op.h"
 
-#define SESSIONS_MAX 256u /* of one request */
+#define SESSIONS_MAX 256u /* one request records at most this many sessions */
 
 struct search {
     const struct leases *leases;
@@ -18,7 +18,10 @@ struct search {
     const struct session *found[SESSIONS_MAX];
 };
 
-/* A session has one uncommitted record at most. A second one could hide the first from meta_session_is_silent(). */
+/*
+ * Collects the session if its silence has begun or ended. A session has one uncommitted record at most. A second one
+ * could hide the first from meta_session_is_silent().
+ */
 static bool note_if_changed(void *search, struct session *s)
 {
     struct search *k = search;

@@ -12,11 +12,11 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-#define SPACE_NS 3000000000ull /* until workers have deleted purged blocks, and have reported that */
+#define SPACE_NS 3000000000ull /* workers need this long to delete purged blocks, and to report that */
 
 struct entry {
     uint64_t removed_ns;
-    struct meta_trash_row row; /* its name is in `name` */
+    struct meta_trash_row row; /* the row's name is copied to `name` */
     char name[META_NAME_MAX];
 };
 
@@ -47,7 +47,10 @@ static int entry_read(struct run *u, uint32_t attachment, uint64_t removed_ns, s
     return r == 0 ? -ENOENT : min(r, 0);
 }
 
-/* -ENOENT: the entry is left over from damage. Nobody sees it, and it expires like the others. */
+/*
+ * Reads the inode of a trash entry. -ENOENT: the entry is left over from damage. Listings hide it, and it expires like
+ * the others.
+ */
 static int entry_inode(struct run *u, const struct entry *e, struct meta_inode *ret)
 {
     texts_release(u, 0);
@@ -196,7 +199,7 @@ int op_trash_keep(struct run *u)
 
 /* ---- purging and expiry ---- */
 
-/* The entry becomes an ordinary orphan. */
+/* Takes the entry out of the trash, so that its inode becomes an ordinary orphan. */
 static int release(struct run *u, const struct entry *e, struct meta_inode *i)
 {
     int r = put_reserve(u, TRASH_ROWS + DROP_LINK_ROWS, PUT_INODE_BYTES + PUT_NAME_BYTES + TRASH_BYTES);
@@ -205,7 +208,7 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
     if (i->flags & INODE_HAS_EXTENTS)
         u->m->trash.space_until_ns = u->now_ns + SPACE_NS;
     trash_take_out(u, i, e->row.has_blocks);
-    if (i->base_bytes) /* its object may be deleted now */
+    if (i->base_bytes) /* the file's object may be deleted now */
         writeback_left(u, i, TEXT(""));
     if (i->id)
         put_orphan(u, i, handle_any(&u->m->sessions, i->id));
@@ -226,7 +229,7 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
             i = (struct meta_inode){.attachment = p->attachment, .trashed_ns = e->removed_ns};
             r = 0;
         }
-        bool kept = r == 0 && bytes && is_kept_for_silent(u->m, e->row.inode); /* its blocks would stay anyway */
+        bool kept = r == 0 && bytes && is_kept_for_silent(u->m, e->row.inode); /* the file's blocks would stay anyway */
         u->m->trash.kept |= kept;
         if (r == 0 && !kept && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
             r = release(u, e, &i);

@@ -18,7 +18,7 @@
 /* The writers that are ahead of the caller. */
 struct queue {
     bool held;                  /* another session may be writing */
-    const struct handle *first; /* of the other sessions that wait */
+    const struct handle *first; /* the first waiting handle of another session */
     uint64_t position;          /* the caller's place; UINT64_MAX: none */
 };
 

@@ -6,16 +6,17 @@
 #include "meta/writeback/rw/rw.h"
 #include "meta/writeback/task/writeback_pass.h"
 
-#define IDLE_POLLS_PER_S 500u   /* of all workers for all attachments */
-#define IDLE_HOLD_MAX_MS 15000u /* released workers give a poll up after 20 s */
+#define IDLE_POLLS_PER_S 500u /* the polls a second that all idle workers send for all attachments */
+/* The longest delay of an idle poll. Workers of released versions give a poll up after 20 s. */
+#define IDLE_HOLD_MAX_MS 15000u
 
-/* If not, only a change of the counters can give a worker a task. */
+/* Has write-back any work? If not, only a change of the counters can give a worker a task. */
 static bool has_work(const struct meta_writeback_counters *counters)
 {
     return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting;
 }
 
-/* Each worker polls for each attachment, so the hold grows with their product. */
+/* Returns how long an idle poll is delayed. Each worker polls for each attachment, so the delay grows with their product. */
 static uint32_t idle_hold_ms(const struct meta *m)
 {
     const uint64_t ms = (uint64_t)m->workers.count * m->counter_rows.count * 1000 / IDLE_POLLS_PER_S;
@@ -40,7 +41,7 @@ int op_writeback_take(struct run *u)
     const bool idle = paused == WRITEBACK_PAUSED || (paused && !counters.queued) || !has_work(&counters);
     u->q->awaits_counters = idle;
     u->q->hold_ms = idle ? idle_hold_ms(u->m) : META_HOLD_MS;
-    if (worker && !u->dry) /* a worker keeps its own large files while we hold its poll */
+    if (worker && !u->dry) /* A worker whose poll we delay stays active, and keeps its own large files. */
         worker->hint_ns = max(worker->hint_ns, u->now_ns + (u->q->hold_ms - META_HOLD_MS) * WRITEBACK_MS);
     u->q->response.writeback_take.time_ns = u->now_ns;
     u->q->to_list_count = 0;

@@ -43,7 +43,10 @@ static int space_of(struct text name, enum name_space *ret)
     return -EOPNOTSUPP;
 }
 
-/* Linux, xattr_permission(): user. on files and directories only, by their mode; trusted. for root alone. */
+/*
+ * Checks permissions as Linux's xattr_permission() does: user. on files and directories only, by their mode; trusted.
+ * for root alone.
+ */
 static int may_xattr(const struct meta_caller *c, const struct meta_inode *i, enum name_space space, bool write)
 {
     if (write && is_protected(i))
@@ -210,7 +213,7 @@ static uint64_t change_bytes(const struct change *c)
 
 static void change_put(struct run *u, struct meta_inode *i, const struct change *c)
 {
-    const uint32_t storage_class = i->ufs_flags; /* it may be newer than the record's */
+    const uint32_t storage_class = i->ufs_flags; /* the inode's storage class may be newer than the record's */
     writeback_xattr_change_put(u, i, &c->names);
     if (c->record.n)
         object_record_put(u, i, key_of(c->record.p, (uint32_t)c->record.n), true);
@@ -237,7 +240,8 @@ int op_setxattr(struct run *u)
     u->q->data.n = 0;
     if (object && msg->value.n > OBJECT_RECORD_MAX)
         return -E2BIG;
-    if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0) /* its old tag may have begun a removal */
+    /* The directory's old tag may have begun a removal. */
+    if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0)
         return r;
     if (shown && msg->flags & CREATE)
         return -EEXIST;

@@ -13,8 +13,8 @@
 
 #define READS_WAIT_MS 500u /* A read waits this long for replays. A running mount needs a few milliseconds. */
 /* The size of a session's first range of ids. Each is IDS_GROWTH times the one before, so short sessions use up few. */
-#define FIRST_IDS     64u
-#define IDS_GROWTH    16u
+#define FIRST_IDS  64u
+#define IDS_GROWTH 16u
 
 static uint32_t head_flags(const struct run *u)
 {

@@ -7,11 +7,11 @@
 #include "attachment/attachment_commit.h"
 
 /* In the ufs_flags of a directory. No storage class has such a number. */
-#define UFS_FLAG_FINAL      (1u << 30) /* the directory's names never change */
-#define UFS_FLAG_UNDATED    (1u << 29) /* the directory's time is to come from the bucket (meta_date.h) */
-#define UFS_FLAG_DATED      (1u << 28) /* the directory's time has come from the bucket */
-#define UFS_FLAG_LARGE      (1u << 27) /* when dated, the directory had more than a page of names */
-#define UFS_FLAG_CROWDED    (1u << 26) /* when dated, the directory had more than DATE_SIBLINGS_MAX subdirectories */
+#define UFS_FLAG_FINAL   (1u << 30) /* the directory's names never change */
+#define UFS_FLAG_UNDATED (1u << 29) /* the directory's time is to come from the bucket (meta_date.h) */
+#define UFS_FLAG_DATED   (1u << 28) /* the directory's time has come from the bucket */
+#define UFS_FLAG_LARGE   (1u << 27) /* when dated, the directory had more than a page of names */
+#define UFS_FLAG_CROWDED (1u << 26) /* when dated, the directory had more than DATE_SIBLINGS_MAX subdirectories */
 /* The store has lost the directory. Its ufs_mtime_ns says when we noticed that. */
 #define UFS_FLAG_VACANT     (1u << 25)
 #define UFS_FLAG_HAD_VACANT (1u << 24) /* a subdirectory has been vacant, and may still be */

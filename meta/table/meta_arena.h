@@ -37,12 +37,12 @@ struct arena_object {
 
 struct arena_slab {
     uint8_t *memory;
-    uint32_t free;           /* handle of a free object, 0: none */
+    uint32_t free; /* handle of a free object, 0: none */
     /* links (slab + 1) in the list of the class's slabs with free objects, or of empty slabs. */
     uint32_t next, previous;
-    uint16_t object_units;   /* the size of the slab's objects; 0: the slab is empty */
-    uint16_t live;           /* the number of allocated objects */
-    uint16_t fresh;          /* the units from this one on have never been used */
+    uint16_t object_units; /* the size of the slab's objects; 0: the slab is empty */
+    uint16_t live;         /* the number of allocated objects */
+    uint16_t fresh;        /* the units from this one on have never been used */
 };
 
 struct arena {

@@ -31,10 +31,10 @@ struct grant {
 struct lease {
     struct link link; /* the key is the lease's key, xor `name` */
     struct list of_age;
-    uint64_t name;        /* the hash of a name lease; otherwise 0 */
+    uint64_t name; /* the hash of a name lease; otherwise 0 */
     /* The stamp at which the lease's name was created, or 0. For ALL_NAMES: the stamp of the last grant. */
     uint64_t since;
-    uint64_t until_ns;    /* when the last grant ends, or the lease stops being shared-hot */
+    uint64_t until_ns; /* when the last grant ends, or the lease stops being shared-hot */
     /* If the lease is shared-hot, so that nobody gets it: the stamp of the NOTICE_ALL that ended its grants. */
     uint64_t hot_stamp;
     struct grant *grants; /* sorted by session */

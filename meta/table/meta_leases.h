@@ -52,9 +52,9 @@ static inline uint64_t lease_on_files(uint64_t directory)
 /* The leases that one request has got, and the holders that its response waits for. */
 struct lease_barrier {
     struct lease_mark mark;
-    bool refused;           /* the response shows something without a lease */
-    uint64_t last_key;      /* the key that was granted last */
-    struct buf called;      /* struct lease_call */
+    bool refused;      /* the response shows something without a lease */
+    uint64_t last_key; /* the key that was granted last */
+    struct buf called; /* struct lease_call */
     /* By this time the leases of all notified holders have ended. 0: the response waits for nobody. */
     uint64_t deadline_ns;
     bool removes;           /* the request removes, renames or replaces a name */
@@ -73,8 +73,8 @@ struct lease_absent {
 struct lease_holder {
     struct link link; /* key: the session */
     struct list of_all;
-    uint64_t number;                  /* the stamp at which the holder's stream of notices began; 0: no stream */
-    uint64_t until_ns;                /* the holder's leases end at this time, unless it renews them */
+    uint64_t number;   /* the stamp at which the holder's stream of notices began; 0: no stream */
+    uint64_t until_ns; /* the holder's leases end at this time, unless it renews them */
     /* Until this time, the holder's kernel may show data that notices before `number` have outdated. */
     uint64_t shown_until_ns;
     uint64_t untracked_until_ns;      /* until this time, the holder's kernel may have names that no notice reaches */
@@ -84,10 +84,10 @@ struct lease_holder {
     uint64_t catalogs, paths;
     /* A bit for each attachment of which the holder got single entries, which give its kernel no names. */
     uint64_t singles;
-    uint8_t listens;                  /* enum listens */
-    struct lease_absent *inherited;   /* the set that counts this holder, if it may hold an earlier leader's leases */
-    bool came_back;                   /* an inherited holder has reported its open files */
-    struct buf queue;                 /* struct rec_notice: the notices to send */
+    uint8_t listens;                /* enum listens */
+    struct lease_absent *inherited; /* the set that counts this holder, if it may hold an earlier leader's leases */
+    bool came_back;                 /* an inherited holder has reported its open files */
+    struct buf queue;               /* struct rec_notice: the notices to send */
     uint32_t queued;
     void *line; /* the holder's connection, opaque to the table; NULL: lost */
 };
@@ -121,16 +121,16 @@ struct leases {
         struct list by_age;
         uint64_t bytes, term_ns;
     } directories, names;
-    uint64_t blind_until_ns;               /* a removal waits until this time instead of notifying holders */
-    uint64_t unleased_until_ns;            /* until this time, kernels may have read-only names whose leases did not fit */
-    uint64_t writable_until_ns;            /* like unleased_until_ns, for names whose attachment may have become writable */
+    uint64_t blind_until_ns;    /* a removal waits until this time instead of notifying holders */
+    uint64_t unleased_until_ns; /* until this time, kernels may have read-only names whose leases did not fit */
+    uint64_t writable_until_ns; /* like unleased_until_ns, for names whose attachment may have become writable */
     /* Sessions with an earlier leader's leases. Those of the silent ones end sooner. */
     struct lease_absent inherited, silent;
-    uint64_t untracked_until_ns;           /* until this time, kernels may have names that an earlier leader has shown */
-    uint64_t untracked_session;            /* the only session whose kernel has such names; 0: there are several */
-    struct link_table groups;              /* struct catalog_group */
-    struct list recalls;                   /* struct catalog_recall, ordered by their last change */
-    struct catalog_states {                /* the catalog states of wire/catalog.h, by id; 0: the next path gets a new one */
+    uint64_t untracked_until_ns; /* until this time, kernels may have names that an earlier leader has shown */
+    uint64_t untracked_session;  /* the only session whose kernel has such names; 0: there are several */
+    struct link_table groups;    /* struct catalog_group */
+    struct list recalls;         /* struct catalog_recall, ordered by their last change */
+    struct catalog_states {      /* the catalog states of wire/catalog.h, by id; 0: the next path gets a new one */
         uint64_t attachments[64], directories[4093];
     } states;
     struct readable readable;

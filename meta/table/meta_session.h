@@ -38,7 +38,7 @@ struct session {
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
     /* Until the session has reported, its opens replace the handles of an earlier process of this term. */
     bool opens_again;
-    uint32_t batch;    /* the low bits of the batch that last opened or closed the session */
+    uint32_t batch; /* the low bits of the batch that last opened or closed the session */
     uint32_t slot_count, handle_count;
     uint32_t restarts;     /* the restarts of the mount's daemon that this leader knows (meta_op_resume.c) */
     struct slot **slots;   /* Each slot is made at its first use. SESSION_EXTRA_SLOTS follow the first slot_count. */
@@ -56,10 +56,11 @@ struct session {
 
 #define SESSION_ROW_MAX 1024u
 #define SESSION_EXTRA_SLOTS                                                                                            \
-    /* One slot serves the log of delegations (meta_delegation.h), and one the provisional changes (meta_provisional.h). */
-    2u
+/* One slot serves the log of delegations (meta_delegation.h), and one the provisional changes (meta_provisional.h). */
+2u
 
-static inline uint32_t session_provisional_slot(const struct session *s)
+    static inline uint32_t
+    session_provisional_slot(const struct session *s)
 {
     return s->slot_count + 1;
 }
@@ -69,28 +70,28 @@ struct handle {
     struct link by_inode; /* key: inode */
     struct list of_session;
     struct session *session;
-    uint64_t granted;              /* extent rows with this epoch or a later one were made for this session; 0: none */
-    uint64_t granted_to;           /* the last epoch given through this handle */
+    uint64_t granted;    /* extent rows with this epoch or a later one were made for this session; 0: none */
+    uint64_t granted_to; /* the last epoch given through this handle */
     /* The handle's place among the waiting writers; 0: it does not wait (meta_op_write_lease.c). */
     uint64_t write_queue_position;
-    uint64_t emptied_ns;           /* when the handle emptied the file (writeback/writeback_hold.c), or 0 */
-    uint64_t reopened_ns;          /* when the handle opened a closed file with content for writing, or 0 */
-    uint64_t credit;               /* for an unnamed file: the bytes of the file that it will replace (meta_quota.h) */
-    uint32_t flags;                /* the flags of open(2) */
-    bool wrote;                    /* the session has changed the content while this handle was open */
-    bool rewrites;                 /* the handle has emptied the file, and has not finalized it since */
-    bool preallocated;             /* the session has extended the file with fallocate (writeback_early.c) */
-    bool joined;                   /* another session has written since emptied_ns */
-    bool inherited;                /* an earlier leader opened the handle */
-    uint64_t called_ns;            /* since when a truncation waits for the handle to yield; 0: none does */
-    bool got_write_lease;          /* this leader has given the handle the write lease, perhaps with its open */
-    bool needs_write_lease;        /* the handle was opened beside another writer, and has not had the lease since */
-    bool yielded;                  /* the handle must not write before it gets the write lease */
-    bool lost_write_lease;         /* the write lease was revoked, and the session has not requested or yielded it since */
-    bool overwrites;               /* the session may change existing bytes unannounced (meta_overwrite.h) */
-    bool made;      /* this leader opened the handle when it created a newborn file (meta_provisional.h) */
-    bool orphan;    /* the inode lost its last name while the handle was open */
-    bool unclaimed; /* a former daemon of the mount had the handle, and the present one has not reasserted it */
+    uint64_t emptied_ns;    /* when the handle emptied the file (writeback/writeback_hold.c), or 0 */
+    uint64_t reopened_ns;   /* when the handle opened a closed file with content for writing, or 0 */
+    uint64_t credit;        /* for an unnamed file: the bytes of the file that it will replace (meta_quota.h) */
+    uint32_t flags;         /* the flags of open(2) */
+    bool wrote;             /* the session has changed the content while this handle was open */
+    bool rewrites;          /* the handle has emptied the file, and has not finalized it since */
+    bool preallocated;      /* the session has extended the file with fallocate (writeback_early.c) */
+    bool joined;            /* another session has written since emptied_ns */
+    bool inherited;         /* an earlier leader opened the handle */
+    uint64_t called_ns;     /* since when a truncation waits for the handle to yield; 0: none does */
+    bool got_write_lease;   /* this leader has given the handle the write lease, perhaps with its open */
+    bool needs_write_lease; /* the handle was opened beside another writer, and has not had the lease since */
+    bool yielded;           /* the handle must not write before it gets the write lease */
+    bool lost_write_lease;  /* the write lease was revoked, and the session has not requested or yielded it since */
+    bool overwrites;        /* the session may change existing bytes unannounced (meta_overwrite.h) */
+    bool made;              /* this leader opened the handle when it created a newborn file (meta_provisional.h) */
+    bool orphan;            /* the inode lost its last name while the handle was open */
+    bool unclaimed;         /* a former daemon of the mount had the handle, and the present one has not reasserted it */
 };
 
 #define SESSION_HANDLES_MAX (1u << 20)

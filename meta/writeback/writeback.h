@@ -29,8 +29,7 @@ uint32_t writeback_key_space(struct run *u, const struct meta_inode *dir);
 void writeback_made(struct run *u, struct meta_inode *i, struct text name);
 void writeback_written(struct run *u, struct meta_inode *i); /* `i` already has its new size */
 /* Call this after writeback_written() for a commit, which a close may follow. */
-void writeback_committed(struct run *u, struct meta_inode *i,
-                         bool preallocated);
+void writeback_committed(struct run *u, struct meta_inode *i, bool preallocated);
 /* Records whether the file has a failed write that no program has repeated. Call this after writeback_written(). */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed);
 void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
@@ -43,7 +42,7 @@ int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_OR
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name);
 /* `i` has the name of `other` now. `other` is as it was before it left. */
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other);
-void writeback_name_taken(struct meta_inode *i);              /* another file has taken the inode's name */
+void writeback_name_taken(struct meta_inode *i); /* another file has taken the inode's name */
 /* The file has returned from the trash with unsaved content. */
 void writeback_restored(struct run *u, struct meta_inode *i);
 
@@ -125,7 +124,7 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags);
 int writeback_pushes_back(struct run *u, const struct meta_inode *i);
 /* A cheap first check for writeback_delays_open(), which reads only the counter row. */
 bool writeback_may_delay(const struct run *u, uint32_t attachment);
-bool writeback_spills(const struct meta_inode *i);                  /* has the file outgrown the cache since it was opened? */
+bool writeback_spills(const struct meta_inode *i); /* has the file outgrown the cache since it was opened? */
 /*
  * Can written data leave the cache for the attachment's store? Then the cache's size is no limit. *ret_bytes gets the
  * unsaved bytes.

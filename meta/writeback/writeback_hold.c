@@ -31,10 +31,10 @@
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/writeback_item.h"
 
-#define SILENCE_NS  (3000 * WRITEBACK_MS)  /* a worker or a client that has sent no request for this long is gone */
+#define SILENCE_NS (3000 * WRITEBACK_MS) /* a worker or a client that has sent no request for this long is gone */
 /* A change waits this long for a worker without progress. That is well below a client's default deadline. */
 #define PATIENCE_NS (10000 * WRITEBACK_MS)
-#define IDLE_NS     (5000 * WRITEBACK_MS)  /* a program that has not written for so long is not in the middle of a cp */
+#define IDLE_NS     (5000 * WRITEBACK_MS) /* a program that has not written for so long is not in the middle of a cp */
 
 /* --- changes that wait ---------------------------------------------------------------------------------------------- */
 
@@ -240,8 +240,7 @@ static bool is_held(const struct run *u, const struct meta_inode *i, const struc
 bool writeback_upload_is_current(const struct writeback_item *t)
 {
     /* An unchecked upload has let writers keep their grants. */
-    bool of_older_leader =
-        t->row.unchecked && !writeback_fits_task(&t->inode);
+    bool of_older_leader = t->row.unchecked && !writeback_fits_task(&t->inode);
     return t->row.stamp == writeback_stamp(&t->inode) && !of_older_leader;
 }
 

@@ -10,8 +10,8 @@
 #define UPLOADING_NS    (10000 * WRITEBACK_MS)
 #define READER_WAITS_NS (3000 * WRITEBACK_MS)
 /* A new leader's first scan of the orphans ends within this time. A later scan has another cause. */
-#define FIRST_SCAN_NS   (600000 * WRITEBACK_MS)
-#define BACKLOG_MAX     128u                    /* writeback_backlog_read() examines this many inodes */
+#define FIRST_SCAN_NS (600000 * WRITEBACK_MS)
+#define BACKLOG_MAX   128u /* writeback_backlog_read() examines this many inodes */
 
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 {

@@ -29,10 +29,10 @@
 
 #include "meta/writeback/writeback.h"
 
-#define WRITEBACK_MS        1000000ull
-#define WRITEBACK_DELAY_NS  (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
-#define WRITEBACK_EARLY_NS  (100 * WRITEBACK_MS)  /* the delay for the files of writeback_early.c */
-#define WRITEBACK_WINDOW    128u                  /* inodes at the head of the queue that one request examines */
+#define WRITEBACK_MS       1000000ull
+#define WRITEBACK_DELAY_NS (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
+#define WRITEBACK_EARLY_NS (100 * WRITEBACK_MS)  /* the delay for the files of writeback_early.c */
+#define WRITEBACK_WINDOW   128u                  /* inodes at the head of the queue that one request examines */
 /* Rows that one scan reads. The database still has the rows that were removed lately. */
 #define WRITEBACK_SCAN_PAGE 1024u
 
@@ -89,12 +89,12 @@ enum writeback_mark {
     MARK_INTENT = 1024,             /* the inode's writeback row has an intent */
     MARK_DOUBTED = 8192,            /* an intent was withdrawn: the store is to be listed again */
     MARK_CONFLICT_REPORTED = 32768, /* a close or fsync has failed with the row's conflict: rw_conflict.c */
-    MARK_UNFINALIZED = 1 << 30,     /* the file's content has changed since it was last finalized: writeback_finalize.c */
+    MARK_UNFINALIZED = 1 << 30, /* the file's content has changed since it was last finalized: writeback_finalize.c */
     /* These marks are used in all modes. */
-    MARK_SAME = 2048,            /* the inode's step writes nothing that its object lacks */
-    MARK_TWIN = 4096,            /* the inode's obsolete object equals its object, unless a failed delete has taken effect */
-    MARK_EMPTIED = 16384,        /* a bucket may show this directory only through keys that are being deleted */
-    MARK_CHANGES = 1 << 17,      /* MARK_CHANGE_BITS are valid */
+    MARK_SAME = 2048,       /* the inode's step writes nothing that its object lacks */
+    MARK_TWIN = 4096,       /* the inode's obsolete object equals its object, unless a failed delete has taken effect */
+    MARK_EMPTIED = 16384,   /* a bucket may show this directory only through keys that are being deleted */
+    MARK_CHANGES = 1 << 17, /* MARK_CHANGE_BITS are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
 };
 #define MARK_CHANGES_SHIFT 18
@@ -114,7 +114,7 @@ enum ledger_flag {
     LEDGER_EXPANDED = 512,           /* a directory whose children all have their whole key */
     LEDGER_DELEGATED = 1024,         /* a directory that has got its entry of KIND_DELEGATED */
     LEDGER_NAME_TAKEN = 2048,        /* another file has taken the inode's name since it was last recorded */
-    LEDGER_XATTRS_STAY = 4096,       /* the user has accepted that the store lacks some of the inode's extended attributes */
+    LEDGER_XATTRS_STAY = 4096, /* the user has accepted that the store lacks some of the inode's extended attributes */
     LEDGER_TEMP_PREFIX =
         8192, /* a directory whose writeback_name is that of its temporary prefix: ledger_temp_prefix.c */
     /* The planner before level 13 suspected that this marker lacks data. Recording the inode clears the flag. */
@@ -137,14 +137,14 @@ struct writeback_item {
     struct meta_inode inode, before;
     struct meta_writeback_row row;
     struct rec_writeback_object at; /* the inode's object in the store */
-    struct text path;      /* The key of the inode's path. It is empty if the inode has no name, or the path is too long. */
+    struct text path; /* The key of the inode's path. It is empty if the inode has no name, or the path is too long. */
     struct text wanted;    /* the key that the object should have: path, or an intent's new_key */
     bool below_intent;     /* a directory above the inode has an intent */
     bool below_exclusive;  /* a directory above the inode has the intent of an exclusive rename */
     bool below_spreading;  /* a renamed directory above the inode has not queued all its names */
     bool below_queued;     /* a directory above the inode may not be in the store yet */
     bool below_new_rights; /* writeback_has_new_rights() holds for a directory above the inode */
-    uint64_t guard;        /* The nearest private directory above the inode that the store may lack in this form, or 0. */
+    uint64_t guard; /* The nearest private directory above the inode that the store may lack in this form, or 0. */
     uint8_t row_bytes[META_WRITEBACK_MAX];
     char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
 };

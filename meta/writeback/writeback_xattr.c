@@ -18,12 +18,12 @@
 #define SCAN_PAGE     64u
 #define SCAN_PAGE_MAX 512u
 /* A scan reads this many bytes of attributes: more than an inode can import from a store. */
-#define SCAN_BYTES    (4u << 20)
+#define SCAN_BYTES (4u << 20)
 /* The most bytes of changed attributes in a task, and so the limit for all attributes of an inode. */
 #define CHANGED_BYTES (256u << 10)
-#define FRAME_BYTES   16u          /* more than a task needs for an attribute, besides its name and value */
+#define FRAME_BYTES   16u /* more than a task needs for an attribute, besides its name and value */
 /* Bytes of unchanged attributes in a task, in case the previous object is gone. No bucket takes more. */
-#define OTHER_BYTES   8192u
+#define OTHER_BYTES 8192u
 
 /* --- the row --- */
 

@@ -39,9 +39,9 @@ struct task {
     struct loop_timer renew_timer, lease_timer, watch_timer;
     uint64_t began_ns, renewal_ns, lease_until_ns;
     bool in_op, in_upload, renewing, watching, cancelled, ending, reporting, reported, large, heavy;
-    bool copies_parts;   /* the store takes unchanged parts from the base */
-    bool checked;        /* the task has just checked what the key holds */
-    bool moves;          /* the store renames the previous object, or changes it in place: no byte is copied */
+    bool copies_parts; /* the store takes unchanged parts from the base */
+    bool checked;      /* the task has just checked what the key holds */
+    bool moves;        /* the store renames the previous object, or changes it in place: no byte is copied */
     /* A read of the file has failed. So the last request was not sent, unless it was the only one and has read before. */
     bool read_failed;
     bool began_early;    /* the upload began before the close, so parts may differ from the file */

@@ -104,8 +104,7 @@ static void written(struct task *t, int r, const char *message)
     if (r == 0 && *message)
         log_warn(0, "write back inode %llu: %s", (unsigned long long)t->what.inode, message);
     /* The store refused the directory's deletion, too. */
-    if (r == 0 ||
-        (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING))
+    if (r == 0 || (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING))
         return task_sweep_and_end(t, WRITEBACK_DONE);
     if (t->what.step == WRITEBACK_DELETE && (r == -CV_STALE_IDENTITY || r == -ENOTEMPTY || is_impossible(r))) {
         t->error = r == -ENOTEMPTY ? r : -CV_SYNC_CONFLICT;

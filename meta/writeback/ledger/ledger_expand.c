@@ -8,8 +8,8 @@
 
 /* A rename whose listing brings no name for this long lets other entries pass. */
 #define LISTING_NS (10000 * WRITEBACK_MS)
-#define LISTED_MS  10u                    /* between checks of a directory that is being listed */
-#define NAMES_MAX  256u                   /* one request puts about this many names into the inbox */
+#define LISTED_MS  10u  /* between checks of a directory that is being listed */
+#define NAMES_MAX  256u /* one request puts about this many names into the inbox */
 
 static int entry_again(struct ledger *l, struct ledger_entry *e, uint64_t due_ns)
 {

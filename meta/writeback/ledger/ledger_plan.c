@@ -143,8 +143,7 @@ static int await_step(struct visit n, struct writeback_item *other, bool needs_c
     const bool rests =
         !row->running && n.l->u->now_ns >= row->fence_until_ns && !(needs_copy && writeback_is_staging_key(row->key));
     /* After the other step ends, this entry has a second to go first. */
-    const bool ends =
-        other != n.t && (row->step_checked ? row->running : rests);
+    const bool ends = other != n.t && (row->step_checked ? row->running : rests);
     note_wait(n, row->error ? REASON_BLOCKED_KEY : REASON_KEY, ends ? n.l->u->now_ns + WRITEBACK_DELAY_NS / 4 : 0);
     if (!rests || other == n.t || row->step_checked)
         return ledger_commit(n.l);

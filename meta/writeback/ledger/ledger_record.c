@@ -22,7 +22,7 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 #include "meta/writeback/writeback_overwrite.h"
 
-#define SPARSE_BYTES   (1ull << 30) /* a sparse file has more holes than this */
+#define SPARSE_BYTES (1ull << 30) /* a sparse file has more holes than this */
 /* The changes of one rename or overwrite lie less than this apart, and are recorded only as a whole. */
 #define OPERATION_NS   16u
 #define LONG_KEY_BYTES 2000u /* the key of a path that is too long keeps this many bytes */

@@ -76,7 +76,7 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
     task.flags |= (again ? WRITEBACK_AGAIN : 0) | (s->checks ? WRITEBACK_CHECK : 0) | (s->early ? WRITEBACK_EARLY : 0) |
                   (t->inode.writeback_flags & MARK_EMPTIED ? WRITEBACK_IF_MISSING : 0);
     const struct ledger_key *k = ledger_item_key(l, t, row->key);
-    task.expect = ledger_key_object(k);                                   /* K1: the request is conditional */
+    task.expect = ledger_key_object(k); /* K1: the request is conditional */
     /* K8: inherit nothing from the former directory. */
     if (k->directory && k->row.has_object && k->row.inode != t->inode.id)
         task.flags |= WRITEBACK_REPLACES;

@@ -21,8 +21,8 @@
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define APPEND_MIB_NS  (2000 * WRITEBACK_MS)  /* an append waits this long for each MiB that it sends again */
-#define APPEND_MAX_NS  (60000 * WRITEBACK_MS) /* the longest delay of an append: a flush of 0.4 gives up after 90 s */
+#define APPEND_MIB_NS (2000 * WRITEBACK_MS)  /* an append waits this long for each MiB that it sends again */
+#define APPEND_MAX_NS (60000 * WRITEBACK_MS) /* the longest delay of an append: a flush of 0.4 gives up after 90 s */
 /* After a new file was renamed or removed, other new files count as temporary for this long. */
 #define SHORT_LIVED_NS (60000 * WRITEBACK_MS)
 

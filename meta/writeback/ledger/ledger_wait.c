@@ -32,8 +32,8 @@
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define QUIET_NS    (250 * WRITEBACK_MS)
-#define CALLING_NS  (50 * WRITEBACK_MS) /* between checks while the leader recalls delegations */
+#define QUIET_NS   (250 * WRITEBACK_MS)
+#define CALLING_NS (50 * WRITEBACK_MS) /* between checks while the leader recalls delegations */
 /* A search examines this many markers of one scope. If there are more, one of them may need the old key. */
 #define MARKERS_MAX 16u
 

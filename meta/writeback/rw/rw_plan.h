@@ -29,7 +29,7 @@ struct rw_plan {
     struct meta_inode holder; /* the inode that claims the wanted key; id 0: none */
     bool inherit;             /* the holder's object becomes our obsolete object. Otherwise the holder must make way */
     bool unsaved;             /* the step uploads new content */
-    bool early, adopts;       /* early: the attempt precedes the close. adopts: an early step becomes an ordinary upload. */
+    bool early, adopts; /* early: the attempt precedes the close. adopts: an early step becomes an ordinary upload. */
 };
 
 /* Chooses the next action for the item, and changes nothing. */

@@ -32,13 +32,13 @@ struct change {
     struct run *u;
     uint32_t attachment;
     uint64_t wish;
-    struct text key;                         /* the new key */
+    struct text key; /* the new key */
     /* One item moves to the new key, and one leaves the namespace. Each may be NULL. */
     struct writeback_item *coming, *leaving;
-    struct writeback_item *rival;            /* an item with the intent of another change, or an expired one */
-    bool locked;                             /* an intent above or below blocks the change */
-    struct writeback_tree tree;              /* the state of the names below `coming` */
-    const struct meta_inode *dir;            /* `dir` and `name` are the next component on the way to the new key */
+    struct writeback_item *rival; /* an item with the intent of another change, or an expired one */
+    bool locked;                  /* an intent above or below blocks the change */
+    struct writeback_tree tree;   /* the state of the names below `coming` */
+    const struct meta_inode *dir; /* `dir` and `name` are the next component on the way to the new key */
     struct text name;
     enum key_condition condition;
     bool fails_here;                     /* the names in the cache fail the condition */

@@ -11,7 +11,7 @@
 #include "meta/access/meta_subtree.h"
 
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)
-#define WAIT_SHARE  8                      /* an inode waits its age divided by this, so that long waits cost few rows */
+#define WAIT_SHARE  8 /* an inode waits its age divided by this, so that long waits cost few rows */
 #define TOO_LONG_NS (60000 * WRITEBACK_MS) /* between checks of a path that is too long */
 #define SWEEP_MS    100u                   /* between the pages of writeback_pass_sweep(), however many workers poll */
 #define SWEEPS_MS   2000u                  /* between two scans of the queue by writeback_pass_sweep() */

@@ -9,9 +9,9 @@
 
 #include "meta/writeback/task/writeback_task.h"
 
-#define WRITEBACK_WAIT_MIN_NS        (50 * WRITEBACK_MS)
-#define WRITEBACK_EMPTYING_NS        (60000 * WRITEBACK_MS) /* a directory's old key waits so long for the keys below it */
-#define WRITEBACK_NOT_EMPTY_NS       (200 * WRITEBACK_MS)
+#define WRITEBACK_WAIT_MIN_NS  (50 * WRITEBACK_MS)
+#define WRITEBACK_EMPTYING_NS  (60000 * WRITEBACK_MS) /* a directory's old key waits so long for the keys below it */
+#define WRITEBACK_NOT_EMPTY_NS (200 * WRITEBACK_MS)
 /* After this many refused deletions, the directory holds files of another program, and stays. */
 #define WRITEBACK_NOT_EMPTY_ATTEMPTS 25u
 
@@ -39,8 +39,8 @@ void writeback_put_leased(struct writeback_item *t);
 uint64_t writeback_recheck_ns(const struct writeback_item *t);
 /* May an earlier request for the inode still reach the store? 1 or 0. */
 int writeback_expects_late_request(struct run *u, const struct meta_inode *i);
-void writeback_put_fenced(struct writeback_item *t);                           /* for a step whose worker's lease is over */
-void writeback_put_saved(struct writeback_item *t);                            /* for a saved file that only waits for its last close */
+void writeback_put_fenced(struct writeback_item *t); /* for a step whose worker's lease is over */
+void writeback_put_saved(struct writeback_item *t);  /* for a saved file that only waits for its last close */
 void writeback_put_blocked(struct writeback_item *t, uint32_t error);
 typedef int writeback_describe_fn(void *arg, struct writeback_item *t, struct rec_writeback_entry *ret);
 int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *arg); /* handles writeback_list */
