@@ -110,7 +110,7 @@ enum meta_class {
 #define META_INNER_OPS_(INNER)                                                                                         \
     INNER(format)      /* arg: incarnation. Create the root. -EEXIST: it exists */                                     \
     INNER(incarnation) /* arg: the cluster's new incarnation. Ids and epochs jump above all earlier ones */            \
-    INNER(migrate)     /* raise the namespace one step towards META_LEVEL_MIN: meta_needs_migration() */                                            \
+    INNER(migrate)     /* take one step of the migration: meta_needs_migration() */                                            \
     INNER(convert)     /* arg: attachment. Move a page of its old queue of write-back into its ledger */               \
     INNER(grant)       /* reserve more ids. Other requests do so too, once half a grant is left */                     \
     INNER(trash)       /* release trash entries that have expired, or to free space: meta_trash_tick() */              \
@@ -255,8 +255,9 @@ union meta_response {
     struct msg_sync_response sync;                           /* the daemon fills in generation and early */
     struct msg_reassert_response reassert;
     struct msg_upgrade_response upgrade;
-    struct msg_attachment_list_response attachment_list; /* has secrets: the daemon masks them, and adds failures */
-    struct msg_session_open_response session_open;       /* the daemon fills in timeout_ms and incarnation */
+    /* The list has secrets: the daemon masks them, and adds failures. */
+    struct msg_attachment_list_response attachment_list;
+    struct msg_session_open_response session_open; /* the daemon fills in timeout_ms and incarnation */
 };
 
 #define META_NEEDS_MAX 8192

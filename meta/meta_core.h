@@ -65,7 +65,7 @@ struct totals {
 
 /* A closed, uncommitted batch. One allocation holds it, its rows and its payload. */
 struct batch {
-    struct list link; /* in meta.inflight, oldest first */
+    struct list link; /* links the batch into meta.inflight, oldest first */
     struct meta_payload *payload;
     struct row *rows;
     uint32_t row_count;
@@ -105,7 +105,7 @@ struct trash_state {
     uint64_t now_ns; /* the time of the last tick */
     /* The next pass over the trash begins at next_ns, or when the attachments change. */
     uint64_t next_ns, attachments_version;
-    uint32_t attachment; /* the attachment whose trash is being passed; 0: no pass is under way */
+    uint32_t attachment; /* the attachment whose trash the pass is reading; 0: no pass is under way */
     uint64_t from_ns;
     /* The bytes to free for a full cache, and the time before which no trash entry has blocks. */
     uint64_t wanted_bytes, blocks_from_ns;
@@ -279,9 +279,8 @@ struct run {
     bool has_met_vacant;
     const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
 
-    /* The following fields serve provisional changes (meta_provisional.h). */
-    /* The change is of a kind that may be provisional. A new file is then a *newborn* (meta_provisional.h). */
-    bool may_provide;
+    /* The next four fields serve provisional changes (meta_provisional.h). */
+    bool may_provide;                     /* the change's kind may be provisional; a new file is then is_newborn() */
     bool provisional;                     /* the change is provisional */
     uint64_t new_id;                      /* the id for the file that the run creates; 0: the next free id */
     const struct rec_provision *replayed; /* a replay: the choices of the first execution; else NULL */
@@ -404,7 +403,7 @@ static inline uint32_t inode_text_bytes(const struct meta_inode *i)
            i->default_acl.n;
 }
 void put_inode(struct run *u, const struct meta_inode *i);
-/* Use this if nothing that clients cache has changed. */
+/* Like put_inode(), for a change of nothing that clients cache. */
 void put_inode_without_notice(struct run *u, const struct meta_inode *i);
 void put_session(struct run *u, uint64_t id, const struct meta_session_row *row);
 void put_no_inode(struct run *u, const struct meta_inode *i);
@@ -555,7 +554,7 @@ static inline uint32_t lease_ms(const struct run *u)
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
 /* Is the attachment's store a bucket, whose objects have headers? */
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
-/* Is it a read-only bucket whose directories have no attributes? There, any key below a directory confirms it. */
+/* Is the attachment a read-only bucket whose directories have no attributes? There, any key below a directory confirms it. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);
 /* The stored record of a file or directory (attachment/object_record.h); empty if it has no current one. */
 int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret);

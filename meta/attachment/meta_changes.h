@@ -19,6 +19,6 @@ struct meta_changes {
     int error;          /* -ENOMEM: the list is incomplete */
 };
 
-void meta_changes_fini(struct meta_changes *c); /* leaves it empty and reusable */
+void meta_changes_fini(struct meta_changes *c); /* leaves *c empty and reusable */
 void meta_changes_add(struct meta_changes *c, enum store_change what, bool directory, struct text name);
 void meta_changes_append(struct meta_changes *to, const struct meta_changes *from);

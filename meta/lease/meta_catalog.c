@@ -28,7 +28,7 @@
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"
 
-#define GROUPS_MAX (1u << 24) /* for up to a billion inodes */
+#define GROUPS_MAX (1u << 24) /* enough groups for a billion inodes */
 #define REST_NS    (LEASE_TERM_MS * NS_PER_MS)
 /* A path's lease lasts this long, because its ticket may have been made with another key. */
 #define PATH_NS (600 * NS_PER_S)

@@ -95,7 +95,8 @@ void notice_names_shown(const struct run *u)
 static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
 {
     c->barrier = &u->q->barrier;
-    c->session = u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* the caller needs its notices too */
+    /* The caller of remove_below needs the notices too. */
+    c->session = u->q->type == MSG_remove_below ? 0 : u->q->caller.session;
     struct leases *t = lock(u, &c->now_ns);
     if (t)
         leases_changed(t, c, key);

@@ -21,7 +21,7 @@
  *
  * A directory that a mount may have becomes *vacant* instead of being removed. It loses its names, and lookups and
  * listings hide it. But it keeps its inode, so mounts of it, bind mounts and working directories show the objects that
- * come later, in mode fs too. No kernel tells us which directories it needs. So a vacant one goes only after a week,
+ * come later, in mode fs too. No kernel reports which directories it needs. So a vacant one goes only after a week,
  * and only if it was not used lately. meta_vacant.h says what changes do to it.
  *
  * A directory with a quota or a key stays, with its parents. With over 1,024 of those, any directory stays until its
@@ -665,7 +665,8 @@ static void put_directory(struct import *m, uint32_t flags)
     if (!date_directory(m, w->date, w->replaced || w->removed || (w->created && !m->was_unlisted)) &&
         flags == m->dir.flags)
         return put_inode_without_notice(m->u, &m->dir);
-    m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL; /* also for the names of earlier batches */
+    /* A partial listing may have added names in earlier batches. */
+    m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL;
     m->dir.flags = flags;
     put_inode(m->u, &m->dir);
 }

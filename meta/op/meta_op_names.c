@@ -110,7 +110,7 @@ int op_walk(struct run *u)
         if (!passed.refused)
             catalog_path_add(u, &passed, &i, max_staleness_in(u, &i));
         texts_release(u, 0);
-        u->q->acks = 0; /* only the last directory and its child count */
+        u->q->acks = 0; /* only the ack modes of the last directory and its child count */
         r = subtree_check_step(u, i.id, name);
         if (r == 0)
             r = read_old_name(u, &i, name, &next);

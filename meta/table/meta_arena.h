@@ -24,10 +24,10 @@
 
 /* What every object begins with. */
 struct arena_object {
-    uint32_t next; /* for the owner's use; in a free object: the slab's next free one */
+    uint32_t next; /* the owner may use this field; in a free object, the slab's next free one */
     uint8_t kind;  /* 0: free; the owner chooses other values */
     uint8_t used;  /* the owner's clock bit. Any thread, atomic */
-    union {        /* for the owner's use */
+    union {        /* the allocator leaves these fields to the owner */
         uint16_t size;
         struct {
             uint8_t length, type;
@@ -49,7 +49,7 @@ struct arena {
     struct pages pages;
     struct arena_slab *slabs;
     uint32_t slab_count, slab_capacity;
-    uint32_t with_free[ARENA_CLASSES]; /* by class: slab + 1 with a free object; 0: none */
+    uint32_t with_free[ARENA_CLASSES]; /* for each size class: a slab + 1 that has a free object; 0: none */
     uint32_t empty;                    /* the first empty slab + 1; 0: none */
     uint64_t live_bytes;
 };

@@ -112,7 +112,7 @@ void session_table_fini(struct session_table *t);
 struct session *session_find(const struct session_table *t, uint64_t id);
 /* Errors: -ENOMEM. */
 int session_add(struct session_table *t, uint64_t id, struct text row, struct session **ret);
-struct meta_session_row session_row(const struct session *s); /* as executed */
+struct meta_session_row session_row(const struct session *s); /* includes uncommitted changes */
 /* A new leader marks all sessions as unreported, since they may have older handles. Each then reports them. */
 void session_forget_reported(struct session_table *t);
 void session_mark_reported(struct session_table *t, struct session *s);

@@ -59,7 +59,7 @@ enum writeback_keyspace {
     KEYSPACE_DOUBT,
     /* These keyspaces exist only with writeback_has_ledger(). */
     KEYSPACE_INBOX = 32, /* unrecorded_ns, inode: a change that has no entry yet */
-    KEYSPACE_KEY,        /* two hashes of a key: its row ledger_key */
+    KEYSPACE_KEY,        /* two hashes of a key: the key's row, a struct meta_ledger_key */
     KEYSPACE_ENTRY,      /* inode, number: a row ledger_entry */
     KEYSPACE_ORDER,      /* the entries by rank and directory: ledger/ledger_rows.c */
     KEYSPACE_ENTRY_DUE,  /* the queue of the entries that are not writes */
@@ -112,16 +112,16 @@ enum ledger_flag {
     LEDGER_MOVED = 128,              /* the inode's path has changed since it was last recorded */
     LEDGER_CLAIMS = 256,             /* the inode claims its object's key until it is recorded */
     LEDGER_EXPANDED = 512,           /* a directory whose children all have their whole key */
-    LEDGER_DELEGATED = 1024,         /* a directory that has got its entry of KIND_DELEGATED */
+    LEDGER_DELEGATED = 1024,         /* a delegated directory that has its entry of KIND_DELEGATED */
     LEDGER_NAME_TAKEN = 2048,        /* another file has taken the inode's name since it was last recorded */
     LEDGER_XATTRS_STAY = 4096, /* the user has accepted that the store lacks some of the inode's extended attributes */
     LEDGER_TEMP_PREFIX =
-        8192, /* a directory whose writeback_name is that of its temporary prefix: ledger_temp_prefix.c */
+        8192, /* The directory is uploaded under a temporary name, which writeback_name holds: ledger_temp_prefix.c. */
     /* The planner before level 13 suspected that this marker lacks data. Recording the inode clears the flag. */
     LEDGER_DOUBTFUL = 16384,
 };
 
-#define LEDGER_NEVER_FINALIZED 1u /* in place of the time of a finalization: content that was never finalized */
+#define LEDGER_NEVER_FINALIZED 1u /* stands for the finalization time of content that was never finalized */
 
 /* What the store has to do before the inode's name changes here. */
 enum writeback_intent {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides which steps need the store to evaluate their condition. Hadoop creates and renames every file exclusively, also where
- * no two writers compete for a name. Such steps need no help from the
- * store. Any other exclusive step may be a commit.
+ * no two writers compete for a name. Such steps need no help from the store. Any other exclusive step may be a commit.
  *
  * Outside AWS, Azure and Google, a server-side copy may ignore the condition. There a rename sends a file below 4 MiB again, and copies a
  * larger one as a multipart upload. Each worker first tests with a hidden key whether the bucket enforces conditions on such uploads. In an

@@ -328,7 +328,7 @@ static void watched(struct worker_call *call, int result, const struct rpc_frame
     t->closed_size = a.wanted_end;
     if (!a.changed)
         refresh_size(t);
-    else if (*t->upload.upload_id) /* without its id, the upload would stay open */
+    else if (*t->upload.upload_id) /* cancel only an upload whose id is known, or it would stay open */
         task_cancel(t);
 }
 

@@ -66,7 +66,7 @@ struct task {
     uint8_t outcome;
     int error;
     char key[4096 + 2], message[400];
-    struct ufs_xattr xattrs[]; /* as many as what.xattrs */
+    struct ufs_xattr xattrs[]; /* one entry for each of what.xattrs */
 };
 
 /* Opens the store, and calls next(). That starts one operation, whose done function calls task_op_ended(). */

@@ -8,8 +8,8 @@
  * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is blocked, and a deletion
  *   ends.
  * - K2. An attempt with an unknown outcome may still reach the store. So its key and its source take no other request until the
- * fence is over. If a retry has
- *   succeeded, the entry still ends at once. After the fence, a worker checks the written key again.
+ *   fence is over. If a retry has succeeded, the entry still ends at once. After the fence, a worker checks the written key
+ *   again.
  * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of its user, if that inode still needs it.
  *   It needs it if it has a name, a write, a reader or a place in the trash, or if a file that has overwritten it must still inherit its
  *   headers.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger's transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the keyspace, keys are:
+ * The ledger's transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the
+ * keyspace, keys are:
  *
  *      KEYSPACE_ORDER      generation be32, kind, a hash for each directory (its top bit is set), 0, ~order_ns, ~number, inode
  *      KEYSPACE_ENTRY_DUE  generation be32, due_ns, ~number, inode

@@ -76,7 +76,7 @@ enum ledger_kind {
     1u /* the order_ns of a log, a temporary prefix or an impossible key: deletions do not wait for it */
 #define LEDGER_LOG_BYTES  (1u << 20) /* a smaller file costs little to send again */
 #define LEDGER_CLOSED_MAX 16u        /* the most generations that can be closed */
-/* The index tells this many levels of directories apart. Deeper ones count as one, which only adds waits. */
+/* The index distinguishes this many levels of directories. Deeper ones count as one, which only adds waits. */
 #define LEDGER_DEPTH_MAX 56u
 #define LEDGER_PAGE      128u
 #define LEDGER_ATTEMPTS  5u /* a write is stalled after this many failed attempts */

@@ -4,9 +4,10 @@
  * takes a *temporary prefix*: write-back renames it to .curvine-new-INODE-last, and back when its markers have arrived there. Users see
  * neither rename, since only the inode's writeback_name changes. All else follows from the rules for renames.
  *
- * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that writes faster than the uploads
- * removes each directory before its way back, so such a marker would never arrive. But the store then has an *obsolete copy*: the whole
- * checkpoint of an earlier temporary prefix. While that stays, the next directory goes straight to the real key.
+ * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that writes faster
+ * than the uploads removes each directory before its way back, so such a marker would never arrive. But the store then has an
+ * *obsolete copy*: the whole checkpoint of an earlier temporary prefix. While that stays, the next directory goes straight to the
+ * real key.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -10,7 +10,7 @@ enum rw_action {
     RW_BEGIN,    /* begin the plan's step at the plan's key */
     RW_REPEAT,   /* repeat the step in the inode's row */
     RW_CHECK,    /* check whether the step in the row took effect */
-    RW_FENCE,    /* the worker's lease is over: wait until its requests have died out */
+    RW_FENCE,    /* the worker's lease is over: wait until none of its requests can arrive */
     RW_DROP,     /* forget the unfinished delete in the row */
     RW_WITHDRAW, /* withdraw an intent that has expired or was refused */
     RW_BLOCK,    /* block the inode with the plan's error */

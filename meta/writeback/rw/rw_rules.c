@@ -5,8 +5,8 @@
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
  *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody claims. An inode makes way under its staging key.
- *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until `fence` is over. If a
- *         close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
+ *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until `fence` is
+ *         over. If a close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
  *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
  *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
  *      6. A write waits until the store has the private directories above it, with their rights.

@@ -9,8 +9,9 @@
 
 #include "meta/writeback/task/writeback_task.h"
 
-#define WRITEBACK_WAIT_MIN_NS  (50 * WRITEBACK_MS)
-#define WRITEBACK_EMPTYING_NS  (60000 * WRITEBACK_MS) /* a directory's old key waits so long for the keys below it */
+#define WRITEBACK_WAIT_MIN_NS (50 * WRITEBACK_MS)
+/* A directory's old key waits this long for the keys below it. */
+#define WRITEBACK_EMPTYING_NS  (60000 * WRITEBACK_MS)
 #define WRITEBACK_NOT_EMPTY_NS (200 * WRITEBACK_MS)
 /* After this many refused deletions, the directory holds files of another program, and stays. */
 #define WRITEBACK_NOT_EMPTY_ATTEMPTS 25u
