@@ -110,7 +110,7 @@ enum meta_class {
 #define META_INNER_OPS_(INNER)                                                                                         \
     INNER(format)      /* arg: incarnation. Create the root. -EEXIST: it exists */                                     \
     INNER(incarnation) /* arg: the cluster's new incarnation. Ids and epochs jump above all earlier ones */            \
-    INNER(migrate)     /* take one step of the migration: meta_needs_migration() */                                            \
+    INNER(migrate)     /* take one step of the migration: meta_needs_migration() */                                    \
     INNER(convert)     /* arg: attachment. Move a page of its old queue of write-back into its ledger */               \
     INNER(grant)       /* reserve more ids. Other requests do so too, once half a grant is left */                     \
     INNER(trash)       /* release trash entries that have expired, or to free space: meta_trash_tick() */              \

@@ -19,7 +19,7 @@
  *
  * An empty directory goes by the same rules, in a later pass than its files. It also stays while the kernel of a mount
  * holds it, because it may be a working directory. So `forget` first queries the mounts (meta_mounted.h), and forgets it
- * when the worker asks again.
+ * when the worker repeats the request.
  */
 #include "base/bytes.h"
 #include "base/clock.h"
