@@ -50,7 +50,10 @@ static void show_name(const struct run *u, uint64_t directory, struct text name,
     unlock(u);
 }
 
-/* No call removes a read-only name, so its lease matters only if the attachment becomes writable. */
+/*
+ * Leases a name that a request has found. No call removes a read-only name, so its lease matters only if the attachment
+ * becomes writable.
+ */
 static void show_found(const struct run *u, uint64_t directory, struct text name, const struct rec_attr *a,
                        enum name_use use, uint32_t *lease_ms)
 {
@@ -92,7 +95,8 @@ void notice_names_shown(const struct run *u)
 static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
 {
     c->barrier = &u->q->barrier;
-    c->session = u->q->type == MSG_remove_below ? 0 : u->q->caller.session; /* the caller needs its notices too */
+    /* The caller of remove_below needs the notices too. */
+    c->session = u->q->type == MSG_remove_below ? 0 : u->q->caller.session;
     struct leases *t = lock(u, &c->now_ns);
     if (t)
         leases_changed(t, c, key);
@@ -121,7 +125,7 @@ void notice_inode(const struct run *u, const struct meta_inode *i)
     struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = i->id, .version = i->change, .size = i->size}};
     if (i->id >= u->first_id || i->id == u->new_id || u->logged)
         return;
-    if (u->q->type == MSG_accessed) /* only to the caller: a thousand readers would all notify each other */
+    if (u->q->type == MSG_accessed) /* notify only the caller: a thousand readers would all notify each other */
         return notify_one(u, &c, u->q->caller.session);
     if (S_ISDIR(i->mode) && changes_permissions(u->q))
         c.notice.name = TEXT("."); /* the mount must make the kernel reload permissions: cvfs_notify.h */
