@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The main function of cv, the command line tool. */
 #include "base/crash.h"
 #include "base/descriptors.h"
 #include "base/page_cache.h"

@@ -6,12 +6,12 @@
  * The daemon's threads:
  *
  *      main         signals, mounting and unmounting
- *      fuse0..      each reads requests of the kernel and answers what can be answered at once
- *      curvine      the client library's loop: everything that asks the cluster; answers leave from there too
+ *      fuse0..      each reads requests of the kernel and serves those that need no wait
+ *      curvine      the client library's loop: everything that calls the cluster; responses leave from there too
  *      interrupts   ends requests whose caller was killed
- *      link         hears the supervisor
+ *      link         receives the supervisor's messages
  *      check-in     gets the cluster's settings from the leader
- *      report       answers cv stats and cv profile
+ *      report       serves cv stats and cv profile
  *      file threads of the loop, one of the HTTP port
  */
 #include <fcntl.h>
@@ -72,14 +72,15 @@ struct serving {
     struct daemon *d;
     const struct cvfs_options *o;
     const char *path, *point;
-    bool is_child; /* of its supervisor */
+    bool is_child; /* this daemon is a child process of its supervisor */
     int report_fd;
     struct buf masters;
     struct cvfs_state *state;
-    struct cvfs_link link; /* has mount, client and fs */
+    struct cvfs_link link; /* the link to the supervisor; it holds mount, client and fs */
 };
 
-/* ":/data" is the namespace's, what has no colon in front is local. */
+/* Checks the arguments. A path with a leading colon, such as ":/data", is in the namespace; a path without one is
+ * local. */
 static int check_arguments(char **arguments)
 {
     if (!arguments[0] || !arguments[1] || arguments[2]) {
@@ -100,7 +101,7 @@ static int check_arguments(char **arguments)
 
 /* ---- the cluster ---- */
 
-/* Cluster addresses as the library wants them: one text. */
+/* Joins the masters' addresses into the one string that the library takes. */
 static int join_masters(const struct option_list *masters, struct buf *out)
 {
     int r = 0;
@@ -109,7 +110,8 @@ static int join_masters(const struct option_list *masters, struct buf *out)
     return r < 0 ? r : buf_append(out, "", 1);
 }
 
-/* Who finishes a dead mount finds the same key: by the environment, or beside the configuration. */
+/* Puts the key file's path into the environment. A process that finishes a dead mount then finds the same key: by the
+ * environment, or beside the configuration. */
 static int name_key_file(const struct daemon *d)
 {
     const char *named = config_options(daemon_config(d), cluster)->key_file;
@@ -123,7 +125,8 @@ static int open_keys(const struct daemon *d)
         &(struct auth_ring_options){.config = daemon_config(d), .config_path = daemon_config_path(d)});
 }
 
-/* The default of one option does not override what somebody has chosen for the other. */
+/* Returns the memory budget of the client library. The default of one option does not override what somebody has chosen
+ * for the other. */
 static uint64_t library_bytes(const struct serving *s)
 {
     const struct config *config = daemon_config(s->d);
@@ -138,7 +141,7 @@ static uint64_t library_bytes(const struct serving *s)
 
 static struct curvine_options library_options(const struct serving *s)
 {
-    /* A timeout of 0 asks for the master's word each time. */
+    /* A timeout of 0 means that the master is queried each time. */
     bool caches = s->o->entry_timeout_ms && s->o->attr_timeout_ms;
     bool gathers = s->o->gather_writes && !cvfs_option_sync(s->o);
     return (struct curvine_options){
@@ -176,7 +179,7 @@ static int find_root(struct curvine *cv, const char *path, uint64_t *ret)
     return r < 0 ? log_error(r, "':%s'", path) : 0;
 }
 
-/* umount(8) and systemctl cannot pass this on, so it goes to the log. */
+/* Logs the changes that are not uploaded yet. umount(8) and systemctl cannot pass such a message on. */
 static void say_unsaved(struct curvine *cv, const char *path)
 {
     const struct msg_writeback_status m = {.head = {.uid = geteuid(), .gid = getegid()}};
@@ -226,7 +229,7 @@ static int make_file_system(struct serving *s)
     return r < 0 ? log_error(r, "start") : 0;
 }
 
-/* given_fd: see cvfs_mount_given_fd(); it is taken. */
+/* Makes a new mount. It takes over given_fd (see cvfs_mount_given_fd()). */
 static int mount_anew(struct serving *s, int given_fd)
 {
     const struct cvfs_mount_options mount = {.path = s->path,
@@ -258,7 +261,8 @@ static int mount_anew(struct serving *s, int given_fd)
     return r;
 }
 
-/* What fails here must leave session and mount to the next daemon, so the process ends as if it had crashed. */
+/* Takes over the mount of an earlier daemon. A failure here must leave session and mount to the next daemon, so the
+ * process ends as if it had crashed. */
 static void resume(struct serving *s, struct supervisor_message *m)
 {
     int r = cvfs_state_open(m->fds[SUPERVISOR_STATE], &s->state);
@@ -272,7 +276,7 @@ static void resume(struct serving *s, struct supervisor_message *m)
         _exit(DAEMON_FAILED);
 }
 
-/* Could we continue after the daemon that serves now? */
+/* Checks whether this program could take over from the daemon that serves now. */
 static int check(const struct serving *s, int state_fd)
 {
     const struct curvine_options o = library_options(s);
@@ -304,7 +308,7 @@ static void wait_for_leader(const struct serving *s)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
-/* A successor serves without its HTTP port rather than not at all. */
+/* Serves the mount until it ends or is handed over. A successor serves without its HTTP port rather than not at all. */
 static int run(struct serving *s, bool resumed)
 {
     int r = cvfs_link_start(&s->link);
@@ -357,7 +361,8 @@ static int serve(struct serving *s, struct supervisor_message *m)
     return status;
 }
 
-/* The supervisor ends now, so that nobody waits for it for a day. */
+/* Keeps retrying the last changes that no master has taken. The supervisor ends now, so that nobody waits for it for a
+ * day. */
 static void linger(const struct serving *s, int status)
 {
     log_warn(0, "no master took the last changes: process %d keeps trying", (int)getpid());
@@ -368,7 +373,7 @@ static void linger(const struct serving *s, int status)
     cvfs_finish(s->state);
 }
 
-/* m: the supervisor's first message. */
+/* Does what the supervisor's first message m requests. */
 static int work(struct serving *s, struct supervisor_message *m, char **arguments)
 {
     s->o = config_options(daemon_config(s->d), cvfs);
@@ -387,7 +392,7 @@ static int work(struct serving *s, struct supervisor_message *m, char **argument
     }
     bool has_work = r == 0 && (m->type == SUPERVISOR_MOUNT || m->type == SUPERVISOR_RESUME);
     int status = has_work ? serve(s, m) : DAEMON_FAILED;
-    daemon_free(take(s->d)); /* its HTTP port */
+    daemon_free(take(s->d)); /* frees the daemon's HTTP port */
     if (s->state && (change_log_used(cvfs_state_log(s->state)) || change_log_used(cvfs_state_provisional(s->state))))
         linger(s, status);
     cvfs_state_free(s->state);
@@ -421,7 +426,7 @@ static int child_main(int argc, char **argv)
         log_error(0, SUPERVISOR_DAEMON " is started by cv-fuse");
         return DAEMON_USAGE;
     }
-    if (m.type == SUPERVISOR_FINISH) { /* whatever has become of the configuration */
+    if (m.type == SUPERVISOR_FINISH) { /* finishing a mount must work even if the configuration is broken now */
         (void)setsid();
         return finish(m.fds[SUPERVISOR_STATE]);
     }
@@ -434,7 +439,7 @@ static int child_main(int argc, char **argv)
     return status;
 }
 
-/* Containers of a pod start in any order. */
+/* Connects to the supervisor's socket, and retries. Containers of a pod start in any order. */
 static int connect_supervisor(const char *socket)
 {
     for (uint64_t until_ms = clock_ms() + CONNECT_WAIT_MS;;) {
@@ -478,7 +483,7 @@ int main(int argc, char **argv)
     descriptors_raise_limit(DESCRIPTORS_OF_MOUNT);
     page_cache_query_under_filter();
     heap_limit_arenas();
-    heap_keep_free(4u << 20); /* the contents of samples */
+    heap_keep_free(4u << 20); /* keep freed memory for the contents of data samples */
     if (argc > 0 && strcmp(argv[0], SUPERVISOR_DAEMON) == 0)
         return child_main(argc, argv);
     if (argc > 2 && strcmp(argv[argc - 1], "-f") == 0 && cvfs_mount_given_fd(argv[argc - 2]) >= 0)

@@ -3,7 +3,7 @@
  * cv-gateway. Its threads:
  *
  *      cv-gateway    main: signals, watchdog, starting and stopping
- *      MHD-worker    network: reads requests, sends answers
+ *      MHD-worker    network: reads requests, sends responses
  *      helper        as many as requests wait for the cluster
  *      housekeeping  reaches the cluster, closes unused sessions, takes up a new certificate
  *      check-in      gets the cluster's settings
@@ -58,7 +58,7 @@ static void begin(struct exchange *x)
     webhdfs_is_meant(x) ? webhdfs_begin(x) : hub_router_is_meant(x) ? hub_router_begin(x) : s3_begin(x);
 }
 
-/* As a node of the cluster. */
+/* Names this gateway as a node of the cluster. */
 static void name_node(const struct gateway_options *o, char *out, size_t size)
 {
     char host[HOST_NAME_MAX + 1] = "";

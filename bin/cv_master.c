@@ -3,15 +3,15 @@
  * cv-master. Its threads:
  *
  *      cv-master    main: signals, watchdog, starting and stopping
- *      net0..       network loops: requests in, answers out, reads, preparing mutations
+ *      net0..       network loops: requests in, responses out, reads, preparing mutations
  *      apply thread       changes the namespace: executes, proposes, commits, applies
  *      writer       brings committed rows to the metadata database
- *      ufs          asks under file systems: preflights, listings
+ *      ufs          queries under file systems: preflights, listings
  *      top          keeps the live view of the cluster for cv top
  *      lost         keeps the list of files that have lost data
- *      watch        looks for what ends or fills up, and starts backups
- *      supervisor   restarts the master on a state that came from another one, or when its disk has room again
- *      health       tells the journal every 100 ms that this process runs
+ *      watch        checks for things that expire or fill up, and starts backups
+ *      supervisor   restarts the master on a state that came from another one, or when its disk has space again
+ *      health       notifies the journal every 100 ms that this process runs
  *      audit        writes the audit log
  *      check-in     gets the cluster's settings from the leader
  *      file threads of the loops (rows from disk), RocksDB's (flush, compaction), one of the HTTP port
@@ -40,7 +40,7 @@
 #include "settings/check_in.h"
 #include "ufs/ufs.h"
 
-#define READY_WAIT_MS 3000 /* say READY when serving, if that is soon */
+#define READY_WAIT_MS 3000 /* the start waits this long for the master to serve, before it reports READY */
 
 static int is_ready(void *arg, char *why, size_t why_size)
 {
@@ -93,8 +93,8 @@ static int usage(void)
     return DAEMON_USAGE;
 }
 
-/* restore --cluster UUID --from BACKUP [--dir DIR]: the same with the names of a backup. Prints the log entry the journal
- * continues after it. */
+/* restore --cluster UUID --from BACKUP [--dir DIR]: makes a data directory with the namespace of a backup. Prints the
+ * log index after which the journal continues. */
 static int restore(const struct config *config, int count, char **arguments)
 {
     const struct master_options *o = config_options(config, master);
@@ -103,7 +103,7 @@ static int restore(const struct config *config, int count, char **arguments)
         {"revoke", required_argument, NULL, 'r'},  {"access", required_argument, NULL, 'a'},
         {"dir", required_argument, NULL, 'd'},     {0}};
     const char *dir = o->dir, *id = NULL, *from = NULL, *keys = "", *mode = "";
-    optind = 0; /* begin anew: daemon_new() has used it */
+    optind = 0; /* restart getopt, which daemon_new() has used */
     for (int c; (c = getopt_long(count, arguments, "d:", names, NULL)) != -1;) {
         if (c == '?')
             return usage();
@@ -211,7 +211,7 @@ static bool confirmed(struct uuid cluster, const char *yes)
     return false;
 }
 
-/* Throw this master's state away: it gets another one by its journal, which is a new member. */
+/* Discard this master's state. The master gets a new state through its journal, which joins as a new member. */
 static int rejoin(const struct config *config, int count, char **arguments)
 {
     const struct master_options *o = config_options(config, master);
@@ -234,7 +234,7 @@ static int rejoin(const struct config *config, int count, char **arguments)
                    dir);
         return DAEMON_FAILED;
     }
-    closep(&lock_fd); /* for whom does it */
+    closep(&lock_fd); /* release the lock, which the rejoin takes itself */
     int r = master_dir_cluster(dir, &cluster);
     if (r == 0) {
         print_text(

@@ -3,7 +3,7 @@
  * cv-worker. Its threads:
  *
  *      cv-worker    main: signals, watchdog, starting and stopping
- *      net0..       network loops: requests in, answers out, what is in memory and page cache
+ *      net0..       network loops: requests in, responses out, what is in memory and page cache
  *      back         the master's connection; decides about fetches and uploads
  *      store0..     their bytes: libcurl, TLS, other workers
  *      disk, disks  the queues of the volumes: what may block in a block store
@@ -105,7 +105,7 @@ static int usage(void)
     return DAEMON_USAGE;
 }
 
-/* The cluster a data directory belongs to. */
+/* Gets the cluster that a data directory belongs to. */
 static int whose(const char *path, struct uuid *ret)
 {
     struct block_identity_options identity;
@@ -169,7 +169,8 @@ static int await_masters(const char *masters, struct curvine **ret)
     }
 }
 
-/* A worker with temporary disks becomes a new one when they are all empty. The masters say of which cluster. Returns a status. */
+/* A worker with temporary disks becomes a new one when they are all empty. The masters supply the cluster's id. Returns
+ * a status. */
 static int format_temporary(struct daemon *d, const struct worker_options *o)
 {
     struct buf masters cleanup(buf_fini) = {0};
@@ -197,7 +198,7 @@ static int format_temporary(struct daemon *d, const struct worker_options *o)
     return r < 0 ? DAEMON_FAILED : DAEMON_OK;
 }
 
-/* rejoin or adopt. Prints the id that the worker has then. */
+/* Runs the command rejoin or adopt. Prints the id that the worker has then. */
 static int settle_identity(const struct worker_options *o, char **arguments)
 {
     const bool rejoins = strcmp(arguments[0], "rejoin") == 0;
@@ -229,7 +230,8 @@ static int run(struct daemon *d, struct worker *w)
     settings.replace = replace_at_home;
     settings.fits = fits;
     settings.arg = w;
-    settings_load(&settings); /* before a cache that was enlarged evicts down to the size in the file */
+    /* Load the settings first, or an enlarged cache would evict down to the size in the file. */
+    settings_load(&settings);
     char home[WORKER_PATH_MAX];
     home_of(w, home, sizeof(home));
     if (daemon_open_keys(d, home) != DAEMON_OK)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * struct daemon_program.healthy of all programs: true while their loops turn. Otherwise the watchdog is not fed, and
- * /healthz gives 503.
+ * The health check (daemon_program.healthy) of all programs: true while their event loops make progress. Otherwise the
+ * watchdog is not fed, and /healthz gives 503.
  */
 #pragma once
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a daemon does about secrets before it makes or takes a connection. */
+/* Loads a daemon's keys and other secrets, before it makes or accepts a connection. */
 #pragma once
 
 #include "auth/auth_ring.h"
 #include "base/crash.h"
 #include "conf/daemon.h"
 
-/* Returns a status. */
+/* Loads the daemon's keys. Returns an exit status. */
 static inline int daemon_open_keys(const struct daemon *d, const char *data_dir)
 {
     const struct auth_ring_options o = {

@@ -11,7 +11,7 @@
 #include "master/core/master_options.h"
 #include "worker/conf/worker_options.h"
 
-/* conf does not see io: the values of cluster.io are those of enum loop_backend. */
+/* conf/ may not include io/, so this checks that the values of cluster.io are those of enum loop_backend. */
 _Static_assert((int)IO_AUTO == (int)LOOP_AUTO && (int)IO_URING == (int)LOOP_URING && (int)IO_EPOLL == (int)LOOP_EPOLL,
                "cluster.io and enum loop_backend differ");
 

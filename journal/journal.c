@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, connects, starts and stops the parts of the journal daemon. */
 #include "journal/journal.h"
 
 #include <assert.h>
@@ -26,8 +27,8 @@ enum { SILENT_MS = 1000, CREDIT_PART = 8 /* the master's credit is at most this 
 struct journal {
     struct journal_config config;
     struct loop *loop;
-    struct journal_store *store;         /* NULL in quarantine */
-    int lock_fd;                         /* of the directory, in quarantine: the store has its own */
+    struct journal_store *store;         /* NULL in quarantine, when the log is damaged or left behind */
+    int lock_fd;                         /* the directory's lock in quarantine; otherwise the store holds the lock */
     struct journal_driver *driver;       /* NULL in quarantine */
     struct journal_peers *peers;         /* NULL in quarantine */
     struct journal_snapshots *snapshots; /* NULL in quarantine */
@@ -35,7 +36,7 @@ struct journal {
     bool started, running;
     sem_t done; /* posted when a part has stopped */
     char socket[128];
-    struct buf reason; /* of quarantine, with a final zero */
+    struct buf reason; /* why the journal is in quarantine, with a final zero */
     uint32_t later;    /* the incarnation in which the cluster continues without this node; 0: none */
     struct buf *status;
 };
@@ -75,7 +76,8 @@ static void leave_cluster(void *arg, uint32_t later, const char *who)
     journal_link_refuse(j->link, -CV_WRONG_INCARNATION, reason);
 }
 
-/* A quarantined process still locks the directory, so it can be found and stopped, and no second one starts. */
+/* Lock the directory without a store. A quarantined process still locks the directory, so it can be found and stopped,
+ * and no second one starts. */
 static int keep_lock(struct journal *j)
 {
     int r = dir_lock(j->config.options->dir, &j->lock_fd, NULL);
@@ -329,7 +331,8 @@ static void hand_over(struct journal *j)
         usleep(2000);
     if (r < 0)
         return;
-    uint64_t until = clock_ms() + j->config.options->election_ms; /* by then the core has given up the transfer */
+    /* After election_ms the core has given up the transfer. */
+    uint64_t until = clock_ms() + j->config.options->election_ms;
     while (loop_call(j->loop, leads, j) && clock_ms() < until)
         usleep(2000);
 }

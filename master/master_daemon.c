@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, connects, starts and stops the parts of one master. */
 #include "master/master_daemon.h"
 
 #include <errno.h>
@@ -90,7 +91,8 @@ static int open_state(struct master *m)
             o->dir);
     if (r < 0)
         return log_error(r, "data directory '%s'", o->dir);
-    master_checkpoint_remove_all(m->dir.path, MASTER_BACKUP_PREFIX); /* no backup is still copying them */
+    /* No backup is copying these checkpoints any more. */
+    master_checkpoint_remove_all(m->dir.path, MASTER_BACKUP_PREFIX);
     struct master_store_options so = {.path = m->dir.rows, .cache_bytes = o->cache_bytes};
     this_cluster_set(m->dir.cluster);
     r = master_store_open(&so, m->dir.cluster, &m->store);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Restarts a master inside its process, after a snapshot was installed or a full disk has free space again. */
 #include "master/master_supervisor.h"
 
 #include <errno.h>
@@ -20,7 +21,7 @@ struct master_supervisor {
     struct master_config config; /* the master's copy, with the supervisor's callbacks */
     void (*failed)(void *arg, int error);
     void *arg;
-    struct thread thread;  /* waking it restarts the master */
+    struct thread thread;  /* waking this thread restarts the master */
     _Atomic bool no_space; /* the restart waits for free disk space */
 
     pthread_rwlock_t master_lock; /* guards master against the supervisor's thread replacing it */
@@ -47,14 +48,16 @@ static void ran_out_of_space(void *arg)
     thread_wake(&k->thread);
 }
 
-/* Opening the database writes a little, and some builds of RocksDB abort if that write fails. */
+/* Returns whether the disk has space for a restart. Opening the database writes a little, and some builds of RocksDB
+ * abort if that write fails. */
 static bool has_space(const struct master_supervisor *k)
 {
     struct statvfs fs;
     return statvfs(k->config.options->dir, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= SPACE_BYTES;
 }
 
-/* Call without the lock. The master is freed before the wait, because another master may have taken over its work. */
+/* Waits until the disk has free space. Call without the lock. The master is freed before the wait, because another
+ * master may have taken over its work. */
 static void wait_for_space(struct master_supervisor *k)
 {
     pthread_rwlock_wrlock(&k->master_lock);
@@ -65,7 +68,7 @@ static void wait_for_space(struct master_supervisor *k)
         ;
 }
 
-/* The caller holds the write lock. */
+/* Frees the master, and creates and starts a new one. The caller holds the write lock. */
 static int restart_master(struct master_supervisor *k)
 {
     uint64_t began = clock_ns();

@@ -80,16 +80,16 @@ struct raft; /* opaque */
  * Only CONF means anything to the core. Codes are on disk and on the wire: retired, never reused. */
 
 enum raft_entry_type {
-    RAFT_NOOP = 1,     /* first entry of each term (8 of the ordering rules); no payload */
-    RAFT_BATCH = 2,    /* mutations */
+    RAFT_NOOP = 1,     /* the first entry of each term; no payload */
+    RAFT_BATCH = 2,    /* a batch of changes to the namespace */
     RAFT_CONF = 3,     /* a configuration: raft_conf_encode() */
     RAFT_ID_LEASE = 4, /* a grant of ids */
     RAFT_DIGEST = 5,   /* hash of the applied state */
-    RAFT_BARRIER = 6,  /* nothing; marks a place */
+    RAFT_BARRIER = 6,  /* no payload; marks a place in the log */
 };
 
 struct raft_entry {
-    uint64_t term;       /* PROPOSE: set by the core */
+    uint64_t term;       /* in a proposal, the core sets this */
     const uint8_t *data; /* read by the core for CONF only, during the step; may be NULL for others */
     uint32_t size;       /* bytes of data */
     uint8_t type;        /* enum raft_entry_type */
@@ -103,7 +103,7 @@ struct raft_member {
     uint64_t id;                          /* random, never 0, never reused: a wiped machine is a new member */
     uint8_t role;                         /* enum raft_member_role */
     uint8_t journal_only;                 /* 1: keeps the log but no state; campaigns last and hands over */
-    uint8_t priority;                     /* the successor to choose first, among equals; higher first */
+    uint8_t priority;                     /* among equal successors, the one with the higher priority is chosen */
     char raft_address[RAFT_ADDRESS_SIZE]; /* "host:port" for voters, opaque to the core */
     char client_address[RAFT_ADDRESS_SIZE];
 };
@@ -145,7 +145,7 @@ enum raft_message_type {
 enum raft_heartbeat_flag {
     RAFT_HEARTBEAT_CAN_LEAD = 1,  /* the application is attached, near enough and able to lead */
     RAFT_HEARTBEAT_LOG_FULL = 2,  /* this node's log reached its byte cap: see RAFT_IN_APP */
-    RAFT_HEARTBEAT_RELUCTANT = 4, /* able, but should not if another one is: a disk is nearly full, or stalls */
+    RAFT_HEARTBEAT_RELUCTANT = 4, /* the node should lead only if no other can: a disk is nearly full, or stalls */
     RAFT_HEARTBEAT_SLOW = 8,      /* a disk was slow lately: less fit than others, but fitter than the reluctant */
 };
 
@@ -169,7 +169,7 @@ struct raft_message {
 #undef raft_u8
         // clang-format on
     };
-    /* APPEND received: append.count entries, the caller's. NULL in messages to send. */
+    /* In a received APPEND: append.count entries, which the caller owns. NULL in messages to send. */
     const struct raft_entry *entries;
 };
 
@@ -196,19 +196,20 @@ int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, 
 
 /* A field that is 0 takes its default, with which its comment begins. */
 struct raft_options {
-    uint64_t id;                   /* this node's; required */
+    uint64_t id;                   /* this node's id; required */
     uint64_t seed;                 /* for the jitter of election timeouts */
-    uint32_t heartbeat_ms;         /* 50 */
+    uint32_t heartbeat_ms;         /* default 50 */
     uint32_t election_ms;          /* 500: T_min; a follower campaigns after a random time in [1, 2) of it */
     uint32_t drift_percent;        /* 10: bound on the relative rate of two machines' clocks, for leases */
     uint32_t append_entries_max;   /* 64: entries a message, at most RAFT_APPEND_ENTRIES_MAX */
     uint32_t inflight_entries_max; /* 512: entries sent to a peer and not acknowledged */
     uint32_t uncommitted_max;      /* 65536: entries of our own term not yet committed; then -CV_BUSY */
-    uint32_t silent_ms;         /* 60000: a full member this silent no longer holds up compaction, if a log is full */
+    /* 60000: a full member that is silent this long no longer holds up compaction, if a log is full. */
+    uint32_t silent_ms;
     uint32_t handover_alarm_ms; /* 5000: a leader that should hand over and cannot for this long warns */
     uint32_t stall_ms;          /* 2000, or 4 T_min: a leader whose disk is so far behind the majority hands over */
     bool pessimistic_hints;     /* step back one entry a rejection, as if there were no hints: for tests */
-    bool no_lease;              /* never a lease: reads by read index only */
+    bool no_lease;              /* never grant a leader lease, so that every read needs a read index */
 };
 
 struct raft_run {
@@ -227,8 +228,8 @@ struct raft_restart {
     const struct raft_run *runs; /* of entries first..last, ascending; the first starts at or before first */
     uint32_t run_count;
     uint64_t commit;     /* hint: known committed; clamped to [first - 1, last] */
-    uint64_t applied;    /* the application's state, if known; 0 otherwise */
-    uint32_t conf_count; /* the newest two configurations of log and snapshot (one if there is one), ascending */
+    uint64_t applied;    /* the index that the application has applied, if known; otherwise 0 */
+    uint32_t conf_count; /* 1 or 2: the newest configurations of log and snapshot, ascending */
     uint64_t conf_index[2];
     const struct raft_conf *conf[2];
 };
@@ -256,7 +257,7 @@ enum raft_input_type {
 };
 
 enum raft_conf_op {
-    RAFT_ADD_LEARNER = 1, /* member: a new id */
+    RAFT_ADD_LEARNER = 1, /* `member` must have a new id */
     RAFT_PROMOTE,         /* learner to voter: member.id, once caught up (4.2.1) */
     RAFT_DEMOTE,          /* voter to learner */
     RAFT_REMOVE,
@@ -290,7 +291,7 @@ struct raft_input {
          * a later step. A follower gets it from the leader. Errors: -CV_BUSY too many wait; -CV_NOT_LEADER there is no
          * known leader. */
         struct {
-            uint64_t context; /* returned as is */
+            uint64_t context; /* returned unchanged with the result */
         } read;
 
         /* Change the membership, at the leader; takes effect when appended, done when proposed_first is committed, void
@@ -300,7 +301,7 @@ struct raft_input {
          * -EINVAL not a valid configuration; -ENOSPC RAFT_MEMBERS_MAX. */
         struct {
             enum raft_conf_op op;
-            struct raft_member member; /* only id for PROMOTE, DEMOTE, REMOVE */
+            struct raft_member member; /* PROMOTE, DEMOTE and REMOVE use only the id */
         } conf;
 
         /* Hand leadership over (3.10): to 0 is the best full voter. Until it is done or given up (one election_ms)
@@ -361,24 +362,24 @@ struct raft_input {
 
 enum raft_role { RAFT_FOLLOWER = 1, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
-/* One atomic, ordered write: see the top. */
+/* One atomic, ordered write of the log. The head of this file says how the driver carries it out. */
 struct raft_write {
     uint64_t seq; /* 1, 2, ... since raft_new; 0: nothing to write */
     uint64_t term, vote;
-    uint64_t commit; /* hint */
+    uint64_t commit; /* the commit index, as a hint for the next start */
     uint64_t truncate_from;
     uint64_t first; /* index of entries[0] */
     uint32_t count;
     const struct raft_entry *entries;
     struct {
-        uint64_t index, term; /* index 0: none */
+        uint64_t index, term; /* the snapshot to install; index 0: none */
         uint64_t conf_index;
         const struct raft_conf *conf;
     } install;
 };
 
 struct raft_send {
-    uint64_t after_seq; /* leaves when this write is durable; 0 at once */
+    uint64_t after_seq; /* the message leaves when this write is durable; 0: at once */
     struct raft_message message;
 };
 
@@ -402,9 +403,9 @@ struct raft_snapshot_offer {
 
 /* Things an administrator should know; state, not events. */
 enum raft_warning {
-    RAFT_WARN_HANDOVER = 1,    /* leads although journal-only or unable to, and nobody can take over */
+    RAFT_WARN_HANDOVER = 1,    /* this node leads although it is journal-only or unable to, and nobody can take over */
     RAFT_WARN_LEFT_BEHIND = 2, /* compaction went on without a silent full member */
-    RAFT_WARN_NOT_MEMBER = 4,  /* not in the newest configuration */
+    RAFT_WARN_NOT_MEMBER = 4,  /* this node is not in the newest configuration */
 };
 
 struct raft_output {
@@ -416,11 +417,11 @@ struct raft_output {
     bool role_changed; /* role, term or leader changed in this step */
     enum raft_role role;
     uint64_t term;
-    uint64_t leader;         /* of this term, 0 unknown */
+    uint64_t leader;         /* the leader of this term; 0: unknown */
     uint64_t start_index;    /* leader: its first entry (the no-op); it serves when that is applied */
     uint64_t last;           /* last index of the log, durable or not */
     uint64_t durable;        /* our disk has the log up to here ("local" acks) */
-    uint64_t commit;         /* a majority's disks have it ("quorum" acks, side effects) */
+    uint64_t commit;         /* a majority's disks have the log up to here ("quorum" acks, side effects) */
     uint64_t apply_to;       /* min(commit, durable): what may enter persistent state; never ahead of our own log */
     uint64_t lease_until_ms; /* leader: reads of applied >= start_index need no confirmation before this; 0 none.
                               * Compare with the clock after executing the read, just before the reply leaves. */
@@ -461,10 +462,10 @@ enum raft_progress_state { RAFT_PROBE = 1, RAFT_REPLICATE, RAFT_SNAPSHOT };
 struct raft_peer_status {
     uint64_t id;
     enum raft_progress_state state;
-    uint64_t match, next;     /* acknowledged; next to send */
-    uint64_t flushed;         /* the peer application's */
-    uint64_t last_contact_ms; /* when it last responded in this term; 0 never */
-    uint64_t snapshot_index;  /* SNAPSHOT: offered, 0 while wanted */
+    uint64_t match, next;     /* the last index that the peer has acknowledged, and the next to send */
+    uint64_t flushed;         /* the index that the peer's application has flushed */
+    uint64_t last_contact_ms; /* when the peer last responded in this term; 0: never */
+    uint64_t snapshot_index;  /* in state SNAPSHOT: the offered index; 0 while none is ready */
     uint64_t disk_wait_ms;    /* as raft_status.disk_wait_ms, by its responses to heartbeats */
     bool can_lead, caught_up;
 };
@@ -476,13 +477,13 @@ struct raft_status {
     uint64_t first, last, durable, commit, applied, flushed;
     uint64_t conf_index;
     bool conf_committed;
-    uint64_t transfer_to; /* under way, 0 none */
-    bool lease_lost;      /* given up for this term */
+    uint64_t transfer_to; /* the target of a running transfer of leadership; 0: none */
+    bool lease_lost;      /* the leader lease was given up for this term */
     uint64_t queued_seq, written_seq;
     uint64_t disk_wait_ms; /* the longest that a write has waited for the disk lately; 0: none was slow */
     uint32_t reads_waiting, run_count;
     uint32_t warnings;
-    uint32_t peer_count; /* leader only */
+    uint32_t peer_count; /* 0 unless this node leads */
     struct raft_peer_status peers[RAFT_MEMBERS_MAX];
 };
 

@@ -171,10 +171,10 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
         return -CV_NOT_LEADER;
     if (r->transfer_to || raft_log_writes_left(&r->log) <= RAFT_WRITES_SPARE)
         return -EBUSY;
-    /* Guard 1: one at a time. */
+    /* Only one change of membership may be uncommitted at a time. */
     if (r->confs[r->conf_count - 1].index > r->commit)
         return -EBUSY;
-    /* Guard 2: this term has committed something, so no earlier leader's change can come back. */
+    /* This term must have committed something, so no earlier leader's change can come back. */
     if (r->commit < r->start_index)
         return -EBUSY;
     struct raft_conf conf;

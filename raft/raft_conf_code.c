@@ -91,7 +91,7 @@ size_t raft_conf_encode(const struct raft_conf *conf, uint8_t out[RAFT_CONF_ENCO
     return (size_t)(p - out);
 }
 
-/* Returns what follows the address, or NULL. */
+/* Decode one address. Returns what follows it, or NULL. */
 static const uint8_t *get_address(const uint8_t *p, const uint8_t *end, char out[RAFT_ADDRESS_SIZE])
 {
     if (p == end || *p >= RAFT_ADDRESS_SIZE || end - p - 1 < *p)

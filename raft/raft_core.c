@@ -182,7 +182,7 @@ void raft_set_commit(struct raft *r, uint64_t index)
     }
     r->commit = index;
     if (r->receiving_index && r->receiving_index <= index)
-        r->receiving_index = 0; /* the entries came before the snapshot */
+        r->receiving_index = 0; /* the entries came before the snapshot, which is no longer needed */
 }
 
 void raft_follow(struct raft *r, uint64_t leader)
@@ -268,7 +268,7 @@ struct raft_message *raft_send_new(struct raft *r, enum raft_message_type type, 
     s->message.type = type;
     s->message.from = r->options.id;
     s->message.to = to;
-    return &s->message; /* its term is set when the step ends */
+    return &s->message; /* the message's term is set when the step ends */
 }
 
 /* ---- Messages ---- */
@@ -355,7 +355,7 @@ static int on_message(struct raft *r, const struct raft_message *m)
     default: break;
     }
     switch (m->type) {
-    case RAFT_MSG_PREVOTE_REPLY: break; /* a refusal, which only told us the sender's term */
+    case RAFT_MSG_PREVOTE_REPLY: break; /* a refusal, which only gave us the sender's term */
     case RAFT_MSG_VOTE: raft_on_vote(r, m); break;
     case RAFT_MSG_VOTE_REPLY: raft_on_vote_reply(r, m); break;
     case RAFT_MSG_APPEND: raft_on_append(r, m); break;

@@ -7,8 +7,8 @@
 #include "raft/raft_state.h"
 
 enum {
-    FAST_WRITES = 8,  /* in a row: the disk is no longer slow */
-    SLOW_STALLS = 20, /* nor after so many stall_ms without a slow write */
+    FAST_WRITES = 8,  /* after this many fast writes in a row, the disk is no longer slow */
+    SLOW_STALLS = 20, /* a disk is no longer slow after this many times stall_ms without a slow write */
     WORST_MS = 15000,
 };
 

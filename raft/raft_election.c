@@ -8,7 +8,8 @@
 
 #include <errno.h>
 
-/* Uniform in [T_min, 2 T_min) (3.9); twice that for journal-only voters: they win only when nobody else can. */
+/* Choose a new election timeout. It is uniform in [T_min, 2 T_min) (3.9); twice that for journal-only voters: they win
+ * only when nobody else can. */
 void raft_reset_timeout(struct raft *r)
 {
     uint32_t ms = r->options.election_ms + prng_below(&r->prng, r->options.election_ms);
@@ -61,7 +62,7 @@ void raft_campaign(struct raft *r, bool transfer)
     raft_set_vote(r, r->options.id);
     r->role = RAFT_CANDIDATE;
     raft_reset_timeout(r);
-    r->own_vote_seq = r->log.queued_seq + 1; /* this step's write */
+    r->own_vote_seq = r->log.queued_seq + 1; /* the vote goes into this step's write */
     r->votes = 0;
     const struct raft_conf *conf = raft_conf_current(r);
     for (uint32_t i = 0; i < conf->count; i++) {
@@ -95,8 +96,9 @@ static void start_prevote(struct raft *r)
     }
 }
 
-/* Learners and removed nodes do not campaign, but a former voter does until its removal is committed, since the others
- * may need it for that commit (4.2.2). A node whose state is being replaced waits. */
+/* Returns whether this node may stand for election. Learners and removed nodes do not campaign, but a former voter does
+ * until its removal is committed, since the others may need it for that commit (4.2.2). A node whose state is being
+ * replaced waits. */
 static bool may_campaign(const struct raft *r)
 {
     if (r->receiving_index)

@@ -42,7 +42,7 @@ uint64_t raft_log_run_first(const struct raft_log *log, uint64_t index)
 
 uint64_t raft_log_last_of_term(const struct raft_log *log, uint64_t term, uint64_t upto)
 {
-    uint64_t end = log->last; /* of the current run */
+    uint64_t end = log->last; /* the last index of the run of equal terms that is being checked */
     for (uint32_t i = log->run_count; i > 0; i--) {
         const struct raft_run *run = &log->runs[i - 1];
         if (run->term < term)

@@ -12,7 +12,7 @@
 /* u8 type, u8 reserved, u16 length of the fields, u32 reserved, u64 from, to, term. */
 enum { HEADER = 32 };
 
-/* Indexes and terms count up from 0 and never come near this: sums of two do not overflow. */
+/* Indexes and terms count up from 0 and never come near this limit, so sums of two do not overflow. */
 #define NUMBER_MAX (UINT64_MAX / 4)
 
 const char *raft_message_name(uint8_t type)

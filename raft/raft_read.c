@@ -120,7 +120,7 @@ void raft_leader_tick(struct raft *r)
 void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
 {
     r->floor = max(r->floor, m->heartbeat.floor);
-    /* The leader says we acknowledged this much, in this term. */
+    /* The leader's commit index never exceeds what we have acknowledged in this term. */
     if (m->heartbeat.commit > r->log.last) {
         raft_alarm_raise(r, RAFT_ALARM_COMMIT_MISSING);
         return;
@@ -135,7 +135,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
     reply->heartbeat_reply.match = min(r->accepted, r->log.durable);
     reply->heartbeat_reply.flushed = r->flushed;
     const bool is_slow = raft_disk_is_slow(r);
-    const bool stalls = is_slow && !r->disk.fast_writes; /* it could not store its vote in time */
+    const bool stalls = is_slow && !r->disk.fast_writes; /* such a node could not store its vote in time */
     reply->heartbeat_reply.flags =
         (r->can_lead ? RAFT_HEARTBEAT_CAN_LEAD : 0) | (r->reluctant || stalls ? RAFT_HEARTBEAT_RELUCTANT : 0) |
         (r->slow || is_slow ? RAFT_HEARTBEAT_SLOW : 0) | (r->log_full ? RAFT_HEARTBEAT_LOG_FULL : 0);
@@ -161,7 +161,7 @@ static void notice_loss(struct raft *r, struct raft_peer *p, uint64_t accepted)
         raft_peer_slow(p);
         if (accepted && accepted >= p->match)
             raft_peer_replicate(r, p, accepted + 1);
-        else /* it has restarted, and does not know yet that its log equals ours */
+        else /* the peer has restarted, and does not know yet that its log equals ours */
             raft_peer_probe(p, p->match + 1);
         break;
     case RAFT_SNAPSHOT:

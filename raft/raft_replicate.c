@@ -255,7 +255,7 @@ void raft_leader_commit(struct raft *r)
     raft_peers_sync(r);
     if (!raft_is_voter(r)) {
         raft_transfer_parting(r);
-        raft_follow(r, 0); /* 4.2.2 */
+        raft_follow(r, 0); /* a leader steps down when its own removal is committed (4.2.2) */
     }
 }
 
@@ -284,7 +284,7 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
 {
     const __typeof__(m->append) *a = &m->append;
     struct raft_log *log = &r->log;
-    uint64_t end = a->prev_index + a->count; /* what this message covers */
+    uint64_t end = a->prev_index + a->count; /* the last index that this message covers */
     uint32_t skip = 0;
     if (a->prev_index < log->first - 1) {
         /* The beginning was compacted here: it is committed, so it is the leader's too (3.6.3). */

@@ -24,7 +24,7 @@ void raft_snapshot_want(struct raft *r, struct raft_peer *p)
         return;
     p->state = RAFT_SNAPSHOT;
     p->snapshot_index = p->snapshot_source = 0;
-    p->snapshot_pin = r->log.first - 1; /* not 0: the log was compacted */
+    p->snapshot_pin = r->log.first - 1; /* the pin is not 0, because the log was compacted */
     r->wants[r->want_count++] = (struct raft_snapshot_want){p->id, r->log.first - 1};
 }
 

@@ -30,18 +30,19 @@ enum raft_alarm_code {
 };
 
 enum {
-    RAFT_PEERS_MAX = RAFT_MEMBERS_MAX + 4, /* removed members are peers until they know of it, or for T_min */
-    RAFT_ROUNDS_MAX = 128,                 /* heartbeat rounds whose time of sending is remembered */
-    RAFT_SENDS_SPARE = 40,                 /* of RAFT_SENDS_MAX: kept free of entries, for heartbeats and replies */
-    RAFT_WRITES_SPARE = 64,                /* of RAFT_WRITES_MAX: kept free of proposals, for terms and votes */
+    /* Removed members stay peers until they learn of their removal, or for T_min. */
+    RAFT_PEERS_MAX = RAFT_MEMBERS_MAX + 4,
+    RAFT_ROUNDS_MAX = 128,  /* heartbeat rounds whose time of sending is remembered */
+    RAFT_SENDS_SPARE = 40,  /* slots of RAFT_SENDS_MAX that entries may not use, kept for heartbeats and replies */
+    RAFT_WRITES_SPARE = 64, /* slots of RAFT_WRITES_MAX that proposals may not use, kept for terms and votes */
 };
 
 /* What is known of the log: no entries, only which term each has and how far the disk is. */
 struct raft_log {
     uint64_t first, last; /* last == first - 1: nothing retained */
-    uint64_t base_term;   /* of entry first - 1 */
+    uint64_t base_term;   /* the term of entry first - 1 */
     uint64_t durable;     /* the disk has the log up to here */
-    uint64_t loaded;      /* what was on disk at the start and is still in the log */
+    uint64_t loaded;      /* the last entry that was on disk at the start and is still in the log */
     struct raft_run *runs;
     uint32_t run_count, run_capacity;
 
@@ -52,32 +53,33 @@ struct raft_log {
 
 /* How long writes have waited for a disk. */
 struct raft_waits {
-    uint64_t slow_ms, worst_ms; /* when one was last slow, and the longest wait since about then */
+    uint64_t slow_ms, worst_ms; /* when a write was last slow, and the longest wait since about then */
 };
 
 /* What a leader knows of another member. Reset at each election. */
 struct raft_peer {
     uint64_t id;
     enum raft_progress_state state;
-    uint64_t match;    /* acknowledged: durable there */
+    uint64_t match;    /* the last index that the peer has acknowledged as durable */
     uint64_t next;     /* the next entry to send */
-    uint64_t accepted; /* as in its last heartbeat reply: reached its log, durable or not */
+    uint64_t accepted; /* the last index in the peer's log, durable or not, by its last heartbeat reply */
     uint64_t moved_ms; /* when accepted or match last grew, or sending began */
-    uint32_t window;   /* REPLICATE: entries sent and not acknowledged, at most */
-    bool probing;      /* PROBE: its one message is under way */
+    uint32_t window;   /* in state REPLICATE: the most entries that may be sent and not acknowledged */
+    bool probing;      /* in state PROBE: the one probing message is under way */
     bool can_lead, reluctant, slow, log_full;
     uint64_t last_contact_ms; /* last response in this term, 0 never */
-    uint64_t acked_round;     /* newest heartbeat round that it has responded to */
+    uint64_t acked_round;     /* the newest heartbeat round that the peer has responded to */
     uint64_t flushed;
-    uint64_t timed_index, timed_ms; /* it had this entry in its log then; the wait ends when it is durable */
+    /* An entry that the peer had at timed_ms; its disk's wait ends when that entry is durable. */
+    uint64_t timed_index, timed_ms;
     struct raft_waits waits;
 
-    uint64_t snapshot_index, snapshot_source; /* offered; 0 while wanted */
+    uint64_t snapshot_index, snapshot_source; /* the snapshot that was offered to the peer; 0 while none is ready */
     uint64_t snapshot_pin;                    /* keep the log after this index; 0 none */
     uint64_t offered_ms;                      /* when the offer was last sent */
     uint64_t want_after_ms;                   /* request no snapshot before this time */
 
-    uint64_t leaving_ms;        /* removed: when that was committed; 0 a member */
+    uint64_t leaving_ms;        /* when the peer's removal was committed; 0: it is a member */
     uint64_t target, target_ms; /* catch-up round (4.2.1): the last index when it began, and when */
     bool caught_up;
 };
@@ -98,17 +100,17 @@ struct raft_waiting {
 
 /* Our disk's speed. One write unit at a time is timed. */
 struct raft_disk {
-    uint64_t timed_seq, timed_ms; /* that unit, and when it was queued; 0: none */
+    uint64_t timed_seq, timed_ms; /* the write that is being timed, and when it was queued; 0: none */
     struct raft_waits waits;
-    uint32_t fast_writes;             /* since the last slow one */
+    uint32_t fast_writes;             /* fast writes since the last slow one */
     uint64_t behind_index, behind_ms; /* leader: the others committed this entry without us, and when; 0: none */
 };
 
 /* What a message waits for (raft_send.after_seq). */
 enum raft_wait_for {
-    RAFT_WAIT_FOR_NONE, /* a leader's entries, heartbeats and requests: they promise nothing of ours */
-    RAFT_WAIT_FOR_TERM, /* the write that made the term durable: no message carries a term a crash can undo */
-    RAFT_WAIT_FOR_ALL,  /* the newest write of all */
+    RAFT_WAIT_FOR_NONE, /* the message promises nothing of ours: a leader's entries, heartbeats and requests */
+    RAFT_WAIT_FOR_TERM, /* wait for the write of the term, so that no message carries a term that a crash can undo */
+    RAFT_WAIT_FOR_ALL,  /* wait for the newest write */
 };
 
 struct raft {
@@ -117,7 +119,7 @@ struct raft {
     uint64_t now_ms;
     enum raft_alarm_code alarm;
 
-    /* Persistent (3.8): goes through the write units. */
+    /* The persistent state (3.8), which the write units store. */
     uint64_t term, vote;
     struct raft_log log;
     struct raft_conf_at confs[2]; /* the newest configurations of the log, ascending; the newest is in force */
@@ -128,14 +130,14 @@ struct raft {
     uint64_t commit;
     uint64_t accepted; /* follower: our log equals this term's leader's up to here */
 
-    /* Elections. */
+    /* The state of elections follows. */
     uint64_t election_ms;  /* when to campaign */
     uint64_t sticky_ms;    /* grant no vote before this time (4.2.3) */
     bool waited_extra;     /* the extra timeout of a node that cannot lead has been granted */
     uint32_t votes;        /* bit i: member i of the newest configuration said yes */
     uint64_t own_vote_seq; /* candidate: our own vote counts once this is durable */
 
-    /* Leader. */
+    /* The state of a leader follows. */
     uint64_t start_index, start_ms;
     struct raft_peer peers[RAFT_PEERS_MAX];
     uint32_t peer_count;
@@ -143,22 +145,23 @@ struct raft {
     bool lease_lost;
     uint64_t transfer_to, transfer_until_ms, transfer_sent_ms;
     uint64_t handover_since_ms, handover_after_ms;
-    uint64_t leave_ms; /* it has ended its lease for its disk, and may hand over from then on; 0: it has not */
+    /* The leader has ended its lease because of its disk, and may hand over from this time; 0: it has not. */
+    uint64_t leave_ms;
     struct raft_disk disk;
 
     /* Reads, a ring in order of arrival. */
     struct raft_waiting reads[RAFT_READS_MAX];
-    uint64_t read_head; /* number of the oldest */
+    uint64_t read_head; /* the number of the oldest waiting read */
     uint32_t read_count;
 
-    /* Application, compaction, snapshots. */
+    /* The state of the application, of compaction and of snapshots follows. */
     uint64_t applied, flushed;
     bool can_lead, reluctant, slow, log_full;
     uint64_t floor; /* no full member needs the log up to here: what journal-only members compact by */
     uint64_t receiving_index, receiving_term; /* a snapshot is being fetched; 0 none */
     bool left_behind;
 
-    /* Noted for the end of the step. */
+    /* The following fields collect the output for the end of the step. */
     bool hard_changed;
     uint64_t hard_seq; /* the newest unit that changed term or vote */
     struct raft_write write;
@@ -177,7 +180,7 @@ struct raft {
 
 /* ---- raft_core.c ---- */
 
-/* An invariant does not hold: the step puts out nothing and the node stops. */
+/* Raise an alarm, because an invariant does not hold. The step puts out nothing and the node stops. */
 void raft_alarm_raise(struct raft *r, enum raft_alarm_code code);
 
 /* Returns a message to fill in. If this step already sends too many, it is dropped, as any message may be. */
@@ -342,7 +345,7 @@ void raft_transfer_parting(struct raft *r);
 
 /* ---- raft_disk.c ---- */
 
-void raft_disk_watch(struct raft *r); /* after every input */
+void raft_disk_watch(struct raft *r); /* times our disk's writes; called after every input */
 bool raft_disk_is_slow(const struct raft *r);
 uint64_t raft_disk_wait_ms(const struct raft *r, const struct raft_waits *w);
 

@@ -92,9 +92,9 @@ int raft_on_transfer(struct raft *r, uint64_t to)
     return 0;
 }
 
-/* A leader acknowledges only what its own disk has, so its stall stops everybody. It gives way to a voter whose disk is
- * fast, and after a long stall to any that can lead. The application holds the lease that we gave it, so that one ends
- * first. */
+/* Returns how fit a successor must be, given the state of the leader's disk. A leader acknowledges only what its own
+ * disk has, so its stall stops everybody. It gives way to a voter whose disk is fast, and after a long stall to any
+ * that can lead. The application holds the lease that we gave it, so that one ends first. */
 static enum fitness fitness_of_disk(struct raft *r)
 {
     enum { HUNG_STALLS = 4 };

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * At SIGTERM, the worker takes no new requests, and serves those in flight for up to 3 s. Then fetches end, whoever still waits gets
- * -CV_STOPPING, and the block store is synced and closed.
+ * Starts, connects and stops the parts of the worker daemon. At SIGTERM, the worker takes no new requests, and serves
+ * those in flight for up to 3 s. Then fetches end, whoever still waits gets -CV_STOPPING, and the block store is synced
+ * and closed.
  */
 #include "worker/worker_daemon.h"
 
@@ -46,7 +47,7 @@ struct worker {
     struct rdma_service rdma;
     struct worker_server *server;
     struct worker_expiry *expiry;
-    struct loop_job refresh; /* of the attachments, for the volumes */
+    struct loop_job refresh; /* refreshes the attachments when the volumes request that */
     _Atomic bool refreshing;
     struct loop *background;
     struct loop_group *store_loops;
@@ -59,7 +60,7 @@ struct worker {
     struct worker_audit *audit;
     struct worker_scrub *scrub;
     bool running, background_running;
-    unsigned stopping; /* filling, and the peers and attachments it reads from: on the background loop */
+    unsigned stopping; /* how many of the fills, peers and attachments are still stopping; background loop only */
     _Atomic bool background_stopped;
     char socket[128], advertise[320];
 };
@@ -177,7 +178,7 @@ int worker_status_page(struct worker *w, struct buf *out)
 
 /* ---- opening ---------------------------------------------------------------------------------------------------- */
 
-/* A volume that returns has missed removals. */
+/* Runs when a volume has come or gone. A volume that returns has missed removals. */
 static void volumes_changed(void *arg)
 {
     struct worker *w = arg;
@@ -376,7 +377,7 @@ int worker_new(const struct worker_config *config, struct worker **ret)
 
 /* ---- starting and stopping -------------------------------------------------------------------------------------- */
 
-/* What others reach us at: as told, else the address we listen on, else our host name. */
+/* Choose the address that the worker announces: the configured one, else the listen address, else the host name. */
 static void make_advertise(struct worker *w)
 {
     const struct worker_options *o = w->config.options;
@@ -478,7 +479,7 @@ void worker_stop(struct worker *w)
     if (w->expiry)
         worker_expiry_stop(w->expiry);
     each_copy_thread(w, thread_stop);
-    if (w->running) /* first: a copy into a bucket waits for write-back */
+    if (w->running) /* stop the jobs first: a copy into a bucket waits for write-back */
         worker_jobs_stop(w->core.jobs);
     if (w->background_running)
         worker_writeback_stop(w->writeback);
@@ -486,7 +487,7 @@ void worker_stop(struct worker *w)
         worker_server_stop(w->server, STOP_GRACE_MS);
     if (w->running)
         worker_server_quiet(w->server, STOP_GRACE_MS);
-    if (w->background_running) { /* then what still waits for a fill is told that we stop */
+    if (w->background_running) { /* requests that still wait for a fill get -CV_STOPPING */
         loop_call(w->background, stop_back, w);
         while (!w->background_stopped)
             usleep(1000);
@@ -512,7 +513,7 @@ struct worker *worker_free(struct worker *w)
     if (w->config.metrics)
         metrics_set_gauges(w->config.metrics, &worker_metric_set, NULL, NULL);
     if (w->background && !w->background_stopped && !w->background_running && w->master && w->core.fill) {
-        /* Never started: the loop has to run for its objects to end. */
+        /* The loop was never started, but it has to run for its objects to end. */
         if (loop_start(w->background) == 0)
             w->background_running = true;
     }

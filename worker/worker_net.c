@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Receives the requests of one network loop, authorizes them, and dispatches them to their handlers. */
 #include "worker/worker_net.h"
 
 #include <assert.h>

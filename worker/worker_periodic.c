@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The worker's periodic tasks: finding ended sessions, and sweeping the stored blocks for orphans. */
 #include "worker/worker_periodic.h"
 
 #include <errno.h>
@@ -15,15 +16,16 @@
 #include "worker/block/store/block_lineage.h"
 #include "worker/core/worker_exports.h"
 
-#define SESSIONS_EVERY 4   /* heartbeats */
+#define SESSIONS_EVERY 4   /* heartbeats between checks for ended sessions */
 #define SWEEP_EVERY    200 /* heartbeats between the ends and beginnings of sweeps */
-#define FAILOVER_REST  60  /* heartbeats at most under a new leader, which lacks the former one's undelivered drops */
+/* The most heartbeats until a sweep under a new leader, which lacks the former one's undelivered removals. */
+#define FAILOVER_REST  60
 #define SESSIONS_MAX   1024
 #define SHORT_BYTES    (128ull << 20) /* below this free space, or 1/SHORT_SHARE of the cache, writers may wait */
 #define SHORT_SHARE    16
 #define SPACE_REST     4 /* after a sweep for space, rest so many times its duration */
 #define PAGE           SWEEP_PAGE_BLOCKS
-#define REQUEST_BLOCKS 32 /* a request takes at least so much of the credit */
+#define REQUEST_BLOCKS 32 /* a request uses up at least this many granted blocks */
 #define NEVER          UINT32_MAX
 #define REQUEST_MS     10000
 
@@ -53,7 +55,7 @@ struct worker_periodic {
      * interrupts it. */
     struct sweep all, written;
     struct sweep *current;          /* the sweep that the page belongs to */
-    struct block_cursor page_start; /* its cursor before the page */
+    struct block_cursor page_start; /* the sweep's cursor before the page */
     struct block_info page[PAGE];
     struct rec_lineage lineages[PAGE];
     uint8_t verdicts[PAGE];
@@ -63,12 +65,13 @@ struct worker_periodic {
     bool paced;            /* the leader grants the pages; an older one does not */
     int64_t credit;        /* blocks that are granted and not checked yet */
     uint64_t requested_ns; /* when blocks_check was sent */
-    uint32_t check_us;     /* for the next heartbeat */
+    uint32_t check_us;     /* the duration of the last check, for the next heartbeat */
     uint32_t sweeping_in;  /* the incarnation in which the sweep of all blocks began */
-    uint32_t page_in;      /* the same for this page: verdicts of a later one would lack the lineages */
+    /* The incarnation in which this page began; a later one's verdicts would lack the lineages (block_lineage.h). */
+    uint32_t page_in;
     bool hurries;          /* the sweep of all blocks searches for missed removals */
-    bool missed;           /* the next one will do so */
-    uint32_t began_beat;   /* of the sweep of written blocks */
+    bool missed;           /* the next sweep of all blocks will search for missed removals */
+    uint32_t began_beat;   /* the heartbeat at which the sweep of written blocks began */
     uint32_t written_beat; /* when the next sweep of written blocks is due, or NEVER */
     uint32_t space_beat;   /* a lack of space begins no sweep before this beat */
     bool unfinished;       /* some verdict of the sweep could not be carried out */
@@ -204,13 +207,13 @@ static bool is_written_next(const struct worker_periodic *c)
     return c->written.running && !(c->all.running && is_urgent(c));
 }
 
-/* Clients wait for an urgent sweep, so it needs no grant. */
+/* Returns whether the sweep may check its next page. Clients wait for an urgent sweep, so it needs no grant. */
 static bool may_check(const struct worker_periodic *c)
 {
     return (c->all.running || c->written.running) && (!c->paced || c->credit > 0 || is_urgent(c));
 }
 
-/* go_on: the sweep of this page has more pages. */
+/* Finish a page. go_on: the sweep of this page has more pages. */
 static void page_over(struct worker_periodic *c, bool go_on)
 {
     const bool written = c->current == &c->written;
@@ -236,7 +239,7 @@ static void repeat_page(struct worker_periodic *c)
     stopped_when_quiet(c);
 }
 
-/* The sweep has no more pages. */
+/* Finish a sweep that has no more pages. */
 static void sweep_over(struct worker_periodic *c)
 {
     c->swept = true;
@@ -284,7 +287,7 @@ static int carry_out(struct worker_volumes *v, void *arg)
     if (j->verdict == BLOCK_SAVED)
         return b->dirty ? outdate(v, b) : 0;
     if (j->verdict != BLOCK_GIVEN_UP || b->lost)
-        return -CV_BUSY; /* not now, or nothing is left to do */
+        return -CV_BUSY; /* the verdict cannot be carried out now, or nothing is left to do */
     int r = worker_volumes_give_up(v, &key, b->epoch);
     if (r == 0)
         log_warn(0,

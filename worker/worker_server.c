@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts and stops a worker's network loops and listeners. */
 #include "worker/worker_server.h"
 
 #include <assert.h>

@@ -21,7 +21,7 @@ void worker_server_stop(struct worker_server *s, uint32_t grace_ms);
 /* Wait up to timeout_ms until all loops have finished their requests. Returns whether they have. */
 bool worker_server_quiet(struct worker_server *s, uint32_t timeout_ms);
 
-/* After stop: wait, end the loops. */
+/* After worker_server_stop(): wait for the loops, and end them. */
 void worker_server_end(struct worker_server *s);
 
 uint16_t worker_server_port(const struct worker_server *s);

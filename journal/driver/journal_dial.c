@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Makes one connection to another journal: resolves its name, connects, and exchanges the hello. */
 #include "journal/driver/journal_dial.h"
 
 #include <assert.h>

@@ -21,21 +21,21 @@ enum { DIAL_ADDRESSES_MAX = 4, DIAL_REASON_SIZE = 200, DIAL_DIGEST_SIZE = 512 };
 enum dial_state { DIAL_IDLE, DIAL_RESOLVE, DIAL_CONNECT, DIAL_HELLO };
 
 struct journal_dial {
-    /* Set before each start. */
+    /* The caller sets the following fields before each start. */
     struct loop *loop;
     const struct journal_self *self; /* borrowed while the dial runs */
     enum peer_channel channel;
     uint64_t to;                     /* the node that should be there; 0: any */
     char address[RAFT_ADDRESS_SIZE]; /* "host:port" */
-    uint32_t step_ms;                /* for a connect, and for the response */
-    uint32_t silent_ms;              /* later: the connection ends when what was sent is not acknowledged for so long */
+    uint32_t step_ms;                /* the timeout of a connect, and of the response */
+    uint32_t silent_ms; /* the established connection ends when sent data is not acknowledged for so long */
     struct rpc_conn_limits limits;
     uint64_t from_index, to_index; /* PEER_IDENTIFY: request the digest of these entries; 0: none */
     /* With result 0 the owner takes conn, and must call rpc_conn_set_ops() and rpc_conn_set_max() before it returns.
      * Otherwise `reason` explains the error, and `refused` says whether it came from the other journal. */
     void (*done)(struct journal_dial *d, int result);
 
-    /* Results. */
+    /* The results of the attempt follow. */
     struct rpc_conn *conn;
     uint64_t node, features;
     bool refused;

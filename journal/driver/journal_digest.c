@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes a digest of a range of the log, so that cv raft compare can find where two journals differ. */
 #include "journal/driver/journal_digest.h"
 
 #include <errno.h>

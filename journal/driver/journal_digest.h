@@ -19,7 +19,7 @@ struct journal_digest {
     /* The requested range. At most DIGEST_ENTRIES_MAX entries are covered, and only those committed here. from 0:
      * report only the log's indexes. */
     uint64_t from, to;
-    uint64_t first, last, commit; /* of this log: its first entry, the last on disk, the last known as committed */
+    uint64_t first, last, commit; /* the log's first entry, its last entry on disk, and the last known as committed */
     uint64_t covered;             /* digest covers from..covered; from - 1: nothing */
     uint64_t digest;
     uint64_t before;  /* the stored chain of entry from - 1 */

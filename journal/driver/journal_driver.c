@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Connects the pure Raft core to the disk, the clock, the network and the master, and compacts the log. */
 #include "journal/driver/journal_driver_internal.h"
 
 #include <assert.h>
@@ -15,7 +16,7 @@
 enum {
     COMPACT_ENTRIES = 1 << 16, /* delete in steps of at least so many entries */
     COMPACT_EVERY_NS = NS_PER_S,
-    PINNED_PART = 4, /* a node that fetches a snapshot may hold the log up to this part above log_bytes_max */
+    PINNED_PART = 4, /* a snapshot fetch may keep the log up to 1/PINNED_PART above log_bytes_max */
     HELD_MAX = 4096, /* messages waiting for their write; more are dropped, as any message may be */
     SLAB_BYTES = 64 << 10,
 };
@@ -31,7 +32,7 @@ const struct raft_conf *journal_driver_conf(const struct journal_driver *d)
 
 /* ---- lifetime ---- */
 
-/* The newest one or two configurations of the log. */
+/* Load the newest one or two configurations of the log. */
 static int load_confs(struct journal_driver *d, struct raft_conf confs[2], struct raft_restart *restart)
 {
     const struct journal_state *t = journal_store_state(d->options.store);
@@ -198,8 +199,8 @@ static void on_written(void *arg, struct list *group)
     finish_stop(d);
 }
 
-/* A peer's fetch holds the log from its snapshot on. End that hold, since the log is too large. The peer is then
- * offered another snapshot. */
+/* Cancel the peers' snapshot fetches, which keep the log from being compacted, since the log is too large. The peer is
+ * then offered another snapshot. */
 static void unpin_snapshots(struct journal_driver *d)
 {
     struct raft_status s;
@@ -380,7 +381,7 @@ int journal_driver_install(struct journal_driver *d, const struct journal_instal
         .snapshot_install = {
             .index = install->index, .term = install->term, .conf_index = install->conf_index, .conf = conf}};
     int r = driver_step(d, &in, NULL);
-    free(d->installing); /* still set only if the core has refused */
+    free(d->installing); /* `installing` is still set only if the core has refused the snapshot */
     d->installing = NULL;
     return r;
 }

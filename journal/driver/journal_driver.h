@@ -27,17 +27,17 @@ struct journal_view {
     uint64_t term, leader;
     uint64_t first, last, durable, commit, apply_to;
     uint64_t lease_until_ns; /* CLOCK_BOOTTIME; UINT64_MAX: for ever (one member); 0: none */
-    uint32_t warnings;       /* enum raft_warning */
+    uint32_t warnings;       /* a set of enum raft_warning */
     uint32_t voters, members;
-    bool disk_low;  /* nearly full: the master should refuse what only adds */
-    bool disk_full; /* proposals should wait */
+    bool disk_low;  /* the disk is nearly full: the master should refuse changes that only add data */
+    bool disk_full; /* the disk is full: proposals should wait */
 };
 
 /* The driver's callbacks to the application, on the loop. They may call only the driver's getters. May be NULL. */
 struct journal_app {
-    void (*role)(void *arg);                                               /* role, term or leader changed */
-    void (*truncated)(void *arg, uint64_t from);                           /* entries from here on are gone */
-    void (*progress)(void *arg);                                           /* any other part of the view changed */
+    void (*role)(void *arg);                     /* role, term or leader changed */
+    void (*truncated)(void *arg, uint64_t from); /* the log's entries from this index on are gone */
+    void (*progress)(void *arg); /* a field of struct journal_view other than role, term and leader has changed */
     void (*read)(void *arg, uint64_t context, uint64_t index, int result); /* see struct raft_read */
 };
 
@@ -51,22 +51,22 @@ struct journal_snapshot_ops {
 
 struct journal_driver_options {
     struct loop *loop;
-    struct journal_store *store; /* open; the driver's until journal_driver_stop() is done */
-    const char *dir;             /* of the log; NULL: free space is not watched */
+    struct journal_store *store; /* an open store, which the driver owns until journal_driver_stop() is done */
+    const char *dir;             /* the log's directory; NULL: free space is not watched */
     struct metrics *metrics;     /* may be NULL */
     const struct journal_app *app;
     void *app_arg;
-    const struct journal_transport_ops *transport; /* NULL: none */
+    const struct journal_transport_ops *transport; /* NULL: there is no network, as for a single voter */
     void *transport_arg;
 
-    const struct journal_snapshot_ops *snapshots; /* NULL: none can be moved */
+    const struct journal_snapshot_ops *snapshots; /* NULL: snapshots cannot be transferred */
     void *snapshots_arg;
 
-    uint64_t seed;        /* of the core's jitter */
-    uint64_t cache_bytes; /* of the ring with several voters; a single voter uses a quarter */
+    uint64_t seed;        /* seeds the jitter of the core's election timeouts */
+    uint64_t cache_bytes; /* size of the cache of entries with several voters; a single voter uses a quarter */
     uint64_t tick_ms, heartbeat_ms, election_ms;
-    uint64_t compact_entries;    /* delete in steps of at least so many; 0: 65536 */
-    uint64_t keep_entries;       /* kept though nobody needs them any more */
+    uint64_t compact_entries;    /* compaction deletes at least this many entries at a time; 0: 65536 */
+    uint64_t keep_entries;       /* entries that compaction keeps although nobody needs them any more */
     uint64_t disk_reserve_bytes; /* the disk is low if dir has less free space */
     uint64_t log_bytes_max;      /* above this, entries are deleted even if a silent member then needs a snapshot */
 };
@@ -85,9 +85,10 @@ void journal_driver_stop(struct journal_driver *d, void (*stopped)(void *arg), v
 const struct journal_view *journal_driver_view(const struct journal_driver *d);
 struct journal_ring *journal_driver_ring(struct journal_driver *d);
 struct journal_store *journal_driver_store(struct journal_driver *d);
-struct journal_metrics *journal_driver_metrics(struct journal_driver *d); /* of the loop's thread */
+/* Returns the counters of the loop's thread. */
+struct journal_metrics *journal_driver_metrics(struct journal_driver *d);
 
-const struct raft *journal_driver_raft(const struct journal_driver *d); /* only for reading */
+const struct raft *journal_driver_raft(const struct journal_driver *d); /* returns the Raft core, only for reading */
 
 /* The newest configuration, committed or not, or NULL; valid until the next input. */
 const struct raft_conf *journal_driver_conf(const struct journal_driver *d);

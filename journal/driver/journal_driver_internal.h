@@ -35,18 +35,18 @@ struct journal_driver {
     uint64_t compact_checked_ns, compact_to;
 
     struct journal_view view;
-    uint64_t installed; /* index of the state after which the log continues, and its directory; durable */
+    uint64_t installed; /* the index and directory of the last durably installed snapshot */
     char installed_directory[256];
     struct journal_install *installing; /* for the next write of the core: see journal_driver_install() */
-    uint64_t loaded;                    /* last entry of ours that was on disk at the start, and still is */
+    uint64_t loaded;                    /* the last entry that was on disk at the start, and is still in the log */
     uint64_t applied, flushed;
     bool attached, can_lead, reluctant, slow, log_full, compacting;
-    uint32_t warned; /* warnings that were logged */
+    uint32_t warned; /* the raft_warning bits that were logged */
 
     struct pool writes;    /* struct journal_write */
     uint32_t writes_out;   /* writes that the log writer has not returned yet */
     struct pool held_pool; /* struct held_send */
-    struct list held;      /* in order of sending */
+    struct list held;      /* messages that wait for a write, in the order of sending */
     struct figures figures;
 
     bool stopping;

@@ -67,7 +67,8 @@ static struct journal_record *copy_entry(struct journal_driver *d, const struct 
     return record;
 }
 
-/* Queue the write (point 2 of raft.h) for the log writer. records: of a proposal; NULL: the entries are copied. */
+/* Queue the write (step 2 in the head of raft.h) for the log writer. records: of a proposal; NULL: the entries are
+ * copied. */
 static void queue_write(struct journal_driver *d, const struct raft_write *in, struct journal_record *const *records)
 {
     struct journal_write *w = driver_new_write(d);
@@ -85,7 +86,8 @@ static void queue_write(struct journal_driver *d, const struct raft_write *in, s
         w->unit.install = w->install = take(d->installing);
         d->view.first = in->install.index + 1;
         if (in->truncate_from)
-            journal_ring_truncate(d->ring, 0); /* also the entries below: they were never committed */
+            /* Also drop the entries below the snapshot: they were never committed. */
+            journal_ring_truncate(d->ring, 0);
     }
     if (in->truncate_from) {
         journal_ring_truncate(d->ring, in->truncate_from);
@@ -171,7 +173,7 @@ static void log_warnings(struct journal_driver *d, uint32_t now)
     d->warned = now;
 }
 
-/* Returns whether anything but the role changed. */
+/* Update the view from the core's output. Returns whether anything but the role changed. */
 static bool update_view(struct journal_driver *d, const struct raft_output *out)
 {
     struct journal_view old = d->view, *v = &d->view;
@@ -188,7 +190,8 @@ static bool update_view(struct journal_driver *d, const struct raft_output *out)
     v->lease_until_ns = v->role == RAFT_LEADER && v->members == 1 ? UINT64_MAX : out->lease_until_ms * NS_PER_MS;
     if (v->warnings != d->warned)
         log_warnings(d, v->warnings);
-    /* Padding that differs tells once too often, no harm. NOLINTNEXTLINE(bugprone-suspicious-memory-comparison) */
+    /* Differing padding bytes only cause a harmless extra notification.
+     * NOLINTNEXTLINE(bugprone-suspicious-memory-comparison) */
     return memcmp(&old, v, sizeof(old)) != 0;
 }
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds and checks the hello with which two journals identify each other on a new connection. */
 #include "journal/driver/journal_hello.h"
 
 #include <errno.h>

@@ -37,7 +37,7 @@ enum peer_feature {
     PEER_IS_MEMBER = 1,
 };
 
-/* "control"; "unknown". Static storage. */
+/* Returns "control" and so on, or "unknown". Static storage. */
 const char *peer_channel_name(uint8_t channel);
 
 /* The identity that a journal sends in hellos. */
@@ -45,7 +45,7 @@ struct journal_self {
     struct uuid cluster;
     uint64_t node;
     uint32_t incarnation;
-    const char *address; /* where it listens; borrowed */
+    const char *address; /* the address on which the journal listens; borrowed */
     uint64_t features;   /* enum peer_feature */
 };
 

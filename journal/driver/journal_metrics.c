@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the journal's table of metrics from journal_metrics.def. */
 #include "journal/driver/journal_metrics.h"
 
 #define METRICS_DEF    "journal/driver/journal_metrics.def"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the journal's table of options from journal_options.def, and validates their values. */
 #include "journal/driver/journal_options.h"
 
 #include <stdio.h>

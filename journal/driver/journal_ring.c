@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A ring buffer that caches the newest entries of the Raft log in memory. */
 #include "journal/driver/journal_ring.h"
 
 #include <assert.h>

@@ -21,28 +21,28 @@ struct journal_ring;
 struct journal_record {
     struct journal_entry entry; /* data follows this struct; index 0: none given yet */
     uint32_t pins;
-    uint32_t allocated; /* bytes that it takes of the region; 0: allocated separately */
+    uint32_t allocated; /* bytes that the record takes in the ring; 0: it is allocated separately */
     uint64_t tag;       /* free for the caller's use */
     uint8_t data[];
 };
 
-/* bytes: the region's size, which may later grow to bytes_max. Errors: -ENOMEM. */
+/* Create a ring. bytes: the region's size, which may later grow to bytes_max. Errors: -ENOMEM. */
 int journal_ring_new(uint64_t bytes, uint64_t bytes_max, struct journal_ring **ret);
 struct journal_ring *journal_ring_free(struct journal_ring *r);
 
 /* Change the size, up to bytes_max. That takes effect as the ring wraps around. */
 void journal_ring_resize(struct journal_ring *r, uint64_t bytes);
 
-/* Call it when nobody is likely to read the entries. Unless they are few or one is pinned, it forgets them, so that the
- * next ones reuse their memory. */
+/* Forget the cached entries, unless they are few or one is pinned, so that the next ones reuse their memory. Call it
+ * when nobody is likely to read them. */
 void journal_ring_rewind(struct journal_ring *r);
 
 /* Allocate a record for a payload of `size` bytes, pinned once and without an index. The caller fills in data,
  * op_count, data_crc and type. Errors: -CV_BUSY everything is pinned: apply backpressure. */
 int journal_ring_alloc(struct journal_ring *r, uint32_t size, struct journal_record **ret);
 
-/* The same for the core's own entries, which are few and small and must not be refused. If need be, it allocates
- * outside the ring. Errors: -ENOMEM. */
+/* journal_ring_alloc() for the core's own entries, which are few and small and must not be refused. If need be, it
+ * allocates outside the ring. Errors: -ENOMEM. */
 int journal_ring_alloc_always(struct journal_ring *r, uint32_t size, struct journal_record **ret);
 
 /* Give a record its place in the log: the next index. */

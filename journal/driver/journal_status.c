@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes a journal's Raft state as JSON, for cv raft status and /status. */
 #include "journal/driver/journal_status.h"
 
 #include <inttypes.h>

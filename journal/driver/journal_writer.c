@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that writes the Raft log to disk, with one sync for each group of queued writes. */
 #include "journal/driver/journal_writer.h"
 
 #include <assert.h>
@@ -13,7 +14,7 @@
 #include "base/thread.h"
 
 enum {
-    GROUP_BYTES = 4 << 20, /* of one batch: bounds its memory; larger syncs gain nothing */
+    GROUP_BYTES = 4 << 20, /* the most bytes in one batch: bounds its memory; larger syncs gain nothing */
     POLL_EVERY_NS = NS_PER_S,
 };
 
@@ -24,7 +25,7 @@ struct journal_writer {
     struct journal_metrics *metrics;
     bool own_metrics;
     uint64_t checked_ns;
-    _Atomic uint64_t log_bytes, disk_free; /* any thread */
+    _Atomic uint64_t log_bytes, disk_free; /* any thread may read these */
 };
 
 static void run_written(struct loop_job *job)
@@ -146,7 +147,7 @@ int journal_writer_start(const struct journal_writer_options *options, struct jo
         free(w);
         return r;
     }
-    queue_init(&w->queue, UINT32_MAX); /* bounded by the core: RAFT_WRITES_MAX */
+    queue_init(&w->queue, UINT32_MAX); /* the Raft core bounds the queue to RAFT_WRITES_MAX */
     r = thread_spawn("log-writer", 0, writer_thread, w, &w->thread);
     if (r < 0) {
         queue_fini(&w->queue);

@@ -21,25 +21,26 @@
 /* One write for the log writer. The loop owns it until the push, and again when it comes back in written(). */
 struct journal_write {
     struct list link;
-    uint64_t seq;           /* of the core; 0 for compaction */
-    uint64_t compact_first; /* delete entries below it; 0: write the unit */
+    uint64_t seq;           /* the Raft core's number of this write; 0 for a compaction */
+    uint64_t compact_first; /* not 0: delete the entries below this index instead of writing the unit */
     struct journal_unit unit;
-    struct journal_install *install;                        /* malloc'ed with all it points to, or NULL */
-    struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX]; /* of records that the pusher pinned */
+    struct journal_install *install; /* malloc'ed with all it points to, or NULL */
+    /* The entries of ring records that the caller has pinned. */
+    struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
 
     /* Owned by the writer. */
     struct journal_writer *writer;
     uint64_t queued_ns;
-    struct loop_job done; /* of the first of a group */
-    struct list group;    /* the whole group, in order */
+    struct loop_job done; /* notifies the loop; used only in the first write of a group that shares one sync */
+    struct list group;    /* in a group's first write: all writes that shared its sync, in order */
 };
 
 struct journal_writer;
 
 struct journal_writer_options {
     struct loop *loop;
-    struct journal_store *store; /* its writing side belongs to the writer until journal_writer_stop() */
-    const char *dir;             /* on whose file system free space is watched */
+    struct journal_store *store; /* the writer thread alone writes to this store, until journal_writer_stop() */
+    const char *dir;             /* the directory whose file system is watched for free space */
     struct metrics *metrics;     /* may be NULL */
     /* On the loop: everything on the list (of journal_write.link) is durable, in order. */
     void (*written)(void *arg, struct list *group);
@@ -55,6 +56,6 @@ struct journal_writer *journal_writer_stop(struct journal_writer *w);
 /* On the loop: hand a write to the writer. */
 void journal_writer_push(struct journal_writer *w, struct journal_write *write);
 
-/* Any thread. The values are about a second old. */
+/* Return the log's size and the disk's free space. Any thread may call these. The values are about a second old. */
 uint64_t journal_writer_log_bytes(const struct journal_writer *w);
 uint64_t journal_writer_disk_free(const struct journal_writer *w);

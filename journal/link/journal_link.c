@@ -49,7 +49,7 @@ static void conn_closed(struct rpc_conn *c, int reason, void *user)
     struct journal_link *l = p->l;
     if (p == l->master) {
         if (p->again && loop_now(l->options.loop) - l->visit.at_ns < VISIT_NS)
-            ; /* already logged */
+            ; /* the error is already logged */
         else if (reason == -CV_CLOSED || reason == -CV_STOPPING)
             log_info("the master (%s) is gone", rpc_conn_peer(c));
         else
@@ -97,7 +97,7 @@ static int check_attach(struct journal_link *l, const struct msg_link_attach *m,
                          m->applied, v->first);
         return -CV_LOG_DAMAGED;
     }
-    journal_driver_reluctant(l->driver, false, false); /* the master will report that again */
+    journal_driver_reluctant(l->driver, false, false); /* a reluctant master will report that again */
     int r = journal_driver_applied(l->driver, m->applied, min(m->flushed, m->applied), m->can_lead);
     if (r == -CV_LOG_DAMAGED)
         (void)buf_printf(why,
@@ -277,7 +277,7 @@ static void conn_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user
     int r = p->kind == PEER_NEW      ? handle_first(p, f)
             : p->kind == PEER_HEALTH ? handle_healths(p, f)
             : l->master == p         ? handle_masters(l, f)
-                                     : 0; /* displaced, about to close */
+                                     : 0; /* another master has displaced this one */
     if (r < 0) {
         log_warn(r, "%s sent a message that only others may send (%s): disconnecting", rpc_conn_peer(c),
                  message_name(f->header.type));
@@ -331,7 +331,7 @@ static void accept_done(struct io_op *op, int result)
     else if (result >= 0)
         add_peer(l, result);
     if (!l->stopping && result != -EMFILE && result != -ENFILE)
-        start_accept(l); /* out of descriptors: the timer tries again */
+        start_accept(l); /* if descriptors have run out, the timer retries */
     link_finish_stop(l);
 }
 
@@ -342,9 +342,10 @@ static void start_accept(struct journal_link *l)
 
 /* ---- the clock ---- */
 
-/* Silence counts only while our own loop runs. An overloaded host stalls both processes together, and the beats that
- * came meanwhile are read only after this check. So one check adds at most POLL_GAP_MAX_NS. A master then counts as
- * silent only after many iterations of our loop, each of which has read all that had arrived. */
+/* Check whether the master's heartbeats have stopped. Silence counts only while our own loop runs. An overloaded host
+ * stalls both processes together, and the beats that came meanwhile are read only after this check. So one check adds
+ * at most POLL_GAP_MAX_NS. A master then counts as silent only after many iterations of our loop, each of which has
+ * read all that had arrived. */
 static void check_health(struct journal_link *l, uint64_t passed_ns)
 {
     struct link_session *s = &l->session;

@@ -41,8 +41,8 @@ struct journal_link_options {
     /* Runs when the master has learned that the cluster continues as a later incarnation. */
     void (*later)(void *arg, uint32_t incarnation, const char *who);
     void *later_arg;
-    int refuse;         /* quarantine: every master is refused with this error; no driver */
-    const char *reason; /* and this text; copied */
+    int refuse;         /* in quarantine there is no driver, and every master is refused with this error */
+    const char *reason; /* the message that goes with `refuse`; copied */
 };
 
 /* The callbacks for journal_driver_options.app, with the link as their argument. */
@@ -50,7 +50,7 @@ extern const struct journal_app journal_link_app;
 
 /* Errors: -ENOMEM. */
 int journal_link_new(const struct journal_link_options *options, struct journal_link **ret);
-/* After journal_link_stop() is done, or before start. */
+/* Call it after journal_link_stop() is done, or before the start. */
 struct journal_link *journal_link_free(struct journal_link *l);
 
 /* Listen. driver: NULL in quarantine. Errors: -EADDRINUSE another process listens there; errno. */

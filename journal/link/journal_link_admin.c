@@ -14,7 +14,7 @@ void link_read_respond(struct journal_link *l, uint64_t number, uint64_t index, 
 {
     uint64_t at = number % LINK_READS_MAX;
     if (l->reads[at].generation != l->generation || !link_has_master(l))
-        return; /* the master that sent it is gone */
+        return; /* the master that sent the read is gone */
     struct msg_link_read_index m = {.context = l->reads[at].context, .index = index, .error = (uint32_t)-result};
     link_send(l, MSG_link_read_index, &m);
 }
@@ -41,8 +41,8 @@ static uint32_t full_voters(const struct raft_conf *conf, uint64_t without)
     return n;
 }
 
-/* Losing the only full voter loses the namespace. So a change that leaves one needs --force, and one that leaves none
- * is refused. */
+/* Check that a change of membership is safe. Losing the only full voter loses the namespace. So a change that leaves
+ * one needs --force, and one that leaves none is refused. */
 static int guard(const struct journal_link *l, const struct msg_link_admin *m, enum raft_conf_op op, struct buf *out)
 {
     const struct raft_conf *conf = journal_driver_conf(l->driver);
@@ -140,7 +140,7 @@ static int admin_status(struct journal_link *l, const struct msg_link_admin *m, 
     return journal_driver_status(l->driver, out);
 }
 
-/* The response is sent later, unless the address is our own. */
+/* Find out which node is at an address. The response is sent later, unless the address is our own. */
 static int admin_identify(struct journal_link *l, const struct msg_link_admin *m, struct buf *out)
 {
     if (m->address.n == 0 || m->address.n >= RAFT_ADDRESS_SIZE)

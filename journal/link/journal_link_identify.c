@@ -23,7 +23,7 @@ struct link_identify {
     struct journal_link *l;
     struct journal_self self;
     struct journal_dial dial;
-    struct journal_digest_job job; /* of our own log */
+    struct journal_digest_job job; /* computes a digest of our own log */
     uint64_t context, generation;
 };
 

@@ -20,12 +20,13 @@ enum {
     LINK_PEERS_MAX = 8,
     LINK_CREDIT_ENTRIES = 4096, /* a power of two */
     LINK_PROPOSED_MAX = 2 * LINK_CREDIT_ENTRIES,
-    LINK_FRAMES_MAX = 256, /* entries messages not yet acknowledged by link_applied */
+    LINK_FRAMES_MAX = 256, /* the most messages with entries that link_applied has not acknowledged */
     LINK_RANGES_MAX = 64,
     LINK_READS_MAX = 1024,
-    LINK_SEND_BYTES = 1 << 20,  /* of one entries message, about */
-    LINK_HAND_OVER_MS = 3000,   /* for another voter to take over, before clients learn that the disk is full */
-    LINK_BEHIND_ENTRIES = 4096, /* seconds of work for a master, if the batches are full */
+    LINK_SEND_BYTES = 1 << 20, /* the approximate size of one message with entries */
+    LINK_HAND_OVER_MS = 3000,  /* time for another voter to take over, before clients learn that the disk is full */
+    /* A master with more unapplied entries is far behind: seconds of work, if the batches are full. */
+    LINK_BEHIND_ENTRIES = 4096,
 };
 
 enum link_peer_kind { PEER_NEW, PEER_MASTER, PEER_HEALTH };
@@ -36,7 +37,7 @@ struct link_peer {
     struct rpc_conn *conn;
     enum link_peer_kind kind;
     uint64_t since_ns;
-    bool again; /* this master came a moment ago, too */
+    bool again; /* the same master has tried to attach a moment ago */
 };
 
 /* Entries first..last that the attached master proposed itself. */
@@ -46,8 +47,8 @@ struct link_range {
 
 /* The state of the attached master. All zero while there is none. */
 struct link_session {
-    uint64_t master;    /* its number */
-    uint64_t silent_ns; /* without a sign of health; see check_health() */
+    uint64_t master;    /* the master process's random id */
+    uint64_t silent_ns; /* how long the master has sent no heartbeat; see check_health() */
     bool silent;
 
     /* The role as it was last sent to the master. */
@@ -55,12 +56,12 @@ struct link_session {
     char leader_address[RAFT_ADDRESS_SIZE];
     uint8_t role;
     bool credited;          /* link_credit was sent */
-    uint8_t disk_reported;  /* and its disk flags: enum link_disk_flag */
+    uint8_t disk_reported;  /* the disk flags (enum link_disk_flag) that link_credit last carried */
     uint32_t roles_unacked; /* link_role messages that are not acknowledged yet */
 
     /* Proposals that are accepted, but not in the log yet. */
     uint64_t next_sequence;
-    bool refused; /* until link_role_seen */
+    bool refused; /* proposals are refused until link_role_seen arrives */
     struct journal_record *pending[LINK_CREDIT_ENTRIES];
     uint32_t pending_head, pending_count;
 
@@ -70,24 +71,25 @@ struct link_session {
     struct {
         uint64_t arrived_ns;
         uint32_t bytes;
-    } proposed[LINK_PROPOSED_MAX]; /* by index */
+    } proposed[LINK_PROPOSED_MAX]; /* the master's own entries, by log index */
     uint32_t inflight_entries;
-    uint64_t inflight_bytes; /* pending ones too */
+    uint64_t inflight_bytes; /* bytes of the uncommitted proposals, including the pending ones */
 
     /* What was sent to the master. */
-    uint64_t sent; /* entries up to here */
+    uint64_t sent; /* the index up to which entries were sent */
     uint64_t sent_durable;
     uint64_t sent_committed;
     struct {
         uint64_t last;
         uint32_t bytes;
-    } frames[LINK_FRAMES_MAX]; /* entries messages on their way */
+    } frames[LINK_FRAMES_MAX]; /* messages with entries that the master has not acknowledged */
     uint32_t frame_head, frame_count;
-    uint64_t window; /* bytes of them */
+    uint64_t window; /* the total size of `frames` */
     uint64_t applied, flushed;
-    bool can_lead;         /* as the master reports */
-    uint8_t unfit;         /* and why it cannot: enum link_unfit */
-    bool core_can_lead;    /* what the core knows: it can and should lead; false only when no lease is left */
+    bool can_lead; /* the master reports that it can lead */
+    uint8_t unfit; /* why the master cannot lead: enum link_unfit */
+    /* The core was told that the master can and should lead; cleared only when no lease is left. */
+    bool core_can_lead;
     bool install_reported; /* the master knows that it must use another state: journal_link_installed() */
 };
 
@@ -95,13 +97,13 @@ struct link_session {
 struct link_wish {
     bool waits;
     uint64_t generation;
-    struct buf body; /* link_admin */
+    struct buf body; /* the encoded link_admin message */
 };
 
 struct journal_link {
     struct journal_link_options options;
     char *socket, *reason;
-    char *directory, *state; /* of the master that attached last; NULL: none did */
+    char *directory, *state; /* the data directory and state of the master that attached last; NULL: none did */
     struct journal_driver *driver;
     int fd;
     struct io_op accept;
@@ -127,19 +129,19 @@ struct journal_link {
         struct journal_read read;
         int result;
     } disk;
-    struct list identifies; /* struct link_identify: dials under way */
+    struct list identifies; /* struct link_identify: requests to other journals that are under way */
     uint32_t identify_count;
     struct { /* linearizable reads; the core knows each by its place here */
         uint64_t context, generation;
     } reads[LINK_READS_MAX];
     uint64_t read_next;
 
-    /* journal_link_lease.c */
+    /* The following fields belong to journal_link_lease.c. */
     uint64_t lease_reported_ns; /* the latest lease end that any master got */
-    uint64_t lease_over_term;   /* no leases any more in this term */
+    uint64_t lease_over_term;   /* the term in which no more leases are granted */
     struct link_wish wish;
     uint64_t low_since_ns; /* since when we lead with a disk that is nearly full; 0: we do not */
-    bool letting_go;       /* the master is gone: the core learns of it when no lease is left */
+    bool letting_go;       /* the master is gone, and the core is told so when no lease is left */
 
     bool stopping;
     void (*stopped)(void *arg);
@@ -165,7 +167,7 @@ void link_send(struct journal_link *l, uint16_t type, const void *message);
 /* End the attached master's connection: it broke the rules, or we cannot work with it. */
 void link_drop_master(struct journal_link *l, int reason, const char *what);
 
-/* Something that was in flight has ended: if it was the last, the link has stopped. */
+/* Call it when something that was in flight has ended. After the last one, the link has stopped. */
 void link_finish_stop(struct journal_link *l);
 
 /* Respond to a link_admin. */
@@ -202,7 +204,7 @@ void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m);
  * journal_driver_applied(). */
 int link_notify_app(struct journal_link *l);
 
-/* The master is gone. dead: it has closed the connection itself. */
+/* End the lease, because the master is gone. dead: the master has closed the connection itself. */
 void link_lease_gone(struct journal_link *l, bool dead);
 void link_lease_back(struct journal_link *l);
 void link_check_leases(struct journal_link *l);

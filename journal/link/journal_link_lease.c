@@ -21,8 +21,8 @@
 #include "base/log.h"
 #include "journal/link/journal_link_internal.h"
 
-/* A master that has been silent for half of silent_ms gets no extension of its lease. So that lease is over when
- * leadership has to move. */
+/* Returns the latest end that a lease may have now. A master that has been silent for half of silent_ms gets no
+ * extension of its lease. So that lease is over when leadership has to move. */
 static uint64_t longest_lease(const struct journal_link *l)
 {
     const struct link_session *s = &l->session;
@@ -82,7 +82,7 @@ bool link_lease_end(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
     if (v->role != RAFT_LEADER || v->members <= 1)
-        return true; /* members, not voters: a learner may be a voter in a moment */
+        return true; /* count members, not voters: a learner may be a voter in a moment */
     if (l->lease_over_term != v->term) {
         l->lease_over_term = v->term;
         if (link_has_master(l))
@@ -91,7 +91,7 @@ bool link_lease_end(struct journal_link *l)
     return loop_now(l->options.loop) > l->lease_reported_ns;
 }
 
-/* The master stops: it has ended its lease by itself, so nobody has to wait for that. */
+/* Note that a stopping master has given up its lease, so nobody has to wait for the lease to expire. */
 void link_lease_back(struct journal_link *l)
 {
     l->lease_over_term = journal_driver_view(l->driver)->term;
@@ -143,21 +143,23 @@ static void check_wish(struct journal_link *l)
         return;
     w->waits = false;
     if (w->generation != l->generation)
-        return; /* nobody waits for it any more */
+        return; /* nobody waits for the command any more */
     if (msg_link_admin_decode(w->body.p, w->body.n, &m) == 0)
         link_on_admin(l, &m);
 }
 
 /* ---- the master is gone, silent, far behind, or says that it cannot lead ---- */
 
-/* The log arrives much faster than a master applies it. If this node were elected now, clients would wait for all of that. */
+/* Returns whether the master has many entries left to apply. The log arrives much faster than a master applies it. If
+ * this node were elected now, clients would wait for all of that. */
 static bool is_behind(const struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
     return v->role != RAFT_LEADER && v->members > 1 && v->commit > l->session.applied + LINK_BEHIND_ENTRIES;
 }
 
-/* A lease that has ended does not return in this term. So a leader minds its slow disk only if another master is better off. */
+/* Returns whether a slow disk is a reason to hand over. A lease that has ended does not return in this term. So a
+ * leader minds its slow disk only if another master is better off. */
 static bool minds_slow_disk(const struct journal_link *l)
 {
     const bool hung = l->session.unfit == LINK_UNFIT_HUNG;

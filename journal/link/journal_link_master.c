@@ -41,7 +41,7 @@ void link_finish_stop(struct journal_link *l)
 {
     if (!l->stopping || l->peer_count || l->disk.busy || l->identify_count || io_op_busy(&l->accept) || !l->stopped)
         return;
-    if (l->fd >= 0) /* otherwise the file belongs to another process */
+    if (l->fd >= 0) /* without our listener, the socket file belongs to another process */
         unlink(l->socket);
     l->fd = loop_close(l->options.loop, l->fd);
     void (*stopped)(void *arg) = l->stopped;

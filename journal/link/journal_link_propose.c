@@ -76,7 +76,7 @@ void link_on_role_seen(struct journal_link *l)
     s->roles_unacked--;
     s->next_sequence = 1;
     s->refused = false;
-    assert(s->pending_count == 0); /* the change of role refused them */
+    assert(s->pending_count == 0); /* the change of role has refused the pending proposals */
 }
 
 static const char *check_proposal(struct journal_link *l, const struct msg_link_propose *m, const uint8_t *data,
@@ -108,7 +108,8 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
         link_drop_master(l, -CV_BAD_MESSAGE, wrong);
         return;
     }
-    if (journal_driver_view(l->driver)->members == 1) /* the master has its own entries */
+    /* With one member, the only reader is the master, which has its own entries. */
+    if (journal_driver_view(l->driver)->members == 1)
         journal_ring_rewind(journal_driver_ring(l->driver));
     struct journal_record *record;
     int r = journal_ring_alloc(journal_driver_ring(l->driver), n, &record);
@@ -130,7 +131,8 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
     loop_at_iteration_end(l->options.loop, &l->propose);
 }
 
-/* The master's entries are noted as ranges. While all ranges are in use, proposals wait. */
+/* Returns whether another proposal can be tracked. The master's entries are noted as ranges. While all ranges are in
+ * use, proposals wait. */
 static bool can_propose_more(const struct link_session *s)
 {
     return s->range_count < LINK_RANGES_MAX;
@@ -182,7 +184,7 @@ void link_propose_pending(struct journal_link *l)
     l->proposing = false;
     if (r == -CV_BUSY)
         counter_add(&metrics(l)->proposals_held,
-                    l->session.pending_count); /* tried again by the timer and by progress */
+                    l->session.pending_count); /* the timer and the driver's progress retry the proposals */
     else if (r < 0 && r != -CV_STOPPING)
         link_refuse_pending(l);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The network between the journals: follows the membership, listens for peers, and carries Raft's messages. */
 #include "journal/peer/journal_peer_internal.h"
 
 #include <assert.h>
@@ -54,7 +55,7 @@ static void set_members(struct journal_peers *p, const struct raft_conf *conf)
         peers_forget_removed(p, m->id);
         struct peer *peer = peers_get(p, m->id);
         if (!peer)
-            continue; /* out of memory: tried with the next configuration */
+            continue; /* out of memory: the next configuration tries this member again */
         bool moved = peer->member && strcmp(peer->address, m->raft_address) != 0;
         peer->member = true;
         snprintf(peer->address, sizeof(peer->address), "%s", m->raft_address);
@@ -212,7 +213,7 @@ void journal_peers_leave(struct journal_peers *p, uint32_t later)
     list_for_each (e, &p->peers) {
         struct peer *peer = list_entry(e, struct peer, link);
         peer->member = false;
-        peer->leave_ns = 0; /* dropped when it is idle */
+        peer->leave_ns = 0; /* the peer is dropped when it is idle */
         peer_disconnect(peer);
     }
 }

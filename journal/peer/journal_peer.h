@@ -36,15 +36,15 @@ enum {
     PEERS_MAX = 2 * RAFT_MEMBERS_MAX,
     PEER_CONTROL_QUEUE = 64 << 10,
     PEER_ENTRIES_QUEUE = 1 << 20,
-    PEER_ENTRIES_BYTES = 1 << 20, /* of one message, about */
-    PEER_WAITING_MAX = 256,       /* APPENDs without their entries yet */
+    PEER_ENTRIES_BYTES = 1 << 20, /* the approximate size of one message with entries */
+    PEER_WAITING_MAX = 256,       /* the most APPEND messages that wait for their entries */
 };
 
 struct journal_peers;
 
 struct journal_peers_options {
     struct loop *loop;
-    struct journal_self self; /* address: not needed */
+    struct journal_self self; /* the field `address` need not be set */
     const char *listen;       /* address without port */
     uint16_t port;            /* 0: any */
     uint32_t election_ms;     /* a connection ends after twice this, at least 1 s, without an acknowledgement */
@@ -65,17 +65,18 @@ extern const struct journal_transport_ops journal_peers_transport;
 /* Errors: -ENOMEM; those of net_resolve() for listen. */
 int journal_peers_new(const struct journal_peers_options *options, struct journal_peers **ret);
 
-/* After journal_peers_stop() is done, or before start. */
+/* Call it after journal_peers_stop() is done, or before the start. */
 struct journal_peers *journal_peers_free(struct journal_peers *p);
 
-/* After the driver's start. Errors: -EADDRINUSE and others of net_listen(). */
+/* Start connecting to the peers. Call it after the driver's start. Errors: -EADDRINUSE and others of net_listen(). */
 int journal_peers_start(struct journal_peers *p, struct journal_driver *driver);
 
 /* The cluster continues without us, as that incarnation: no message of the core is sent or taken any more. Nodes that
  * connect are notified of that. */
 void journal_peers_leave(struct journal_peers *p, uint32_t later);
 
-/* Nothing is sent or received from now on; stopped() when nothing is in flight. Before the driver's stop. */
+/* Nothing is sent or received from now on; stopped() runs when nothing is in flight. Call it before the driver's
+ * stop. */
 void journal_peers_stop(struct journal_peers *p, void (*stopped)(void *arg), void *arg);
 
 /* Fill in a dial to a member for the caller's own connection: every field but done. Errors: -ENOENT not a member. */

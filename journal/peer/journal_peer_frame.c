@@ -79,7 +79,7 @@ int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc
         return -CV_BAD_CHECKSUM;
     r = raft_message_decode(head, m.head.n + f->header.data_len, entries, ret);
     if (r == 0 && (ret->from != from || ret->to != self->node))
-        r = -CV_BAD_MESSAGE; /* forged, or of a node that is no longer here */
+        r = -CV_BAD_MESSAGE; /* the message is forged, or from a node that is no longer here */
     return r;
 }
 
@@ -96,7 +96,7 @@ void peer_on_frame(struct peer *peer, enum peer_channel channel, struct rpc_conn
     counter_add(&metrics->peer_messages_in, 1);
     int r = peer_decode(&p->options.self, peer->id, f, entries, &m);
     if (r == -CV_UNKNOWN_MESSAGE)
-        return; /* a newer version's message; any message may be lost */
+        return; /* ignore a newer version's message, since any message may be lost */
     if (r == 0)
         r = journal_driver_message(p->driver, &m);
     if (r == -CV_BAD_MESSAGE || r == -CV_BAD_CHECKSUM) {

@@ -51,9 +51,9 @@ static void note_refused(struct journal_peers *p, uint64_t node, const char *fro
     counter_add(&journal_driver_metrics(p->driver)->peer_refused, 1);
 }
 
-/* Only a leader, or a node that saw the dialer removed by a committed configuration, knows that the dialer is no
- * member. A follower may lack the very entries that added it (Raft dissertation, 4.1), and must take them from
- * whichever node leads. */
+/* Check that the dialer may be a member. Only a leader, or a node that saw the dialer removed by a committed
+ * configuration, knows that the dialer is no member. A follower may lack the very entries that added it (Raft
+ * dissertation, 4.1), and must take them from whichever node leads. */
 static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_response *response)
 {
     const struct raft_conf *conf = journal_driver_conf(p->driver);

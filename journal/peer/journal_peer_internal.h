@@ -17,8 +17,8 @@
 
 enum {
     PEER_REFUSED_MAX = 8,  /* refused nodes that the status lists */
-    PEER_REMOVED_MAX = 64, /* ids that left the configuration while we ran */
-    PEER_NEW_MAX = 16,     /* connections before their hello */
+    PEER_REMOVED_MAX = 64, /* the most remembered ids of members that were removed while we ran */
+    PEER_NEW_MAX = 16,     /* the most connections that have not sent their hello */
     PEER_QUESTIONS_MAX = 4,
     PEER_HEAD_MAX = RAFT_MESSAGE_FIXED_MAX + RAFT_APPEND_ENTRIES_MAX * RAFT_ENTRY_HEADER_SIZE,
     PEER_BODY_MAX = PEER_HEAD_MAX + 64,
@@ -31,7 +31,7 @@ struct peer_out {
     struct journal_dial dial;
     struct rpc_conn *conn; /* NULL: none */
     struct loop_timer retry;
-    uint32_t failures;             /* since it last worked */
+    uint32_t failures;             /* failed attempts since the connection last worked */
     char reason[DIAL_REASON_SIZE]; /* why there is no connection */
     int error;
 };
@@ -44,7 +44,7 @@ struct peer_in {
     enum peer_channel channel;
     struct rpc_conn *conn;
     uint64_t since_ns;
-    struct peer_question *question; /* its digest request that has no response yet */
+    struct peer_question *question; /* the connection's digest request that has no response yet */
 };
 
 struct peer_figures {
@@ -57,7 +57,7 @@ struct peer {
     uint64_t id;
     char address[RAFT_ADDRESS_SIZE]; /* empty: not known */
     bool member;
-    uint64_t leave_ns;                  /* if it is no member: when its connections end */
+    uint64_t leave_ns;                  /* for a former member: when its connections end */
     struct peer_out out[PEER_SNAPSHOT]; /* by channel, 0 unused */
     struct peer_in *in[PEER_SNAPSHOT];
 
@@ -79,7 +79,7 @@ struct peer_refused {
     uint64_t node, at_ns, count;
     int error;
     char from[NET_TEXT_MAX];
-    const char *reason; /* static */
+    const char *reason; /* a static string */
 };
 
 struct journal_peers {
@@ -91,17 +91,17 @@ struct journal_peers {
     struct io_op accept;
     bool started, want_listen;
     uint32_t later;   /* the incarnation in which the cluster continues without us; 0: none */
-    int listen_error; /* the last one that was logged */
+    int listen_error; /* the error of listening that was logged last */
     struct loop_timer poll_timer;
 
     struct list peers, in;
     uint32_t peer_count, new_count, in_count, question_count;
-    uint64_t removed[PEER_REMOVED_MAX]; /* a ring */
+    uint64_t removed[PEER_REMOVED_MAX]; /* a ring of the ids of removed members */
     uint32_t removed_count;
     struct peer_refused refused[PEER_REFUSED_MAX];
     uint32_t refused_count;
 
-    _Atomic uint64_t connected, lag_entries; /* any thread reads */
+    _Atomic uint64_t connected, lag_entries; /* gauges that any thread may read */
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -120,7 +120,7 @@ void peers_close_late(struct journal_peers *p, uint64_t now);
 
 /* ---- journal_peer_list.c ---- */
 struct peer *peers_find(struct journal_peers *p, uint64_t id);
-/* Find or make. NULL: too many, or no memory. */
+/* Find or create the peer. NULL: there are too many, or no memory. */
 struct peer *peers_get(struct journal_peers *p, uint64_t id);
 /* The peer is no member any more. Its connections stay for a while, so that it may still learn of its removal. */
 void peers_leave(struct journal_peers *p, struct peer *peer);
@@ -132,7 +132,7 @@ void peers_drop(struct peer *peer); /* the peer must be idle */
 void peer_out_init(struct peer *peer);
 void peer_connect(struct peer *peer);
 void peer_disconnect(struct peer *peer);
-/* As journal_peers_dial(). */
+/* Fill in a dial to this peer, as journal_peers_dial() does. */
 int peer_fill_dial(struct peer *peer, enum peer_channel channel, struct journal_dial *d);
 
 /* ---- journal_peer_send.c ---- */
@@ -146,7 +146,7 @@ struct rpc_conn *peer_conn(const struct peer *peer, enum peer_channel channel);
 /* Send a message with its entries. */
 int peer_put(struct peer *peer, enum peer_channel channel, const struct raft_message *m,
              const struct journal_entry *const *entries);
-void peer_dropped(struct peer *peer, uint32_t messages); /* for the figures */
+void peer_dropped(struct peer *peer, uint32_t messages); /* counts dropped messages for the status and the metrics */
 /* Decode a frame from the node `from`. The entries (RAFT_APPEND_ENTRIES_MAX of them) borrow from the frame. Errors:
  * -CV_BAD_MESSAGE, -CV_BAD_CHECKSUM the connection cannot be trusted; -CV_UNKNOWN_MESSAGE of a newer version. */
 int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc_frame *f, struct raft_entry *entries,

@@ -9,7 +9,8 @@
 #include "journal/driver/journal_status.h"
 #include "journal/peer/journal_peer_internal.h"
 
-enum { LEAVE_NS = 10 * NS_PER_S }; /* so that a former member can learn of its removal */
+/* A former member stays connected this long, so that it can learn of its removal. */
+enum { LEAVE_NS = 10 * NS_PER_S };
 
 struct peer *peers_find(struct journal_peers *p, uint64_t id)
 {

@@ -11,7 +11,7 @@
 
 enum {
     RETRY_MIN_MS = 20,
-    RETRY_MAX_MS = 1000, /* a healed network is noticed this late at most */
+    RETRY_MAX_MS = 1000, /* the longest backoff, so a healed network is noticed this late at most */
     REFUSED_RETRY_MS = 3000,
     DIAL_STEP_MS = 1000,
 };
@@ -68,7 +68,7 @@ static void log_dial_failed(const struct peer_out *o, int error, const char *rea
 {
     char node[17];
     const struct peer_out *control = &o->peer->out[PEER_CONTROL];
-    if ((o->error == error && strcmp(o->reason, reason) == 0) || /* once for each reason */
+    if ((o->error == error && strcmp(o->reason, reason) == 0) || /* log each reason only once */
         (o != control && strcmp(control->reason, reason) == 0))
         return;
     log_warn(error, "node %s at %s (%s)%s%s%s, retrying", journal_node_text(o->peer->id, node), o->peer->address,
@@ -132,7 +132,7 @@ static void dial(struct peer_out *o)
 {
     if (peer_fill_dial(o->peer, o->channel, &o->dial) < 0) {
         snprintf(o->reason, sizeof(o->reason), "the configuration has no address for it");
-        return; /* until it has one */
+        return; /* the peer's address is not known yet */
     }
     o->dial.done = dial_done;
     o->dial.step_ms = DIAL_STEP_MS;

@@ -72,7 +72,7 @@ static void disk_done(struct io_op *op, int result)
     }
     const struct raft_message *next = &peer->waiting[peer->head % PEER_WAITING_MAX];
     if (!peer->count || journal_ring_find(journal_driver_ring(p->driver), next->append.prev_index + 1))
-        journal_read_fini(&peer->disk.read); /* caught up with memory */
+        journal_read_fini(&peer->disk.read); /* the peer has caught up with the entries in memory */
     if (p->stopping)
         peers_finish_stop(p);
     else
@@ -99,7 +99,7 @@ static bool send_first(struct peer *peer)
     struct raft_message m = peer->waiting[peer->head % PEER_WAITING_MAX];
     struct journal_record *records[RAFT_APPEND_ENTRIES_MAX];
     const struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
-    if (m.term < journal_driver_view(d)->term) { /* of an earlier term */
+    if (m.term < journal_driver_view(d)->term) { /* the message is from an earlier term */
         shorten_first(peer, 0, 0);
         return true;
     }

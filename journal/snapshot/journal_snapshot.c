@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Dispatches the messages and callbacks of the snapshot transfer between journals, and manages its lifetime. */
 #include "journal/snapshot/journal_snapshot_internal.h"
 
 #include <assert.h>

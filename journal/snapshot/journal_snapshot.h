@@ -37,7 +37,7 @@
 
 struct journal_snapshots;
 
-enum { BULK_PIECE = 1 << 20, BULK_WINDOW = 16 /* pieces */ };
+enum { BULK_PIECE = 1 << 20, BULK_WINDOW = 16 /* BULK_WINDOW counts pieces */ };
 
 struct journal_snapshots_options {
     struct loop *loop;
@@ -56,7 +56,7 @@ void journal_snapshots_accept(void *arg, struct rpc_conn *conn, uint64_t node);
 int journal_snapshots_new(const struct journal_snapshots_options *options, struct journal_snapshots **ret);
 struct journal_snapshots *journal_snapshots_free(struct journal_snapshots *s);
 
-/* Before the driver's start. */
+/* Call it before the driver's start. */
 void journal_snapshots_start(struct journal_snapshots *s, struct journal_driver *driver, struct journal_link *link,
                              struct journal_peers *peers);
 

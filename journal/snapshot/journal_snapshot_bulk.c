@@ -46,7 +46,7 @@ struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64
 {
     struct bulk *b = calloc(1, sizeof(*b));
     if (!b) {
-        rpc_conn_close(conn, -ENOMEM); /* its present ops get the close */
+        rpc_conn_close(conn, -ENOMEM); /* the connection's present callbacks get the close */
         return NULL;
     }
     b->s = s;

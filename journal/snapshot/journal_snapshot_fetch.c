@@ -7,7 +7,7 @@
  *               '-------+--------+------------------+-- broken, damaged ------+------------------------'
  *
  * RESUME, writing and VERIFY run on file threads, one at a time. So a new offer or a broken connection waits for the
- * one under way and then begins at WAIT. After FETCH_SILENT_S without a byte the leader is asked for another source.
+ * one under way and then begins at WAIT. After FETCH_SILENT_S without a byte the leader is queried for another source.
  */
 #include <assert.h>
 #include <errno.h>
@@ -26,7 +26,7 @@
 enum { DAMAGED_MAX = 3 };
 
 #define SPACE_NS (10 * NS_PER_S) /* after ENOSPC, the fetch retries after so long */
-#define NONE_NS  (5 * NS_PER_S)  /* so long we wait for a source to get a state, or for our master to attach */
+#define NONE_NS  (5 * NS_PER_S)  /* how long we wait for a source to get a state, or for our master to attach */
 
 static void start(struct journal_snapshots *s);
 
@@ -53,7 +53,7 @@ static void free_files(struct fetch *f)
     f->directory = f->staging = f->target = NULL;
 }
 
-/* Must not run while a file thread works on the files. */
+/* Reset the fetch's state. This must not run while a file thread works on the files. */
 static void reset(struct fetch *f)
 {
     assert(!f->working);
@@ -87,7 +87,7 @@ static void end(struct journal_snapshots *s)
 static void give_up(struct journal_snapshots *s, int error)
 {
     struct fetch *f = &s->fetch;
-    if (error == -ENOSPC && !f->again) { /* no other source helps */
+    if (error == -ENOSPC && !f->again) { /* another source would not help with a full disk */
         log_warn(error, "the snapshot at entry %" PRIu64 " waits for room in %s", f->offer.index, f->directory);
         f->state = FETCH_WAIT;
         f->bulk = NULL;
@@ -145,7 +145,7 @@ static void connect_source(struct journal_snapshots *s)
     }
     f->dial.done = dialed;
     if (journal_dial_busy(&f->dial) || journal_peers_dial(s->peers, f->offer.source, PEER_SNAPSHOT, &f->dial) < 0) {
-        wait_and_retry(s); /* if we do not know its address, it connects to us */
+        wait_and_retry(s); /* if we do not know the source's address, the source connects to us */
         return;
     }
     f->state = FETCH_DIAL;
@@ -239,7 +239,7 @@ static void verified(struct io_op *op, int result)
         give_up(s, result);
         return;
     }
-    switch_over(s); /* even if another was offered meanwhile: this one is complete */
+    switch_over(s); /* install this complete snapshot, even if another has been offered since */
 }
 
 static void run(struct journal_snapshots *s);
@@ -329,7 +329,7 @@ int fetch_on_data(struct bulk *b, const struct msg_bulk_data *m, const struct rp
     struct journal_snapshots *s = b->s;
     struct fetch *f = &s->fetch;
     if (f->bulk != b || f->state != FETCH_RUN || m->id != f->manifest.id)
-        return 0;   /* requested before something changed */
+        return 0;   /* the piece was requested before the fetch changed */
     if (m->error) { /* the source has another snapshot now */
         f->requested = 0;
         wait_and_retry(s);
@@ -450,7 +450,7 @@ void fetch_on_manifest(struct bulk *b, const struct msg_bulk_manifest *m, const 
     if (r == -ENOENT) {
         f->none_ns = f->none_ns ? f->none_ns : now;
         if (now < f->none_ns + NONE_NS) {
-            wait_and_retry(s); /* its master, or ours, may come back */
+            wait_and_retry(s); /* the source's master, or ours, may come back */
             return;
         }
     }

@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "journal/snapshot/journal_snapshot_internal.h"
 
-#define SPARE_BYTES (64ull << 20) /* left free for everything else */
+#define SPARE_BYTES (64ull << 20) /* disk space that a fetched snapshot must leave free */
 
 static char *join(const char *a, const char *b)
 {
@@ -125,7 +125,7 @@ static bool is_ours(const char *name, const struct stat *st, uint64_t lease_s)
 {
     bool old = st->st_mtime + (time_t)lease_s < time(NULL);
     if (strncmp(name, CHECKPOINT_PREFIX, strlen(CHECKPOINT_PREFIX)) == 0)
-        return old; /* a receiver may still come back for a young one */
+        return old; /* a receiver may still come back for a recent checkpoint */
     if (strcmp(name, STAGING) == 0)
         return st->st_mtime + 24 * 3600 < time(NULL);
     return strncmp(name, "meta-", 5) == 0 || strcmp(name, "rows") == 0;

@@ -18,27 +18,27 @@
 #include "journal/snapshot/journal_snapshot.h"
 #include "manifest/manifest.h"
 
-#define CHECKPOINT_PREFIX "checkpoint-" /* as the master names them */
+#define CHECKPOINT_PREFIX "checkpoint-" /* the prefix with which the master names its checkpoints */
 #define STAGING           "staging"
 
 enum {
-    BULK_MAX = 8, /* connections */
+    BULK_MAX = 8, /* the most snapshot connections */
     LEASE_S = 600,
     FETCH_RETRY_MS = 300,
-    FETCH_SILENT_S = 30, /* without a byte: ask the leader for another source */
+    FETCH_SILENT_S = 30, /* after this many seconds without a byte, request another source from the leader */
 };
 
 /* A connection of channel PEER_SNAPSHOT, whoever made it. */
 struct bulk {
     struct list link; /* s->bulks */
     struct journal_snapshots *s;
-    struct rpc_conn *conn; /* NULL: closed, waiting for its op */
+    struct rpc_conn *conn; /* NULL: the connection is closed, and waits for `op` to end */
     uint64_t node;
 
     /* The other end's requests. */
-    bool prepare, open; /* waits for our source */
+    bool prepare, open; /* the peer's bulk_prepare or bulk_open waits for our checkpoint */
     uint64_t prepare_index, open_index, open_term;
-    struct msg_bulk_need needs[BULK_WINDOW]; /* a ring */
+    struct msg_bulk_need needs[BULK_WINDOW]; /* a ring of the peer's requests for pieces */
     uint32_t head, count;
     struct io_op op; /* reads the piece for the first need */
     struct loop_timer rate;
@@ -54,15 +54,17 @@ struct journal_snapshots;
 /* The one checkpoint that this node can send. */
 struct source {
     enum source_state state;
-    uint64_t context; /* SOURCE_REQUESTED: of the request */
+    uint64_t context; /* in SOURCE_REQUESTED: the id of our request to the master */
     uint64_t requested_ns;
-    uint64_t adopt_index; /* SOURCE_COMPLETE: one that an earlier process left; 0: a new one */
+    /* In SOURCE_COMPLETE: the index of a checkpoint that an earlier process left; 0: a new one. */
+    uint64_t adopt_index;
     struct io_op op;
-    char *path; /* of its directory */
+    char *path; /* the checkpoint's directory */
     struct manifest manifest;
     struct buf encoded;
     uint64_t used_ns;
-    void (*wanted)(struct journal_snapshots *s, int result, uint64_t index); /* of our leader part; NULL: none */
+    /* The callback of source_want(); NULL: none. */
+    void (*wanted)(struct journal_snapshots *s, int result, uint64_t index);
     uint64_t wanted_index;
 };
 
@@ -78,7 +80,7 @@ struct wants {
     struct want queue[RAFT_MEMBERS_MAX];
     uint32_t count;
     enum want_state state;
-    uint64_t source, index; /* of the first of the queue */
+    uint64_t source, index; /* the source and index of the snapshot for the first peer in the queue */
     struct journal_dial dial;
     struct loop_timer late;
     uint64_t warned_ns; /* when it was last logged that there is no source */
@@ -100,7 +102,7 @@ struct piece {
     struct list link;
     uint32_t file, n;
     uint64_t offset;
-    uint8_t *p; /* rpc_buffer_free() */
+    uint8_t *p; /* free it with rpc_buffer_free() */
 };
 
 struct fetch {
@@ -111,23 +113,23 @@ struct fetch {
     struct journal_dial dial;
     struct loop_timer timer;
     struct io_op op;
-    bool working;                       /* op: pieces are written, or files checked */
+    bool working;                       /* `op` is writing pieces or checking files */
     char *directory, *staging, *target; /* the master's directory; where files gather; their final place */
-    char name[64];                      /* of target in directory */
+    char name[64];                      /* the name of `target` within `directory` */
     bool log_only;
     struct manifest manifest;
     struct raft_conf conf;
-    uint64_t *have;     /* of each file: bytes that are there */
+    uint64_t *have;     /* for each file: the bytes that have arrived */
     uint32_t next_file; /* the next file to request */
     uint64_t next_offset;
     uint32_t requested; /* pieces under way */
-    uint32_t synced;    /* files below are complete and synced */
-    struct list pieces; /* to be written */
+    uint32_t synced;    /* the files with a lower number are complete and synced */
+    struct list pieces; /* received pieces that wait to be written */
     struct piece *writing;
-    uint64_t progress_ns; /* something arrived */
+    uint64_t progress_ns; /* when data last arrived */
     uint64_t none_ns;     /* since when the source says that it has no snapshot; 0: it does not */
     uint64_t began_ns;
-    uint32_t damaged;                 /* times the files turned out wrong */
+    uint32_t damaged;                 /* how often the fetched files failed their verification */
     uint64_t total, reused, received; /* bytes: of all files; that were there; that came over the wire */
 };
 
@@ -144,11 +146,12 @@ struct journal_snapshots {
     struct fetch fetch;
     struct loop_hook iteration_hook; /* handles the driver's callbacks outside of its step */
     struct loop_timer poll_timer;
-    struct rate rate;   /* of all receivers together */
-    struct io_op sweep; /* removes what is not in use */
+    struct rate rate;   /* limits the bandwidth to all receivers together */
+    struct io_op sweep; /* removes unused states and checkpoints */
     void (*swept)(struct journal_snapshots *s);
     char *sweep_directory, *sweep_keep[4];
-    uint64_t sent, fetched, fetches, offers; /* bytes sent; received; states installed; offers taken, since start */
+    /* Since the start: bytes sent, bytes received, states installed, offers taken. */
+    uint64_t sent, fetched, fetches, offers;
     bool started, stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -166,11 +169,11 @@ void bulk_send(struct bulk *b, uint16_t type, const void *message);
 struct bulk *bulk_find(struct journal_snapshots *s, uint64_t node);
 /* Take over a connection that said hello. NULL: too many (it is closed). */
 struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64_t node);
-/* The same for the result of a dial. NULL: the dial has failed, or we are stopping. */
+/* bulk_add() for the result of a dial. NULL: the dial has failed, or we are stopping. */
 struct bulk *bulk_dialed(struct journal_snapshots *s, const struct journal_dial *d, int result);
 /* Free b if it is closed and no read runs for it. */
 void bulk_release(struct bulk *b);
-bool snapshots_busy(const struct journal_snapshots *s); /* something is open or in flight */
+bool snapshots_busy(const struct journal_snapshots *s); /* returns whether something is open or in flight */
 /* Call it when something that was in flight has ended. After the last one, stopped() runs. */
 void snapshots_finish_stop(struct journal_snapshots *s);
 /* Remove unused states from the master's directory. */
@@ -203,7 +206,7 @@ void fetch_on_manifest(struct bulk *b, const struct msg_bulk_manifest *m, const 
 int fetch_on_data(struct bulk *b, const struct msg_bulk_data *m, const struct rpc_frame *f);
 void fetch_bulk_closed(struct bulk *b);
 void fetch_installed(struct journal_snapshots *s);
-void fetch_swept(struct journal_snapshots *s); /* the sweep has ended */
+void fetch_swept(struct journal_snapshots *s); /* call it when the removal of unused states has ended */
 void fetch_stop(struct journal_snapshots *s);
 void fetch_fini(struct fetch *f);
 
@@ -220,7 +223,7 @@ int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32
 /* Remove what a receiver or source left in a master's directory, except the names in keep (NULLs are skipped). */
 void files_sweep(const char *directory, char *const *keep, uint32_t count, uint64_t lease_s);
 
-/* What to add to a log line about the master's directory. */
+/* Returns the advice to add to a log line about the master's directory. */
 static inline const char *snapshots_advice(int error)
 {
     return error == -EROFS ? " (the unit cv-journal needs master.dir in ReadWritePaths=)" : "";

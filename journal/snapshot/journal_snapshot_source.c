@@ -80,7 +80,7 @@ static int complete(void *arg)
     int r = manifest_read(source->path, &m);
     if (r == 0 && source->adopt_index) {
         if (m.index != source->adopt_index || m.term == 0 || !m.conf.n)
-            r = -ENOENT; /* never completed */
+            r = -ENOENT; /* the checkpoint was never completed */
     } else if (r == 0) {
         m.term = source->manifest.term;
         m.conf_index = source->manifest.conf_index;
@@ -141,7 +141,7 @@ static void failed(struct journal_snapshots *s, int error)
     respond_to_all(s, error);
 }
 
-/* The master has made the checkpoint. */
+/* Runs when the master has made the checkpoint. */
 void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot_ready *m)
 {
     struct source *source = &s->source;
@@ -171,7 +171,8 @@ void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot
     start_complete(s, path);
 }
 
-/* A checkpoint records its configuration, and the core knows only the last two. So an older state may be of no use. */
+/* Returns the index of the newest committed configuration. A checkpoint records its configuration, and the core knows
+ * only the last two. So an older state may be of no use. */
 static uint64_t committed_conf_index(const struct journal_snapshots *s)
 {
     const struct raft *raft = journal_driver_raft(s->driver);

@@ -192,7 +192,7 @@ void wants_step(struct journal_snapshots *s)
     if (w->state != WANT_IDLE || w->count == 0 || s->stopping)
         return;
     if (journal_driver_view(s->driver)->role != RAFT_LEADER) {
-        w->count = 0; /* the core requests again when we lead again */
+        w->count = 0; /* the core requests snapshots again when we lead again */
         return;
     }
     struct want *want = &w->queue[0];

@@ -84,7 +84,7 @@ static int put_conf(struct journal_store *s, uint64_t index, const uint8_t *data
     const size_t key_sizes[] = {sizeof(key)}, value_sizes[] = {size, sizeof(crc)};
     rocksdb_writebatch_putv_cf(s->batch, s->db.family[JOURNAL_CONF], 1, keys, key_sizes, 2, values, value_sizes);
     if (s->state.conf_count > 0 && s->state.confs[s->state.conf_count - 1] >= index)
-        return 0; /* a snapshot's configuration that the log has too */
+        return 0; /* the log already has this configuration of the snapshot */
     return journal_state_add_conf(&s->state, index);
 }
 
@@ -154,7 +154,8 @@ static int truncate_log(struct journal_store *s, uint64_t from)
             return r;
     }
     delete_entries(s, from, t->last + 1);
-    /* If no entry is left, no run stays either. That includes one that begins before an installed snapshot. */
+    /* If no entry is left, no run of equal terms stays either. That includes one that begins before an installed
+     * snapshot. */
     while (t->run_count > 0 && (t->runs[t->run_count - 1].first >= from || from == t->first))
         delete_run(s, t->runs[--t->run_count].first);
     while (t->conf_count > 0 && t->confs[t->conf_count - 1] >= from)
@@ -170,7 +171,7 @@ static void put_first(struct journal_store *s)
     put_row(s, JOURNAL_KEY_FIRST, &row, sizeof(row));
 }
 
-/* Entries before first are gone: drop the runs that end there, and all older configurations but two. */
+/* Entries before first are gone: drop the term runs that end there, and all older configurations but two. */
 static void trim_tables(struct journal_store *s)
 {
     struct journal_state *t = &s->state;
@@ -324,7 +325,7 @@ int journal_store_sync(struct journal_store *s, uint64_t now_ns)
 {
     if (rocksdb_writebatch_count(s->batch) == 0)
         return 0;
-    if (s->state.commit != s->hint) { /* the hint is written only with other rows */
+    if (s->state.commit != s->hint) { /* the commit hint is written only together with other rows */
         struct journal_commit_row row = {.commit = s->state.commit};
         put_row(s, JOURNAL_KEY_COMMIT, &row, sizeof(row));
         s->hint = s->state.commit;
@@ -383,7 +384,7 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
     if (r < 0)
         return r;
     uint8_t start[8] = {0}, end[8];
-    put_be64(end, first - 1); /* inclusive */
+    put_be64(end, first - 1); /* the end of this key range is inclusive */
     char *error = NULL;
     rocksdb_delete_file_in_range_cf(s->db.db, s->db.family[JOURNAL_LOG], (char *)start, sizeof(start), (char *)end,
                                     sizeof(end), &error);

@@ -110,7 +110,7 @@ int journal_check_entries(const struct journal_db *d, const struct journal_state
             continue;
         }
         uint64_t index = get_be64(key);
-        if (index > s->last) /* deleted: left by a truncation */
+        if (index > s->last) /* a truncation has left this deleted entry */
             break;
         if (index != expected) {
             problem(c, expected, "entries %llu to %llu are missing", (unsigned long long)expected,

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Opens the journal's RocksDB with the required settings, and converts its errors.
+ *
  * We have rejected three ways to make the sync cheaper:
  * - Reusing old log files would halve it. But after a torn write, recovery could not tell old records from new ones.
  * - Preallocation does not help, because RocksDB preallocates without setting the file's size.
@@ -23,7 +25,7 @@ enum {
     BLOCK_BYTES = 64 << 10,         /* entries are large: a block holds one or two */
     SMALL_MEMTABLE_BYTES = 4 << 20, /* families default and conf: small rows, overwritten */
     MEMTABLES = 2,                  /* one filling, one being written out */
-    SLOWDOWN_FILES = 64,            /* in the first level */
+    SLOWDOWN_FILES = 64,            /* writes slow down at this many files in the first level */
 };
 
 void (*journal_db_tamper)(rocksdb_options_t *options);
@@ -50,13 +52,14 @@ static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memt
 {
     rocksdb_options_set_max_background_jobs(o, 2);
     rocksdb_options_set_max_open_files(o, 256);
-    rocksdb_options_set_max_manifest_file_size(o, 1 << 20); /* a start reads it, and it grows with each flush */
+    /* A start reads the MANIFEST, which grows with each flush. */
+    rocksdb_options_set_max_manifest_file_size(o, 1 << 20);
     rocksdb_options_set_keep_log_file_num(o, 3);
     rocksdb_options_set_max_log_file_size(o, 4 << 20);
-    rocksdb_options_set_info_log_level(o, 2); /* warnings; ours are in the journal's own log */
+    rocksdb_options_set_info_log_level(o, 2); /* log only RocksDB's warnings; ours are in the journal's own log */
     rocksdb_options_set_stats_dump_period_sec(o, 0);
     rocksdb_options_set_stats_persist_period_sec(o, 0);
-    rocksdb_options_set_allow_concurrent_memtable_write(o, 0); /* one writer */
+    rocksdb_options_set_allow_concurrent_memtable_write(o, 0); /* the log has only one writer */
     rocksdb_options_set_bytes_per_sync(o, 1 << 20);            /* a flush writes its files evenly, beside our syncs */
     /* A start replays what the write-ahead log holds: the small families are flushed early so that they do not keep
      * old files of it alive. */
@@ -254,7 +257,8 @@ uint64_t journal_db_log_bytes(const struct journal_db *d)
     return files + memory;
 }
 
-/* Where a write would only be slowed down, a flush waits until the compaction has ended. */
+/* Returns whether a flush could stall. Where a write would only be slowed down, a flush waits until the compaction has
+ * ended. */
 static bool flush_may_stall(const struct journal_db *d)
 {
     char *files = rocksdb_property_value_cf(d->db, d->family[JOURNAL_LOG], "rocksdb.num-files-at-level0");

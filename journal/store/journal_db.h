@@ -16,16 +16,16 @@
 #include "rocks/rocks_c.h"
 
 enum journal_db_mode {
-    JOURNAL_DB_CREATE, /* make it if it is not there */
-    JOURNAL_DB_WRITE,  /* must be there */
-    JOURNAL_DB_READ,   /* must be there; nothing is changed, not even by recovery */
+    JOURNAL_DB_CREATE, /* create the database if it does not exist */
+    JOURNAL_DB_WRITE,  /* the database must exist */
+    JOURNAL_DB_READ,   /* the database must exist; nothing is changed, not even by recovery */
 };
 
 struct journal_db {
     rocksdb_t *db;
     rocksdb_column_family_handle_t *family[JOURNAL_FAMILIES];
     rocksdb_options_t *options[JOURNAL_FAMILIES];
-    rocksdb_writeoptions_t *sync; /* every write */
+    rocksdb_writeoptions_t *sync; /* the options of every write, which sync it */
     rocksdb_readoptions_t *read;  /* checksums verified, blocks cached */
     rocksdb_readoptions_t *scan;  /* for long iterations: leaves the cache alone */
     /* As scan, for rows that no range deletion covers. Iterators that look for range deletions (RocksDB 7.7 to 8.5.0,

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sets and verifies the checksums of the journal's stored rows and entries, and computes the log's hash chain. */
 #include "journal/store/journal_format.h"
 
 #include <string.h>

@@ -47,7 +47,7 @@ struct journal_ident_row {
     uint32_t version;     /* JOURNAL_FORMAT_VERSION */
     uint32_t incarnation; /* of the cluster, from 1; counts up with force-new-cluster */
     struct uuid cluster;
-    uint64_t node;       /* random, never 0, never reused */
+    uint64_t node;       /* the node's id: random, never 0, never reused */
     uint64_t created_ns; /* wall clock */
     uint32_t zero;
     uint32_t crc;
@@ -75,7 +75,7 @@ struct journal_first_row {
 } __attribute__((packed));
 static_assert(sizeof(struct journal_first_row) == 28, "disk format");
 
-/* Known committed: a hint for the next start, written with the next append. */
+/* An index that is known to be committed: a hint for the next start, written with the next append. */
 struct journal_commit_row {
     uint64_t commit;
     uint32_t crc;
@@ -103,15 +103,15 @@ struct journal_forced_row {
 } __attribute__((packed));
 static_assert(sizeof(struct journal_forced_row) == 20, "disk format");
 
-/* Before each payload. */
+/* The header before each entry's payload. */
 struct journal_entry_head {
     uint8_t version;   /* JOURNAL_FORMAT_VERSION */
     uint8_t type;      /* enum raft_entry_type */
-    uint16_t flags;    /* 0 */
+    uint16_t flags;    /* always 0 */
     uint32_t op_count; /* operations in a batch, for people; 0 unknown (an entry that came from a peer) */
     uint64_t term;
     uint64_t chain;
-    uint32_t size;     /* of the payload */
+    uint32_t size;     /* the payload's size */
     uint32_t data_crc; /* CRC32C of the payload, as its proposer computed it */
     uint32_t head_crc; /* CRC32C of the key and all fields above */
 } __attribute__((packed));
@@ -129,7 +129,7 @@ struct journal_mark {
     uint64_t index, index_term; /* last durable entry */
     uint64_t term, vote;        /* durable hard state */
     uint32_t zero2;
-    uint32_t crc; /* of all fields above */
+    uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct journal_mark) == 64, "disk format");
 
@@ -139,7 +139,7 @@ void journal_row_set_crc(const void *key, size_t key_size, void *row, size_t row
 /* Copy a row as read into *ret. Errors: -CV_BAD_FORMAT wrong size; -CV_BAD_CHECKSUM. */
 int journal_row_open(const void *key, size_t key_size, const void *value, size_t n, void *ret, size_t row_size);
 
-/* chain(i) from chain(i-1). */
+/* Compute chain(i) from chain(i-1), as the head of this file defines it. */
 uint64_t journal_chain(uint64_t before, uint64_t term, uint8_t type, const void *data, size_t size);
 
 /* Set version, flags and head_crc; all else must be set. */

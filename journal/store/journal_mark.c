@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes durable.mark, the file by which a journal detects that its log has lost synced entries. */
 #include "journal/store/journal_mark.h"
 
 #include <errno.h>

@@ -13,7 +13,7 @@
 
 struct journal_mark_file {
     int fd;
-    struct journal_mark mark; /* as on disk */
+    struct journal_mark mark; /* the mark as it is on disk */
 };
 
 #define JOURNAL_MARK_FILE_NONE ((struct journal_mark_file){.fd = -1})

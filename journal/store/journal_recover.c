@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Offline recovery of a journal: compares logs, forces a new cluster, rejoins, and truncates a damaged end. */
 #include "journal/store/journal_recover.h"
 
 #include <errno.h>
@@ -45,7 +46,7 @@ static int chain_at(const struct journal_store *s, uint64_t index, struct journa
     return 0;
 }
 
-/* True also after an error, which goes to *error. */
+/* Returns whether the logs differ at this index. It also returns true after an error, which goes to *error. */
 static bool differ_at(const struct journal_store *a, const struct journal_store *b, uint64_t index,
                       struct journal_read *scratch, int *error)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Repairs of a stopped journal's directory for when no other voter can provide the log. Each is one atomic write, or a
- * course of renames that can be repeated, and holds the directory's lock. These functions ask nobody: the caller has
+ * course of renames that can be repeated, and holds the directory's lock. These functions prompt nobody: the caller has
  * had a person confirm what is lost (journal/tool/journal_tool.h).
  */
 #pragma once
@@ -14,8 +14,8 @@
 struct journal_copy {
     const struct journal_store *store; /* open, read only */
     uint64_t same_to;                  /* equal to the best log up to here; 0: no common entry is equal */
-    bool compared;                     /* same_to is known: the two overlap */
-    bool diverged;                     /* they differ at or below what both know as committed: one of them is wrong */
+    bool compared;                     /* the two logs overlap, so same_to is known */
+    bool diverged; /* the logs differ at an entry that both know as committed: one of them is wrong */
 };
 
 /* Returns whether a is further than b: by incarnation, then by the term of the last entry, then by the last index
@@ -27,7 +27,8 @@ int journal_compare(struct journal_copy *copies, uint32_t n, uint32_t *ret_best)
 
 /* ---- a new incarnation: quorum is gone for good ---- */
 
-enum { JOURNAL_FORCE_TERMS = 1000 }; /* terms that old members may have used meanwhile */
+/* A forced cluster skips this many terms, which old members may have used since. */
+enum { JOURNAL_FORCE_TERMS = 1000 };
 
 /* Make the configuration in which this node is the only voter. It takes this node's entry from the newest
  * configuration. Errors: -ENOENT it is in no configuration (never added, or removed); -EINVAL it is journal-only: it
@@ -58,5 +59,6 @@ int journal_rejoin(const char *dir, struct uuid cluster, uint32_t incarnation, s
  * -CV_FORMAT_TOO_NEW. */
 int journal_tail_check(const struct journal_store *s, struct journal_check *check, struct buf *why, uint64_t *ret_from);
 
-/* Truncate the log there. The store is open for writing (with no_check). Errors: fatal. */
+/* Truncate the log at the entry that journal_tail_check() has found. The store is open for writing (with no_check).
+ * Errors: fatal. */
 int journal_tail_truncate(struct journal_store *s, uint64_t from);

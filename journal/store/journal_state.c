@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Loads the log's state (term, vote, first and last index, configurations) from its database, and cross-checks it. */
 #include "journal/store/journal_state.h"
 
 #include <stdlib.h>
@@ -205,7 +206,7 @@ static int load_last(const struct journal_db *d, struct buf *why, struct journal
             (void)buf_printf(why, "the last entry (%llu): %s", (unsigned long long)index, cv_error_text(r));
             return r == -CV_FORMAT_TOO_NEW ? r : -CV_LOG_DAMAGED;
         }
-        if (index < s->first) { /* compaction deletes in the batch that moves first */
+        if (index < s->first) { /* compaction deletes the entries in the same batch that moves `first` */
             (void)buf_printf(why, "entry %llu lies before the first retained, %llu", (unsigned long long)index,
                              (unsigned long long)s->first);
             return -CV_LOG_DAMAGED;
@@ -260,7 +261,7 @@ static int load(const struct journal_db *d, struct buf *why, struct journal_stat
         return r;
     struct journal_hs_row hs;
     r = load_row(d, JOURNAL_KEY_HS, &hs, sizeof(hs), why);
-    if (r < 0) { /* written with ident, so it is always there */
+    if (r < 0) { /* this row is written together with `ident`, so it must exist */
         if (r == -ENOENT)
             (void)buf_printf(why, "term and vote are missing");
         return r == -ENOENT ? -CV_LOG_DAMAGED : r;

@@ -17,11 +17,12 @@ struct journal_state {
     uint64_t created_ns; /* wall clock */
 
     uint64_t term, vote;
-    uint64_t commit;                       /* hint */
+    uint64_t commit;                       /* a hint: this index is known to be committed */
     uint64_t first, base_term, base_chain; /* base: entry first - 1 */
     uint64_t last, last_term, last_chain;  /* last == first - 1: no entries; then last_* are base_* */
 
-    struct raft_run *runs; /* of entries first..last, ascending; the first begins at or before first */
+    /* The runs of equal terms in entries first..last, ascending; the first begins at or before `first`. */
+    struct raft_run *runs;
     uint32_t run_count, run_capacity;
     uint64_t *confs; /* indexes of the configurations kept, ascending */
     uint32_t conf_count, conf_capacity;
@@ -29,7 +30,7 @@ struct journal_state {
     uint64_t snap_index; /* 0: the state was never installed from a snapshot */
     char snap_directory[256];
 
-    uint32_t forced_incarnation; /* 0: never by force-new-cluster */
+    uint32_t forced_incarnation; /* 0: force-new-cluster has never run on this log */
     uint64_t forced_index;
 };
 
@@ -38,7 +39,7 @@ struct journal_state {
 int journal_state_load(const struct journal_db *d, struct buf *why, struct journal_state *ret);
 void journal_state_fini(struct journal_state *s);
 
-/* Read only the log's identity, which also works for a log that cannot be loaded. Errors: as above. */
+/* Read only the log's identity, which also works for a log that cannot be loaded. Errors: as journal_state_load(). */
 int journal_state_load_ident(const struct journal_db *d, struct buf *why, struct journal_state *ret);
 
 /* Returns the term of an entry from the table of runs; 0 if the index is not in first - 1 .. last. */
@@ -56,7 +57,7 @@ struct journal_check {
     void *arg;
     uint32_t problems_max; /* stop after so many; 0: never */
 
-    uint64_t entries, bytes, operations; /* checked so far; bytes of payload */
+    uint64_t entries, bytes, operations; /* counts of what was checked so far; bytes of payload */
     uint64_t by_type[RAFT_BARRIER + 1];
     uint32_t problems;
     uint64_t first_bad; /* lowest index with a problem; 0 none */

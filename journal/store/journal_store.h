@@ -25,7 +25,7 @@ struct journal_store; /* opaque */
 /* An entry as the store writes and reads it. */
 struct journal_entry {
     uint64_t index, term;
-    uint64_t chain;      /* set by the store */
+    uint64_t chain;      /* the entry's hash chain (journal_format.h); set by the store */
     const uint8_t *data; /* payload */
     uint32_t size, op_count, data_crc;
     uint8_t type; /* enum raft_entry_type */
@@ -35,7 +35,7 @@ struct journal_entry {
 struct journal_install {
     uint64_t index, term, chain;
     uint64_t conf_index;
-    const uint8_t *conf; /* raft_conf_encode() of the configuration there */
+    const uint8_t *conf; /* raft_conf_encode() of the configuration at the snapshot's index */
     uint32_t conf_size;
     uint64_t manifest_hash;
     const char *directory;
@@ -56,11 +56,12 @@ struct journal_unit {
 struct journal_format {
     struct uuid cluster;
     uint64_t node;        /* 0: a random one */
-    uint32_t incarnation; /* of the cluster; 0: 1 */
+    uint32_t incarnation; /* the cluster's incarnation; 0 means 1 */
     /* raft_conf_encode() of the founding members: entry 1, term 1, the same on all. NULL: join, wait to be added. */
     const uint8_t *conf;
     uint32_t conf_size;
-    uint64_t behind; /* conf is in force after this entry, whose state a restored master has; 0: from the first */
+    /* `conf` takes effect after this entry, whose state a restored master has; 0: from the first entry. */
+    uint64_t behind;
 };
 
 /* Make the log of a new member in dir, which is created if its parent is there. This never happens implicitly, only by
@@ -72,8 +73,8 @@ int journal_store_format(const char *dir, const struct journal_format *format, s
 int journal_store_whose(const char *dir, struct uuid *ret);
 
 struct journal_store_options {
-    bool read_only;          /* tools: nothing is changed; add and sync may not be called */
-    bool no_check;           /* tools that check for themselves */
+    bool read_only;          /* for tools: nothing is changed, and add and sync may not be called */
+    bool no_check;           /* skip the check at open, for tools that check the log themselves */
     uint64_t memtable_bytes; /* 0: 64 MiB */
 };
 

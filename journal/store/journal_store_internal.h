@@ -7,16 +7,16 @@
 
 struct journal_store {
     int dir_fd, lock_fd;
-    char *log_dir; /* of RocksDB */
+    char *log_dir; /* RocksDB's directory */
     char *mark_path;
     bool read_only;
     struct journal_db db;
     struct journal_mark_file mark;
 
     /* Owned by the writer. */
-    struct journal_state state; /* with everything added, synced or not */
+    struct journal_state state; /* includes all added units, synced or not */
     rocksdb_writebatch_t *batch;
-    size_t batch_bytes; /* payloads and their heads */
+    size_t batch_bytes; /* the size of the batch's payloads and their headers */
     bool hs_known;      /* state.term and .vote are in the log or in the batch */
     uint64_t marked_ns; /* when durable.mark was raised */
     bool mark_late;     /* the log is further than durable.mark says */

@@ -20,5 +20,5 @@ bool journal_tool_is(int argc, char **argv);
 /* The list of tools, for --help. Stays valid; one thread. */
 const char *journal_tool_commands(void);
 
-/* Run it; returns the exit status. */
+/* Run the tool that the command line names. Returns the exit status. */
 int journal_tool_main(int argc, char **argv, const struct option_section *const *sections);

@@ -46,7 +46,8 @@ static int single_conf(const struct tool *t, struct raft_conf *conf, uint64_t *r
     return r < 0 ? r : raft_conf_put(conf, &member);
 }
 
-/* The same ids on every founding member: they follow from cluster and address. */
+/* Returns a founding member's id. It follows from cluster and address, so every founding member computes the same
+ * ids. */
 static uint64_t founding_id(struct uuid cluster, const char *address)
 {
     uint64_t id = hash_bytes(hash_bytes(0, cluster.b, UUID_SIZE), address, strlen(address));

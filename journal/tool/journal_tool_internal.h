@@ -17,14 +17,14 @@ enum tool_status { TOOL_OK = 0, TOOL_FAILED = 1, TOOL_USAGE = 2, TOOL_UNREACHABL
 
 struct tool {
     const char *command;
-    const char *path, **sets; /* of the configuration */
+    const char *path, **sets; /* the configuration's path, and its overrides from the command line */
     int set_count;
     struct config *config;
     const char *dir;
     const char *cluster, *peers, *self, *journal_only, *keep, *yes;
     bool single, json, repair_tail;
     uint64_t from, to, behind, incarnation;
-    char **arguments; /* of compare: the directories */
+    char **arguments; /* the directories that `compare` gets */
     int argument_count;
 };
 
@@ -45,7 +45,7 @@ struct tool_problems {
 };
 void tool_problem(void *arg, const char *text);
 
-int tool_format(struct tool *t); /* and join */
+int tool_format(struct tool *t); /* runs the commands format and join */
 int tool_whose(struct tool *t);
 int tool_describe(struct tool *t);
 int tool_check(struct tool *t);

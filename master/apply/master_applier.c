@@ -69,8 +69,8 @@ static void on_flushed(void *arg)
     applier_schedule(s);
 }
 
-/* Committed rows stay in memory and in the journal. From now on, this master proposes nothing and does not rely on its
- * leader lease. */
+/* Handles a full disk. Committed rows stay in memory and in the journal. From now on, this master proposes nothing and
+ * does not rely on its leader lease. */
 static void on_no_space(void *arg, int error)
 {
     struct master_applier *s = arg;
@@ -310,7 +310,7 @@ int master_applier_start(struct master_applier *s)
     return loop_call(s->loop, start_on_loop, s);
 }
 
-/* The job of the first request carries the whole chain. */
+/* Queues the requests that a network loop has pushed. The job of the first request carries the whole chain. */
 static void pushed_run(struct loop_job *job)
 {
     struct master_request *first = container_of(job, struct master_request, job), *last = first;

@@ -44,7 +44,7 @@ struct master_applier_options {
     struct uuid cluster;
     const char *dir, *state; /* the data directory and its current state folder; NULL: no snapshots; borrowed */
     struct metrics *metrics; /* may be NULL */
-    uint32_t queue_max;      /* requests waiting; 0: 8192 */
+    uint32_t queue_max;      /* the most requests that may wait; 0: 8192 */
     uint32_t io_backend;     /* enum loop_backend */
     struct master_sessions *sessions;
     struct master_workers *workers; /* may be NULL */
@@ -105,12 +105,12 @@ void master_applier_leave(struct master_applier *s);
  * delta, and ends the thread. All requests have been returned afterwards. Do not call it on the applier. */
 void master_applier_stop(struct master_applier *s, uint32_t grace_ms);
 
-/* Any thread. */
+/* A snapshot of the applier's state, which any thread may request. */
 struct master_applier_status {
     const char *state; /* "leading", "following", "detached", "stopping". Static storage */
     uint64_t term, applied, flushed, committed;
     uint32_t queued, batches_in_flight;
-    uint64_t attached;     /* links made since start */
+    uint64_t attached;     /* connections made to the journal since the start */
     uint64_t disk_wait_ms; /* see db/master_probe.h */
     bool disk_is_slow;
 };

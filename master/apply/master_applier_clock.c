@@ -5,7 +5,8 @@
 #include "meta/meta_record.h"
 #include "wire/meta_flags.h"
 
-#define DOUBT_MIN_MS 86400000u /* for the history, and for a TTL that is set later */
+/* The least time for which a clock jump stays in doubt: for the history, and for a TTL that is set later. */
+#define DOUBT_MIN_MS 86400000u
 
 static bool visit_ttl(void *arg, const struct meta_attachment_row *row)
 {
@@ -18,7 +19,7 @@ static bool visit_ttl(void *arg, const struct meta_attachment_row *row)
     return true;
 }
 
-/* Records are always in memory, so there is nothing to prepare. */
+/* Executes the change that stores the clock's record. Records are always in memory, so there is nothing to prepare. */
 static int put_record(struct master_applier *s, struct text value)
 {
     struct master_core *core = s->core;
@@ -41,7 +42,8 @@ void applier_clock_undone(struct master_applier *s)
     s->owes_clock = stored.revision < s->clock_revision;
 }
 
-/* A record that the journal has rejected goes with the next request. Alone, it would be repeated without a pause. */
+/* Returns whether the clock's record must be stored now. A record that the journal has rejected goes with the next
+ * request. Alone, it would be repeated without a pause. */
 static bool is_due(const struct master_applier *s)
 {
     return clock_ns() >= s->core->clock.save_ns || (s->owes_clock && s->waiting.first);
@@ -60,5 +62,5 @@ void applier_save_clock(struct master_applier *s)
     s->owes_clock = false;
     const int r = put_record(s, (struct text){(const char *)value, n});
     if (r < 0)
-        core->clock.save_ns = 0; /* again in the next turn */
+        core->clock.save_ns = 0; /* retry in the next iteration of the loop */
 }

@@ -26,8 +26,8 @@ enum { HELD_BYTES = 64 << 20 };
 /* An imported name takes a quarter of this. The rest is for the journal, for compaction, and for a snapshot's second database. */
 enum { DISK_BYTES_A_NAME = 400 };
 
-/* Other programs may fill the disk. The leader then forgets all the names that it can, and begins before it has to
- * refuse new ones. */
+/* Returns the limit on names for the disk's size and free space. Other programs may fill the disk. The leader then
+ * forgets all the names that it can, and begins before it has to refuse new ones. */
 static uint64_t names_max_of(const struct master_applier *s, const struct statvfs *fs)
 {
     if (s->core->disks_low || s->core->disk_free / 2 < s->options->disk_reserve_bytes)

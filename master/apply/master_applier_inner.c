@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Requests that the master makes itself: the root of a new namespace, id grants, orphans to purge, sessions to end. One
- * at a time, at most one a turn, so that clients go first.
+ * at a time, at most one in each iteration of the loop, so that clients go first.
  */
 #include <errno.h>
 
 #include "master/apply/master_applier_internal.h"
 #include "rpc/rpc_hello.h"
 
-#define OLD_DAEMONS_GONE_MS 3000 /* a daemon that looks for its leader connects about once a second */
+#define OLD_DAEMONS_GONE_MS 3000 /* a daemon that searches for its leader connects about once a second */
 
 static void inner_fetched(struct io_op *op, int result)
 {
@@ -57,7 +57,7 @@ static bool may_migrate(struct master_applier *s)
     return false;
 }
 
-/* The next one worth running. */
+/* Prepares the next internal request that is due. */
 static bool inner_next(struct master_applier *s)
 {
     struct meta *m = s->core->meta;
@@ -70,7 +70,7 @@ static bool inner_next(struct master_applier *s)
         meta_request_inner(&s->inner, META_OP_migrate, 0);
         return may_migrate(s);
     } else if (meta_incarnation(m) < s->core->incarnation && !s->expired_count) {
-        /* Sessions of before may know slots and handles that this log does not: they end first. */
+        /* Sessions of an earlier incarnation may know slots and handles that this log lacks, so they end first. */
         meta_sessions(m, every_session, s);
         if (s->expired_count)
             meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);
@@ -80,7 +80,7 @@ static bool inner_next(struct master_applier *s)
         meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);
         COUNT(s, sessions_expired, 1);
     } else if (atomic_exchange(&s->checks_silence, false) && meta_silence_is_due(m)) {
-        s->checks_silence = true; /* there may be more */
+        s->checks_silence = true; /* more sessions may have changed their state */
         meta_request_inner(&s->inner, META_OP_silence, 0);
     } else if (s->o.workers && master_workers_next_row(s->o.workers, &s->inner_worker)) {
         meta_request_worker(&s->inner, &s->inner_worker.row);
@@ -100,21 +100,21 @@ void applier_inner_run(struct master_applier *s)
     int r = meta_prepare(m, &s->inner);
     if (r == -CV_NOT_PREPARED) {
         s->inner_fetching = true;
-        return; /* io_work() is called outside of the lock */
+        return; /* the caller starts the disk read after it has released the lock */
     }
     uint32_t ops_before = meta_batch_now(m).op_count;
     r = meta_execute(m, &s->inner, master_clock_steady_ns(&s->core->clock));
     if (meta_request_is_purge(&s->inner) && loop_now(s->loop) < s->provisional_ns + applier_unhurried_ns(s))
         s->unhurried_ops += meta_batch_now(m).op_count - ops_before;
     if (r == -CV_NOT_PREPARED || (r == -CV_BUSY && s->batches.count))
-        return; /* again in the next turn */
+        return; /* retry in the next iteration of the loop */
     s->inner_busy = false;
     if (r == 0)
         r = s->inner.error;
     if (r < 0)
         s->inner_failed = true;
     else
-        applier_schedule(s); /* there may be another */
+        applier_schedule(s); /* another internal request may be due */
 }
 
 static void poked_run(struct loop_job *job)
@@ -162,7 +162,8 @@ struct expiry {
     uint64_t now_ns;
 };
 
-/* A suspended host may have changes that it has not told yet. It keeps them while it is in nobody's way. */
+/* Returns the session's timeout. A suspended host may have changes that it has not sent yet. Its session keeps them
+ * while it blocks nobody. */
 static uint64_t timeout_ms_of(const struct master_applier *s, uint64_t session)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
@@ -184,8 +185,8 @@ static bool check_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
-/* The trash gives way before writers have to wait for it, and to missing replicas. Those also lack room while a worker is down, which no
- * purge would mend. */
+/* Decides whether the trash is purged for space: before writers have to wait, and for missing replicas. Replicas also
+ * lack space while a worker is down, which no purge would mend. */
 static void trash_tick(struct master_applier *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };
@@ -211,7 +212,7 @@ void applier_inner_tick(struct master_applier *s)
     uint64_t now = clock_ns(), timeout_ns = s->options->session_timeout_ms * NS_PER_MS;
     if (s->o.workers) {
         struct master_workers_stats all;
-        master_workers_version(s->o.workers, now); /* somebody may be out by now */
+        master_workers_version(s->o.workers, now); /* refreshes the workers' states: one may be out by now */
         master_workers_get_stats(s->o.workers, now, &all);
         meta_set_cache_bytes(s->core->meta, all.capacity + all.awaited_bytes);
     }

@@ -34,7 +34,8 @@
 #include "master/workers/master_workers.h"
 
 #define APPLIER_EXPIRE_MAX 64
-/* times flush_bytes: a larger delta stops execution and the journal's entries until the writer catches up. */
+/* A delta of more than this many times flush_bytes stops execution and the journal's entries until the writer catches
+ * up. */
 #define APPLIER_DELTA_STALL 4
 
 enum applier_state { APPLIER_DETACHED, APPLIER_FOLLOWING, APPLIER_LEADING };
@@ -45,7 +46,7 @@ enum applier_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAP
 struct applier_snapshot {
     enum applier_snapshot_state state;
     struct io_op op;
-    uint64_t context, index; /* from the journal's request */
+    uint64_t context, index; /* copied from the journal's snapshot request */
     uint64_t until_ns;       /* the deadline of SNAPSHOT_FLUSH */
     struct manifest manifest;
     char directory[64]; /* the state that SNAPSHOT_CHECK opens */
@@ -60,14 +61,14 @@ struct master_applier {
     struct master_writer *writer;
     struct master_link_events link_events;
     struct master_writer_events writer_events;
-    struct master_metrics *metrics; /* this thread's block */
+    struct master_metrics *metrics; /* this thread's block of counters */
     struct master_batches batches;
     struct loop_hook iteration_hook;
     struct loop_timer window, tick, grace;
     bool started;
 
-    /* Any thread, atomic. */
-    _Atomic uint32_t queued; /* pushed and not executed yet */
+    /* Any thread may access the following atomic fields. */
+    _Atomic uint32_t queued; /* requests that are pushed and not executed yet */
     _Atomic bool refusing;
     _Atomic int state; /* enum applier_state; only the applier writes this and the next fields */
     _Atomic uint64_t term, applied, committed, attached;
@@ -76,7 +77,7 @@ struct master_applier {
     struct master_chain waiting;
     int attach_error; /* the logged error of the last attach, or 0 */
     uint8_t role;
-    uint64_t start_index;                  /* of our term: execution waits until it is applied */
+    uint64_t start_index;                  /* the first log index of our term: execution waits until it is applied */
     uint64_t elected_ns, elected_behind;   /* when the role changed, and how many entries were unapplied then */
     bool applied_unreported;               /* the journal waits for link_applied: see applier_report_applied() */
     uint64_t applied_reported;             /* the index last reported to the journal */
@@ -84,47 +85,48 @@ struct master_applier {
     struct master_probe probe;
     enum link_unfit disk_speed;           /* LINK_FIT, _SLOW or _HUNG */
     int broken;                           /* the writer's fatal error: the master is about to restart */
-    uint64_t sequence;                    /* of the last proposal since role_seen */
+    uint64_t sequence;                    /* the number of the last proposal since link_role_seen */
     uint64_t commit_index, durable_index; /* as reported by the journal */
     uint64_t filling_since_ns;            /* 0: the open batch is empty */
     uint64_t opened_ns;                   /* when a client's first change joined the open batch, or 0 */
-    uint32_t modes;                       /* bit 1 << enum ack_mode of each that is in use */
+    uint32_t modes;                       /* bit 1 << mode for each ack mode in use */
     struct master_ack_book acks;          /* changes that were acknowledged early and then undone */
-    struct master_digests digests;        /* of the most recently applied entries */
+    struct master_digests digests;        /* the state's digests at the most recently applied entries */
     uint32_t since_digest;                /* batches since the last proposed digest */
     uint64_t lost_counted;                /* the part of acks.lost that the metrics have counted */
     bool window_over;                     /* close the open batch although others are in flight */
-    uint32_t unhurried_ops;               /* in the open batch: provisional changes, and the purges that follow them */
-    uint64_t provisional_ns;              /* when the last provisional change was acknowledged */
-    _Atomic uint64_t wanted;              /* any thread, atomic: the highest batch that a read has waited for */
-    bool stalled;                         /* the core needs a commit before it executes more */
+    /* Operations in the open batch that nobody waits for: provisional changes, and the purges after them. */
+    uint32_t unhurried_ops;
+    uint64_t provisional_ns; /* when the last provisional change was acknowledged */
+    _Atomic uint64_t wanted; /* any thread, atomic: the highest batch that a read has waited for */
+    bool stalled;            /* the core needs a commit before it executes more */
     bool purge_allowed;
     bool serves_anew;                                      /* serving has begun, and the loops are not yet woken */
-    bool attachments_change;                               /* in a batch that is not committed yet */
+    bool attachments_change;                               /* an uncommitted batch changes an attachment */
     bool stopping, grace_over, rotated_last, link_stopped; /* see stop_step() */
     uint64_t last_rotation_ns, last_expiry_ns;
 
     /* Confirmation of the leadership, one request at a time (master_applier_role.c). */
     _Atomic bool confirm_wanted; /* any thread, atomic: a response needs a new confirmation */
-    _Atomic bool confirm_posted; /* any thread, atomic */
+    _Atomic bool confirm_posted; /* the confirmation's job is posted; any thread */
     struct loop_job confirm;
     struct loop_timer confirm_again;
-    _Atomic bool leave_posted; /* any thread, atomic */
+    _Atomic bool leave_posted; /* the job of master_applier_leave() is posted; any thread */
     struct loop_job leave;
     bool confirming;
     uint64_t confirm_context, confirm_requested_ns;
 
     /* The master's internal requests, one at a time. */
     struct meta_request inner;
-    bool inner_busy;                /* holds a request */
-    bool inner_fetching;            /* its rows are being read; then it is prepared again */
-    bool inner_failed;              /* start no more before the next tick */
+    bool inner_busy;                /* `inner` holds a request */
+    bool inner_fetching;            /* the rows that `inner` needs are being read; it is prepared again afterwards */
+    bool inner_failed;              /* an internal request has failed: start no more before the next tick */
     bool owes_clock;                /* the journal has rejected the record of the time */
-    uint64_t clock_revision;        /* of the last such record that we have made */
-    uint64_t old_daemons_logged_ns; /* when we last warned that they delay the migration */
+    uint64_t clock_revision;        /* the revision of the last clock record that this master has made */
+    uint64_t old_daemons_logged_ns; /* when we last warned that old daemons delay the migration */
     struct io_op inner_fetch;
     struct master_worker_row inner_worker; /* the row that the current request stores */
-    _Atomic bool poked;                    /* any thread, atomic: poke is posted */
+    _Atomic bool poked;                    /* the job of master_applier_poke() is posted; any thread */
     struct loop_job poke;
     uint64_t expired[APPLIER_EXPIRE_MAX];
     uint32_t expired_count;
@@ -133,14 +135,15 @@ struct master_applier {
     struct applier_snapshot snapshot;
     struct { /* one backup at a time: master_applier_backup.c */
         struct io_op op;
-        struct master_admin *admin; /* on a file thread */
+        struct master_admin *admin; /* the backup request that is on a file thread */
         struct manifest manifest;
     } backup;
     struct list admins; /* struct master_admin: waiting for the journal, or a flush */
     uint64_t admin_context;
 
     struct master_home *homes[MASTER_HOMES_MAX];
-    struct master_chain outs[MASTER_HOMES_MAX]; /* returned at the end of the iteration */
+    /* Requests to return to each network loop at the end of the iteration. */
+    struct master_chain outs[MASTER_HOMES_MAX];
     uint32_t home_count;
 };
 
@@ -170,7 +173,7 @@ static inline enum applier_state applier_state(const struct master_applier *s)
 /* Queues requests for their home loops, and applier_post() sends them. With `released`, it also wakes the loops whose
  * reads wait. */
 void applier_give_back(struct master_applier *s, struct master_request *q);
-/* error 0 keeps each result. */
+/* Returns all requests of the chain to their loops, with this error. With error 0, each keeps its result. */
 void applier_give_back_all(struct master_applier *s, struct master_chain *chain, int error);
 void applier_post(struct master_applier *s, bool released);
 struct master_request *applier_take_waiting(struct master_applier *s); /* the next pushed request, or NULL */
@@ -202,12 +205,12 @@ static inline uint64_t applier_unhurried_ns(const struct master_applier *s)
 }
 
 /* --- master_applier_clock.c */
-void applier_save_clock(struct master_applier *s);   /* [W] */
-void applier_clock_undone(struct master_applier *s); /* [W] rejected batches may have had the record */
+void applier_save_clock(struct master_applier *s);   /* [W] stores the cluster's time if that is due */
+void applier_clock_undone(struct master_applier *s); /* [W] rejected batches may have contained the clock's record */
 
 /* --- master_applier_inner.c */
 void applier_inner_init(struct master_applier *s);
-void applier_inner_run(struct master_applier *s);   /* [W] */
+void applier_inner_run(struct master_applier *s);   /* [W] executes the next internal request */
 void applier_inner_fetch(struct master_applier *s); /* after unlocking, if applier_inner_run() found rows missing */
 void applier_inner_tick(struct master_applier *s);  /* periodically: expired sessions, orphans */
 
@@ -217,8 +220,9 @@ void applier_admin_flushed(struct master_applier *s);
 bool applier_admin_wants_flush(const struct master_applier *s);
 void applier_admin_fail(struct master_applier *s, int error, bool stopping);
 bool applier_is_backup_request(const struct master_admin *a);
-void applier_on_backup_request(struct master_applier *s, struct master_admin *a); /* from the network */
-void applier_backup_flushed(struct master_applier *s, struct master_admin *a);    /* the state is on disk */
+/* A network loop has received the request. */
+void applier_on_backup_request(struct master_applier *s, struct master_admin *a);
+void applier_backup_flushed(struct master_applier *s, struct master_admin *a); /* the state is on disk */
 
 /* --- master_applier_snapshot.c */
 void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_request *m);

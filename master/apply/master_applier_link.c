@@ -17,7 +17,7 @@ static void on_attaching(void *arg, struct msg_link_attach *attach)
     struct master_applier *s = arg;
     attach->applied = s->applied;
     attach->flushed = master_store_flushed(s->core->store);
-    /* other reasons not to lead are reported after the attach. */
+    /* Other reasons not to lead are reported after the attach. */
     attach->can_lead = applier_unfit(s) != LINK_UNFIT_STOPS;
     attach->directory = text_of(s->o.dir);
     attach->state = text_of(s->o.state);
@@ -68,7 +68,7 @@ static int on_attached(void *arg, const struct msg_link_welcome *w)
     log_info("attached to the journal: term %llu, applied %llu of %llu", (unsigned long long)w->term,
              (unsigned long long)s->applied, (unsigned long long)w->commit);
     if (applier_unfit(s) != LINK_FIT)
-        applier_report_applied(s); /* the report carries the reason */
+        applier_report_applied(s); /* this report gives the reason why the master should not lead */
     return 0;
 }
 
@@ -90,7 +90,7 @@ static void on_role(void *arg, const struct msg_link_role *m)
         return;
     }
     applier_step_down(s, false);
-    s->core->lease_until_ns = lease_ns; /* only after stepping down from the previous term */
+    s->core->lease_until_ns = lease_ns; /* set the lease only after stepping down from the previous term */
     s->term = m->term;
     s->role = m->role;
     s->start_index = m->start_index;
@@ -109,7 +109,7 @@ static void on_proposed(void *arg, const struct msg_link_proposed *m)
     master_batches_indexed(&s->batches, m->first_sequence, m->first_index, m->count);
 }
 
-/* The journal appended neither this proposal nor the later ones, so they are undone. */
+/* Handles a rejected proposal. The journal appended neither this proposal nor the later ones, so they are undone. */
 static void on_rejected(void *arg, const struct msg_link_rejected *m)
 {
     struct master_applier *s = arg;

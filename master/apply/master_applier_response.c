@@ -83,7 +83,7 @@ bool applier_release(struct master_applier *s)
     uint64_t safe = local ? max(s->commit_index, s->durable_index) : s->commit_index, committed;
     struct master_chain chain = {0};
     uint64_t last = master_batches_release(&s->batches, safe, s->commit_index, &chain, &committed);
-    if (last > committed) /* before the responses leave */
+    if (last > committed) /* record the early acknowledgement before the responses leave */
         atomic_store(&c->early, max(c->early, last));
     if (last)
         atomic_store(&c->released_index,

@@ -16,7 +16,7 @@
 #include "master/db/master_checkpoint.h"
 #include "master/db/master_dir.h"
 
-#define FLUSH_WAIT_NS (10 * NS_PER_S) /* for the flush to reach the requested index */
+#define FLUSH_WAIT_NS (10 * NS_PER_S) /* how long a snapshot waits for the flush to reach the requested index */
 
 static void respond(struct master_applier *s, int result)
 {

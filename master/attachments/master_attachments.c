@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the lists of attachments that the master sends to clients and workers, and masks their secrets. */
 #include "master/attachments/master_attachments.h"
 
 #include <errno.h>
@@ -30,7 +31,7 @@ bool master_attachments_is_secret(struct text param)
         if (!text_equal(param, text_of(params[i].name)))
             continue;
         known = true;
-        if (params[i].secret) /* secret in any scheme */
+        if (params[i].secret) /* a name that is secret in any scheme counts as secret */
             return true;
     }
     return !known;
@@ -49,8 +50,8 @@ static int copy(struct buf *texts, struct text *t)
     return r;
 }
 
-/* Some parameters concern only the namespace, and workers do not need them. A worker of an older release would refuse an
- * attachment that has them. */
+/* Returns whether the receiver needs this parameter. Some parameters concern only the namespace, and workers do not
+ * need them. A worker of an older release would refuse an attachment that has them. */
 static bool is_needed(struct text param, bool for_worker)
 {
     if (text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* every worker at its feature level knows this parameter */
@@ -134,7 +135,7 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
         r = record_of(&row, false, &list, ret);
         size_t size = row.uri.n + row.path.n + list.n;
         if (r == 0)
-            r = buf_reserve(texts, size); /* so that the copies do not move */
+            r = buf_reserve(texts, size); /* reserve first, so that the copied strings do not move */
         if (r == 0) {
             copy(texts, &ret->uri);
             copy(texts, &ret->path);
@@ -221,7 +222,8 @@ struct silent {
     uint32_t count;
 };
 
-/* A max_staleness below one second is meant to query the store each time, so it causes no warning. */
+/* Returns whether a directory takes too long to list. A max_staleness below one second is meant to query the store each
+ * time, so it causes no warning. */
 static bool is_too_slow(const struct silent *s, uint32_t attachment, const struct master_ufs_slow *slow)
 {
     const uint64_t allowed_ns = meta_staleness_ns(s->meta, attachment);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the objects of a store whose names the namespace cannot show, for cv mount and cv load. */
 #include "master/attachments/master_left_out.h"
 
 #include <stdlib.h>
@@ -10,7 +11,7 @@ struct directory {
     struct list link;
     uint64_t inode, count;
     uint32_t path_n, name_n;
-    char texts[]; /* path, name */
+    char texts[]; /* the directory's path, followed by the example name */
 };
 
 void left_out_init(struct left_out *l)

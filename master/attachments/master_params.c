@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Refuses changes of an attachment's parameters that could leak a token or change the identity of its objects. */
 #include "master/attachments/master_params.h"
 
 #include <stdio.h>
@@ -27,7 +28,7 @@ static const char *value_of(const struct master_ufs_check *c, const char *name)
     return "";
 }
 
-/* Truncates a long value. */
+/* Copies the value of a parameter, and truncates a long one. */
 static bool find(const struct wire_list *params, const char *name, char *ret, size_t size)
 {
     rec_for_each (attachment_param, p, params)
@@ -41,8 +42,8 @@ static bool has_scheme(const struct master_ufs_check *c, const char *scheme)
     return strncasecmp(c->uri, scheme, strlen(scheme)) == 0;
 }
 
-/* Amazon's keys only sign. But a web identity is sent to the token service, whose address depends on endpoint and
- * region. */
+/* Returns whether the parameters could send a token of this host to a foreign address. Amazon's keys only sign. But a
+ * web identity is sent to the token service, whose address depends on endpoint and region. */
 static bool sends_token_of_host(const struct master_ufs_check *c)
 {
     const char *source = value_of(c, "credentials"), *region = value_of(c, "region");

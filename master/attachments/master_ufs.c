@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The *probe* is one LIST of the attachment's top directory, on a new connection. While the store is down, the leader
- * repeats the probe until the store responds.
+ * The thread that opens the stores of attachments, checks new ones, and detects those that are down. The *probe* is one
+ * LIST of the attachment's top directory, on a new connection. While the store is down, the leader repeats the probe
+ * until the store responds.
  */
 #include "master/attachments/master_ufs.h"
 
@@ -42,19 +43,19 @@ struct attachment {
     struct loop_job renew;
     struct loop_timer recheck, verdict; /* the next probe; the deadline of the current one */
     bool probing;
-    bool silent; /* it is down because of silence, so any response ends that */
+    bool silent; /* the store is down because of silence, so any response ends that */
     uint64_t probed_ns;
-    uint64_t up_ns, down_ns; /* when a probe last found it up; since when it is down, or 0 */
-    uint64_t failed_ns;      /* of the last failure; 0: a request has succeeded since */
+    uint64_t up_ns, down_ns; /* when a probe last found the store up; since when it is down, or 0 */
+    uint64_t failed_ns;      /* when a request last failed; 0: a request has succeeded since */
     char probe_said[400];
-    char failing[400];           /* under the lock */
-    uint64_t stale_responses;    /* under the lock: since it began to fail */
-    struct master_ufs_slow slow; /* under the lock */
+    char failing[400];           /* the store's last error message; under the lock */
+    uint64_t stale_responses;    /* responses with expired names since the store began to fail; under the lock */
+    struct master_ufs_slow slow; /* the slowest directory to list; under the lock */
     struct {
-        uint64_t count, minute_ends_ns; /* of the current minute */
+        uint64_t count, minute_ends_ns; /* lookups of expired names in the current minute, and its end */
         uint64_t many, until_ns;        /* the last count that was EXPIRED_MANY or more */
-    } expired;                          /* under the lock */
-    struct left_out left_out;           /* under the lock */
+    } expired;                          /* guarded by master_ufs.lock */
+    struct left_out left_out;           /* guarded by master_ufs.lock */
 };
 
 struct master_ufs {
@@ -69,7 +70,7 @@ struct master_ufs {
     uint32_t closing;   /* stores that are closing, and pending jobs */
     bool refusing, stopping;
     struct ufs_counters closed; /* the sums of the closed stores */
-    uint64_t stale_responses;   /* under the lock */
+    uint64_t stale_responses;   /* guarded by `lock` */
 };
 
 int master_ufs_new(uint32_t io_backend, struct master_ufs **ret)
@@ -163,10 +164,10 @@ static void close_attachment(struct master_ufs *u, struct attachment *m)
     left_out_fini(&m->left_out);
     m->ufs = NULL;
     if (m->params.p)
-        explicit_bzero(m->params.p, m->params.n); /* secrets */
+        explicit_bzero(m->params.p, m->params.n); /* the parameters may contain secrets */
     buf_fini(&m->params);
     m->closed = true;
-    if (!m->doubted) /* otherwise the pending job frees it */
+    if (!m->doubted) /* otherwise the pending job `renew` frees the attachment */
         free(m);
 }
 
@@ -381,7 +382,8 @@ void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params
 {
     for (unsigned i = 0; i < c->host.count; i++)
         master_ufs_check_add(c, params, c->host.params[i].name, c->host.params[i].value);
-    if (c->is_new && c->is_cluster && !c->writes) /* else its private files would be public here */
+    /* Otherwise the other cluster's private files would be public here. */
+    if (c->is_new && c->is_cluster && !c->writes)
         master_ufs_check_add(c, params, "attributes", "metadata");
     else
         master_ufs_check_add(c, params, "conditions", c->conditions);
@@ -697,7 +699,7 @@ static void doubted(void *arg)
     if (m->doubted)
         return;
     m->doubted = true;
-    m->of->closing++; /* until the job has run */
+    m->of->closing++; /* a stop must wait until the job has run */
     m->renew.run = renew_run;
     loop_post(m->of->loop, &m->renew);
 }
@@ -784,7 +786,8 @@ void master_ufs_count_stale(struct master_ufs *u, uint32_t id)
     pthread_mutex_unlock(&u->lock);
 }
 
-#define EXPIRED_MANY 5000 /* in a minute: reading a data set causes that many, but a few commands do not */
+/* Lookups of expired names in one minute. Reading a data set causes that many, but a few commands do not. */
+#define EXPIRED_MANY 5000
 
 void master_ufs_count_expired(struct master_ufs *u, uint32_t id)
 {

@@ -60,11 +60,11 @@ struct master_ufs_check {
     bool writes, is_cluster;
     unsigned open_uploads;
     char conditions[64];
-    struct host_settings host; /* appended to params */
+    struct host_settings host; /* the leader's settings, which are appended to params */
     int host_result;           /* not 0: the store has refused these settings, with host_message */
     char host_message[800];
     struct buf amended;
-    /* master_versions.c */
+    /* The following fields belong to master_versions.c. */
     void (*versions_done)(struct master_ufs_check *c, int result);
     struct loop *versions_loop;
     const char *versions_right; /* the permission that the running request needs */
@@ -111,7 +111,7 @@ enum master_ufs_guess {
     GUESS_ALL,
 };
 enum master_ufs_guess master_ufs_guess(struct master_ufs *u, uint32_t attachment);
-bool master_ufs_is_bucket(struct master_ufs *u, uint32_t attachment); /* false until it is open */
+bool master_ufs_is_bucket(struct master_ufs *u, uint32_t attachment); /* false until the store is open */
 
 /* Any thread. Signals that attachments may have been removed or changed. The next use checks that, and cancels the
  * requests of a removed attachment. */
@@ -121,7 +121,8 @@ void master_ufs_attachments_changed(struct master_ufs *u);
  * count as failures. */
 void master_ufs_note(struct master_ufs *u, uint32_t attachment, int result, const char *message);
 
-/* Requests may get expired names only while the store is down. It is probed every 5 s meanwhile. */
+/* Returns whether the store is down. Only then may requests get expired names. A store that is down is probed every 5
+ * s. */
 bool master_ufs_is_down(struct master_ufs *u, uint32_t attachment);
 /* Reports that a request has waited for the store since since_ns. A store that stays silent is probed. */
 void master_ufs_awaited(struct master_ufs *u, uint32_t attachment, uint64_t since_ns);
@@ -137,7 +138,7 @@ void master_ufs_count_expired(struct master_ufs *u, uint32_t attachment);
 /* The directory whose listing took longest within the last hour. */
 struct master_ufs_slow {
     uint64_t inode, took_ns, until_ns;
-    char directory[256]; /* its path below the attachment */
+    char directory[256]; /* the directory's path below the attachment */
     uint64_t expired;    /* lookups of expired names in this hour's last minute that had many, or 0 */
 };
 void master_ufs_note_listed(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
@@ -156,8 +157,8 @@ void master_ufs_note_left_out(struct master_ufs *u, uint32_t attachment, uint64_
 int master_ufs_left_out(struct master_ufs *u, struct rec_attachment *m, struct buf *list);
 
 struct master_ufs_stats {
-    uint64_t requests, failures, retries; /* sent to stores by this thread */
+    uint64_t requests, failures, retries; /* counts of the requests that this thread has sent to stores */
     uint64_t stale_responses;
-    uint32_t open, failing; /* attachments */
+    uint32_t open, failing; /* the numbers of open and of failing attachments */
 };
 void master_ufs_get_stats(struct master_ufs *u, struct master_ufs_stats *ret); /* any thread */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks before a freeze whether the store keeps object versions, and whether we may list and read them. */
 #include "master/attachments/master_versions.h"
 
 #include <stdio.h>
@@ -51,7 +52,8 @@ static void conclude(struct master_ufs_check *c, int r)
     set_freeze_time(c);
 }
 
-/* Only a denial counts, because the object may be archived or deleted by now. */
+/* Handles the test read of an object version. Only a denial counts, because the object may be archived or deleted by
+ * now. */
 static void on_version_stat(struct ufs_op *op)
 {
     const bool counts = op->result == -EACCES || op->result == -ECANCELED;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks and encodes the forward jumps of the cluster's date, so that a wrong clock does not expire data early. */
 #include "master/core/clock_jumps.h"
 
 #include <string.h>
@@ -9,7 +10,7 @@
 #define FORMAT     1
 #define HEAD_BYTES 9u
 #define JUMP_BYTES 16u
-#define SUM_MAX_NS (UINT64_MAX / 4) /* 146 years: callers add dates to it */
+#define SUM_MAX_NS (UINT64_MAX / 4) /* 146 years, which leaves headroom for the dates that callers add */
 
 /* Merges the two neighbouring jumps that span the least time. They get the younger age, which only delays expiry.
  * Returns the free index. */

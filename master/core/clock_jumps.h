@@ -19,7 +19,7 @@ struct clock_jumps {
     uint32_t count;
     struct clock_jump {
         uint64_t age_ns, size_ns;
-    } at[CLOCK_JUMPS_MAX]; /* the youngest first */
+    } at[CLOCK_JUMPS_MAX]; /* the youngest jump comes first */
 };
 
 void clock_jumps_add(struct clock_jumps *j, uint64_t size_ns);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Decides which responses may leave before a majority has their changes, and tracks those that are then lost.
+ *
  * Grants, truncations, layouts, opens of existing files, sessions and attachments wait for a majority in every mode. Otherwise a lost grant
  * could be given to somebody else under the same epoch. A mode that is weaker than the cluster's begins after 3.3 s, when every session knows
  * of it. The leader's lease lasts 450 ms from the last response of a majority, by a clock that also runs while the host is suspended.
@@ -64,14 +66,14 @@ enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluste
     enum ack_mode strictest = q->acks & 1u << ATTACHMENT_ACK_CLUSTER ? cluster : ACK_APPLIED;
     for (unsigned i = ATTACHMENT_ACK_QUORUM; i <= ATTACHMENT_ACK_APPLIED; i++)
         if (q->acks & 1u << i)
-            strictest = min(strictest, modes[i]); /* they are in order of strictness */
+            strictest = min(strictest, modes[i]); /* the modes are in order of strictness */
     return attachments ? strictest : min(strictest, cluster);
 }
 
 /* ---- notes ----------------------------------------------------------------------------------------------------------- */
 
 struct note {
-    uint64_t session, sequence, inode; /* inode: or the directory of the name */
+    uint64_t session, sequence, inode; /* inode: the subject, or the directory that has the name */
     uint32_t slot, uid, attachment;
     uint16_t type, name_n;
     char name[META_NAME_MAX];

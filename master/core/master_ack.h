@@ -30,14 +30,14 @@ void master_ack_note(struct buf *notes, const struct meta_request *q);
 
 struct master_ack_batch {
     uint64_t term;
-    uint32_t crc, n; /* of the payload */
+    uint32_t crc, n; /* checksum and length of the batch's payload */
     struct buf notes;
 };
 
 struct master_ack_book {
     struct master_ack_batch *pending; /* batches with an unknown outcome */
     uint32_t count, capacity;
-    uint64_t lost; /* operations, since start */
+    uint64_t lost; /* acknowledged operations that were lost since the start */
 };
 void master_ack_fini(struct master_ack_book *b);
 

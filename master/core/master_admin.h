@@ -28,8 +28,8 @@ void master_admin_request(struct master_net *n, struct rpc_request *rpc);
 
 /* An administrative request in progress. */
 struct master_admin {
-    struct loop_job job; /* to the apply thread, and back */
-    struct list link;    /* the apply thread's */
+    struct loop_job job; /* carries the request to the applier, and back */
+    struct list link;    /* link in the applier's list of requests */
     struct master_net *net;
     struct loop *home;                  /* the loop of net, which sends the response */
     void (*back)(struct loop_job *job); /* runs on home */
@@ -37,7 +37,7 @@ struct master_admin {
     struct rpc_request *rpc;
     struct msg_raft_admin message; /* its strings point into the request */
     uint64_t received_ns;
-    uint64_t context; /* of link_admin; 0: waits for a flush */
+    uint64_t context; /* the id of the link_admin message; 0: the request waits for a flush */
     uint64_t flushed_to;
     bool backup; /* a checkpoint follows the flush: see master/apply/master_applier_backup.c */
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The queue of the leader's batches of changes, from the open one to those awaiting commit, with their requests. */
 #include "master/core/master_batches.h"
 
 #include <assert.h>
@@ -100,7 +101,7 @@ void master_batches_proposed(struct master_batches *b, struct master_batch_entry
 
 struct master_batch_waits *master_batches_waits(struct master_batches *b, uint64_t number)
 {
-    /* Search backwards, because it is nearly always the open batch or the last one. */
+    /* Search backwards, because the batch is nearly always the open batch or the last one. */
     for (uint32_t i = b->count; i-- > 0;) {
         struct master_batch_entry *e = at(b, i);
         if (e->number == number && e->type == LINK_BATCH)

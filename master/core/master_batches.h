@@ -21,37 +21,37 @@
 
 /* The requests that wait for one batch, and notes of those that did not wait. */
 struct master_batch_waits {
-    struct master_chain mode;   /* these wait as the ack mode requires */
-    struct master_chain strict; /* these wait for the commit in every mode */
+    struct master_chain mode;   /* requests that wait as the ack mode requires */
+    struct master_chain strict; /* requests that wait for the commit in every mode */
     struct buf acked;           /* notes of early acknowledgements (master/core/master_ack.h) */
 };
 
 struct master_batch_entry {
     uint8_t type;      /* enum link_entry_type: a batch, or a digest */
     uint64_t number;   /* the core's batch number; a digest has that of the previous batch */
-    uint64_t sequence; /* on the link; 0: not proposed yet */
-    uint64_t term;     /* of the proposal */
-    uint64_t index;    /* in the log; 0: not known yet */
+    uint64_t sequence; /* the proposal's number on the link; 0: not proposed yet */
+    uint64_t term;     /* the term in which the entry was proposed */
+    uint64_t index;    /* the entry's log index; 0: not known yet */
     uint32_t bytes, op_count, crc;
     struct meta_payload *payload; /* a reference, held until the batch is proposed */
     uint8_t small[MASTER_SMALL_MAX];
     struct master_batch_waits waits;
-    uint64_t opened_ns, proposed_ns; /* opened: its first operation was executed */
+    uint64_t opened_ns, proposed_ns; /* when the batch's first operation was executed, and when it was proposed */
 };
 
 struct master_batches {
     struct master_batch_entry *ring; /* oldest first: ring[head], count of them */
     uint32_t size, head, count;
     uint32_t unproposed;               /* the number of entries at the end that are not proposed yet */
-    uint64_t bytes;                    /* of all in the ring */
-    struct master_batch_waits filling; /* of the open batch */
+    uint64_t bytes;                    /* the total size of the ring's entries */
+    struct master_batch_waits filling; /* the requests that wait for the open batch */
     uint64_t credit_bytes;             /* the journal's limit on the ring's bytes */
     uint32_t credit_entries;
 };
 
 /* in_flight_max is the ring's capacity. Errors: -ENOMEM. */
 int master_batches_init(struct master_batches *b, uint32_t in_flight_max);
-void master_batches_fini(struct master_batches *b); /* must be empty */
+void master_batches_fini(struct master_batches *b); /* the queue must be empty */
 
 static inline struct master_batch_entry *master_batches_at(const struct master_batches *b, uint32_t position)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the cluster's time on the leader: takes a majority vote of the hosts' clocks, and handles clock jumps. */
 #include "master/core/master_clock.h"
 
 #include <inttypes.h>
@@ -10,7 +11,7 @@
 
 #define NEAR_NS   ((int64_t)(CLOCK_SKEW_MAX_MS * NS_PER_MS))
 #define HOLD_NS   (60 * NS_PER_S)
-#define VOTING_NS (5 * NS_PER_S) /* by then a new leader has received the other clocks */
+#define VOTING_NS (5 * NS_PER_S) /* within this time, a new leader has received the other hosts' clocks */
 #define TRIAL_NS  (3600 * NS_PER_S)
 #define FAR_NS    (72 * TRIAL_NS) /* a single host may be off for a weekend */
 #define SAVE_NS   (600 * NS_PER_S)

@@ -26,45 +26,46 @@
 #include "master/core/clock_jumps.h"
 #include "meta/meta.h"
 
-#define CLOCK_RECORD_KEY TEXT("jumps") /* of RECORD_CLOCK */
+#define CLOCK_RECORD_KEY TEXT("jumps") /* the key of the record of kind RECORD_CLOCK */
 
 /* The clock of one daemon. */
 struct clock_reading {
-    uint64_t host; /* a hash of its name */
+    uint64_t host; /* a hash of the host's name */
     int64_t offset_ns;
 };
 
 struct master_clock {
-    _Atomic int64_t wall_ns, steady_ns; /* offsets */
+    _Atomic int64_t wall_ns, steady_ns; /* the offsets of both times from clock_ns() */
     _Atomic bool leads;
     _Atomic uint64_t save_ns; /* when the record is due */
     pthread_mutex_t lock;     /* guards all below */
-    int64_t majority_ns;      /* offset */
-    uint32_t hosts;           /* the hosts that agree on it; 0: there is no majority */
+    int64_t majority_ns;      /* the majority's time, as an offset from clock_ns() */
+    uint32_t hosts;           /* the hosts that agree on majority_ns; 0: there is no majority */
     uint64_t led_ns, ticked_ns;
-    uint64_t held_ns;   /* since when a jump waits; 0: none does */
+    uint64_t held_ns;   /* since when a forward jump awaits confirmation; 0: none does */
     uint64_t jumped_ns; /* when either time last jumped */
     uint64_t before_ns; /* the steady time just after the last jump in doubt */
     struct clock_jumps doubted;
     uint64_t pause_ns; /* the part of the newest jump that a second host can confirm */
 };
 
-/* stored_ns is the time of the last change, and own_ns is this host's clock. saved is an earlier leader's record, or
- * NULL. */
+/* Starts the cluster's clock in a new leadership. stored_ns is the time of the last change, and own_ns is this host's
+ * clock. saved is an earlier leader's record, or NULL. */
 void master_clock_lead(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved, uint64_t own_ns,
                        uint64_t now_ns);
 void master_clock_tick(struct master_clock *c, uint64_t own_ns, uint64_t now_ns);
 /* Finds the time that most hosts agree on. It sorts the readings, which include this host's. */
 void master_clock_vote(struct master_clock *c, struct clock_reading *readings, size_t count);
 
-/* Forgets the jumps that are older than any TTL. Returns the length of the record. */
+/* Encodes the clock's record, and forgets the jumps that are older than any TTL. Returns the length of the record. */
 uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint64_t now_ns,
                            uint8_t out[CLOCK_JUMPS_BYTES]);
 
 struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns);
 struct rec_cluster_time master_clock_report(struct master_clock *c, uint64_t now_ns);
 
-/* The wall time, for monthly sums. It is on trial until the vote, and for an hour if it differs by days from the last sure time. */
+/* The wall time, for monthly sums. The date is provisional (on trial) until the vote, and for an hour if it differs by
+ * days from the last sure time. */
 struct clock_date {
     uint64_t wall_ns;
     bool on_trial;

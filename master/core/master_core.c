@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The state that all threads of a master share: the namespace, its database, and the current leader. */
 #include "master/core/master_core.h"
 
 #include <errno.h>
@@ -14,12 +15,13 @@
 #include "meta/meta_record.h"
 #include "rpc/rpc_incarnation.h"
 
-/* Somewhat longer than the journal takes to find a successor (its LINK_HAND_OVER_MS). */
+/* How long clients wait for another master to take over: somewhat longer than the journal takes to find a successor
+ * (its LINK_HAND_OVER_MS). */
 #define HAND_OVER_NS (5 * NS_PER_S)
 #define DOUBT_NS     (500 * NS_PER_MS)
 
-/* A read that needs the disk is "not prepared" for the core. A file that cannot be opened because of a limit or a
- * permission is not damaged. */
+/* Converts a database error for the core. A read that needs the disk is "not prepared" for the core. A file that cannot
+ * be opened because of a limit or a permission is not damaged. */
 static int base_error(int r)
 {
     return r == -EAGAIN ? -CV_NOT_PREPARED : rocks_error_is_refusal(r) ? -CV_BUSY : r;
@@ -93,7 +95,7 @@ void master_core_leader(struct master_core *c, char address[MASTER_ADDRESS_SIZE]
     *ret = (struct msg_leader_response){.node = c->leader, .term = c->leader_term, .address = text_of(address)};
     master_core_unlock(c);
     ret->serving = master_core_leads(c) && !is_in_doubt(c);
-    ret->incarnation = c->incarnation; /* read last: it is set before any master leads */
+    ret->incarnation = c->incarnation; /* read the incarnation last: it is set before any master leads */
 }
 
 bool master_core_note_incarnation(struct master_core *c, uint32_t incarnation)

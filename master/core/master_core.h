@@ -54,7 +54,7 @@ struct master_core {
     _Atomic uint64_t writeback_news; /* counts META_EFFECT_WRITEBACK */
     /* These count META_EFFECT_COUNTERS: for all attachments, and at attachment % MASTER_NEWS_SLOTS. */
     _Atomic uint64_t counter_news, slot_news[MASTER_NEWS_SLOTS];
-    _Atomic uint64_t led_since_ns; /* when `leading` began */
+    _Atomic uint64_t led_since_ns; /* when this master began to lead */
     _Atomic uint64_t node;         /* our journal's id */
     _Atomic uint64_t leader;       /* the leading node according to the journal, or 0 */
     _Atomic uint32_t disks_low;    /* enum master_disk: the nearly full file systems; another master should then lead */
@@ -63,7 +63,7 @@ struct master_core {
     _Atomic uint64_t disk_free;    /* free bytes on our file system */
     _Atomic uint64_t names_max;    /* the limit on names, from the disk's size and the options */
     _Atomic uint64_t damaged_ns;   /* when a read of the database first failed (clock_ns()), or 0 */
-    _Atomic uint32_t incarnation;  /* of the cluster */
+    _Atomic uint32_t incarnation;  /* the cluster's incarnation */
     _Atomic uint32_t later;        /* a later incarnation that has replaced ours, according to a peer; or 0 */
     _Atomic bool left;             /* our journal has left because of `later`, so this master no longer serves */
 
@@ -123,7 +123,7 @@ int master_core_damaged(struct master_core *c, int error);
  * disk's. */
 int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message);
 
-/* The apply thread: ends the held polls of this attachment, once the network loops are woken. */
+/* The applier calls this to end the long polls of this attachment, once the network loops are woken. */
 static inline void master_core_note_counters(struct master_core *c, uint32_t attachment)
 {
     c->slot_news[attachment % MASTER_NEWS_SLOTS]++;

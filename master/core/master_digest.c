@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Records and compares digests of the namespace, to detect a master whose state differs from the leader's. */
 #include "master/core/master_digest.h"
 
 #include <string.h>

@@ -21,7 +21,7 @@
 struct master_digests {
     struct {
         uint64_t index, digest;
-    } ring[MASTER_DIGESTS]; /* by index; 0: none */
+    } ring[MASTER_DIGESTS]; /* the slot is chosen by log index; index 0: empty */
 };
 
 /* Records the digest of the state at index. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that sends the master's heartbeats to its journal. */
 #include "master/core/master_health.h"
 
 #include <errno.h>
@@ -20,7 +21,7 @@
 struct master_health {
     struct net_address address;
     uint64_t master, beat;
-    int fd; /* the thread's */
+    int fd; /* the connection to the journal; only the thread uses it */
     struct thread thread;
 };
 

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Delivers the notices that invalidate clients' metadata leases, and wakes the responses that wait for
+ * acknowledgements.
+ */
 #include "base/clock.h"
 #include "master/core/master_leases.h"
 
-/* The caller holds the lock, as for the next three functions. */
+/* Wakes a network loop. The caller holds the lock, as for the next three functions. */
 static void wake(struct lease_post *p)
 {
     if (!p->woken)
@@ -25,7 +29,8 @@ static void on_due(struct lease_holder *h, bool urgent)
         wake(line->post);
 }
 
-/* Returns NULL if the line's session has ended, or has moved to another connection. */
+/* Returns the connection's lease holder, or NULL if the connection's session has ended, or has moved to another
+ * connection. */
 static struct lease_holder *holder_of(const struct lease_line *line)
 {
     struct lease_holder *h = leases_holder(&line->post->leases->table, line->session);
@@ -87,7 +92,7 @@ void lease_post_init(struct lease_post *p, struct master_leases *l, struct loop 
     list_init(&p->of_waiting);
 }
 
-/* Takes the queued notices of the next line that has any. */
+/* Takes the queued notices of the next connection that has any. */
 static struct lease_line *take_due(struct lease_post *p, struct msg_notices *m, struct buf *queue)
 {
     struct lease_line *found = NULL;

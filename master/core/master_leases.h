@@ -54,7 +54,7 @@ void lease_post_send(struct lease_post *p);
 bool lease_post_settled(struct lease_post *p, struct lease_barrier *barrier, uint64_t now_ns);
 void lease_post_rest(struct lease_post *p);
 
-/* Returns the number of the holder. */
+/* Renews the leases of the connection's session. Returns the number of the holder. */
 uint64_t lease_line_renew(struct lease_line *line, struct lease_post *p, struct rpc_peer *peer,
                           const struct msg_session_renew *m);
 void lease_line_acknowledge(struct lease_line *line, const struct msg_notices_seen *m);

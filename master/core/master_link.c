@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * The master's connection to its journal.
+ *
  * The link is a connection of one-way frames (rpc/rpc_conn.h). Proposals are sent from the core's payloads without a
  * copy, and entries are handled in the receive buffer. Every error ends the connection in the same way: wait until it
  * is closed, notify the owner, and retry later.
@@ -19,7 +21,8 @@
 #include "master/core/master_health.h"
 #include "rpc/rpc_conn.h"
 
-#define RECONNECT_FIRST_MS 5u /* doubles up to RECONNECT_MS, since both ends often start together */
+/* The first pause; it doubles up to RECONNECT_MS, since both ends often start together. */
+#define RECONNECT_FIRST_MS 5u
 #define RECONNECT_MS       50u
 #define REFUSED_MS         1000u /* the longest wait if the journal responds, but either end refuses */
 
@@ -35,14 +38,14 @@ struct master_link {
     int said;         /* the last logged error; 0: the link is up, or was never tried */
     uint32_t wait_ms; /* the approximate wait before the last attempt */
     bool reached;     /* the last attempt connected */
-    int error;        /* of the last attempt */
-    uint64_t up_ns;   /* since when it is up */
+    int error;        /* the error of the last attempt */
+    uint64_t up_ns;   /* since when the link is up */
     uint32_t refused; /* the error of the journal's last welcome, or 0 */
-    int fd;           /* while connecting; then the connection's */
+    int fd;           /* the socket while connecting; afterwards `conn` owns it */
     struct io_op connect_op;
-    struct rpc_conn *conn;      /* ATTACHING, UP, CLOSING */
-    struct loop_timer timer;    /* reconnect */
-    void (*stopped)(void *arg); /* set: stopping */
+    struct rpc_conn *conn;      /* set in the states ATTACHING, UP and CLOSING */
+    struct loop_timer timer;    /* starts the next attempt to connect */
+    void (*stopped)(void *arg); /* not NULL: the link is stopping */
     void *stopped_arg;
 };
 

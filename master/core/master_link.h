@@ -88,7 +88,8 @@ struct master_proposal {
     const void *bytes;
     struct meta_payload *payload;
 };
-/* Errors: -CV_CLOSED if the link is down; -CV_BUSY if the journal does not read; -ENOMEM. */
+/* Sends a proposal to the journal. Errors: -CV_CLOSED if the link is down; -CV_BUSY if the journal does not read;
+ * -ENOMEM. */
 int master_link_propose(struct master_link *l, const struct master_proposal *p);
 
 /* These notify the journal. They do nothing while the link is down, because the next attach carries the state. */
@@ -97,8 +98,9 @@ void master_link_role_seen(struct master_link *l, uint64_t term);
 void master_link_applied(struct master_link *l, uint64_t applied, uint64_t flushed, enum link_unfit unfit);
 /* Sends any other message. It does nothing while the link is down. */
 void master_link_send(struct master_link *l, uint16_t type, const void *message);
-/* Errors: -CV_CLOSED if the link is down; -CV_BUSY if too much is queued; -ENOMEM. */
+/* Forwards an administrative command to the journal. Errors: -CV_CLOSED if the link is down; -CV_BUSY if too much is
+ * queued; -ENOMEM. */
 int master_link_admin(struct master_link *l, const struct msg_link_admin *admin);
 
-/* Requests Raft's read index. Errors: as above. */
+/* Requests Raft's read index. Errors: as master_link_admin(). */
 int master_link_read(struct master_link *l, uint64_t context);

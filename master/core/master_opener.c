@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A thread that opens the files of the metadata database in the background after the master's start. */
 #include "master/core/master_opener.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 
-enum { DELAY_S = 1 }; /* leaves the disk and the cores to the start */
+enum { DELAY_S = 1 }; /* the delay leaves the disk and the cores to the master's start */
 
 struct master_opener {
     struct master_core *core;
@@ -17,7 +18,7 @@ struct master_opener {
     uint64_t begin_ns;
 };
 
-/* Only the first call waits. */
+/* Returns whether the thread continues to open files. The first call waits for DELAY_S. */
 static bool should_continue(void *arg)
 {
     struct master_opener *o = arg;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the master's table of options from master_options.def. */
 #include "master/core/master_options.h"
 
 #include "conf/common_options.h"

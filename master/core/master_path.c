@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the path of an inode, reading rows from the disk where necessary. */
 #include "master/core/master_path.h"
 
 #include <errno.h>

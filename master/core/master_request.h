@@ -30,17 +30,17 @@ struct master_home {
 
 struct master_request {
     struct meta_request meta;
-    struct loop_job job;         /* of the first of a chain */
-    struct master_request *next; /* in a chain */
+    struct loop_job job;         /* used only in the first request of a chain */
+    struct master_request *next; /* the next request in the chain */
     struct master_home *home;
     struct master_applier *applier; /* set by master_applier_push() */
     uint64_t deadline_ns;           /* clock_ns(); UINT64_MAX: none */
     const _Atomic bool *cancelled;  /* set when the client no longer waits; may be NULL */
     bool install;                   /* a finished read: only install its fetched rows in the tree */
     uint64_t term, executed_ns;     /* unless `certain`: the term and time at which memory was read */
-    uint64_t taken_ns;              /* when the apply thread took it from its queue */
+    uint64_t taken_ns;              /* when the applier took the request from its queue */
     bool certain;                   /* master_core_certain() has passed, or the response reveals no state */
-    bool again;                     /* returned unexecuted because its rows were evicted: prepare it again */
+    bool again; /* the request returned unexecuted because its rows were evicted: prepare it again */
 };
 
 /* A chain of requests. All zero is an empty chain. */

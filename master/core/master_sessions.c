@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A hash table: open addressing, linear probing, at most half full. Removal moves the following entries up, so there
- * are no tombstones.
+ * Records each session's last contact in a hash table: open addressing, linear probing, at most half full. Removal
+ * moves the following entries up, so there are no tombstones.
  */
 #include "master/core/master_sessions.h"
 
@@ -16,7 +16,7 @@
 #define FIRST_SLOTS 1024u
 
 struct slot {
-    uint64_t session; /* 0: empty */
+    uint64_t session; /* 0: the slot is empty */
     uint64_t last_contact_ns;
 };
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Describes a backup's database, and removes revoked keys and old workers from a restored one, for cv restore. */
 #include "master/db/master_backup.h"
 
 #include <errno.h>
@@ -63,7 +64,7 @@ static int visit_record(json_t *all, struct text key, struct text value)
     return r;
 }
 
-/* key: any key of the table. */
+/* Visits the rows of one table. `key` is any key of that table. */
 static int visit_table(struct master_store *s, const uint8_t *key,
                        int (*visit)(json_t *all, struct text key, struct text value), json_t *all)
 {
@@ -140,7 +141,8 @@ static int note_former(struct filler *f, const struct meta_worker_row *row)
                ?: filler_put(f, record_key_of_worker(WORKER_KEY_FORMER, row->worker, name), &content);
 }
 
-/* As cv node remove --force does. They cannot join the copy, but may still serve the original. A client of 0.5 would write to them. */
+/* Removes all workers, as cv node remove --force does. They cannot join the copy, but may still serve the original. A
+ * client of 0.5 would write to them. */
 static int remove_workers(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
@@ -163,7 +165,8 @@ static int remove_workers(struct master_store *s, struct master_batch *b)
     return r ?: master_iter_error(it);
 }
 
-/* A file keeps its written blocks for some seconds after its upload. The leader then makes it clean (writeback_pass_sweep). */
+/* Returns whether the file's content is in its store. A file keeps its written blocks for some seconds after its
+ * upload. The leader then makes it clean (writeback_pass_sweep). */
 static bool is_saved(const struct meta_inode *i)
 {
     return i->writeback_due_ns && !i->writeback_bytes;
@@ -205,7 +208,8 @@ static int list_lost(struct filler *f, bool removed)
     return r ?: master_iter_error(it);
 }
 
-/* As cv node remove --force does. The leader finds the paths. Removed files come last, since cv health does not show them. */
+/* Records the files with unsaved blocks as lost, as cv node remove --force does. The leader finds the paths. Removed
+ * files come last, since cv health does not show them. */
 static int list_lost_files(struct master_store *s, struct master_batch *b)
 {
     struct filler f;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Implements cv-master check, which reads and decodes every row of a stopped master. */
 #include "master/db/master_check.h"
 
 #include "base/error.h"
@@ -8,7 +9,8 @@
 
 static int check_row(enum meta_family family, struct text key, struct text value)
 {
-    if (family == META_FAMILY_small && key.n && !key.p[0]) /* the database's own */
+    /* These rows belong to the database, not to the namespace. */
+    if (family == META_FAMILY_small && key.n && !key.p[0])
         return 0;
     for (enum meta_table t = 1; t < META_TABLE_COUNT; t++)
         if (meta_table_known((uint8_t)t) && meta_table_family(t) == family && meta_key_fits(t, key))

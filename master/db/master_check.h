@@ -4,5 +4,6 @@
 
 #include <stdint.h>
 
-/* It does not compare rows with each other, as cv fsck does. Errors: of master_dir_open() and master_store_open(); -CV_BAD_FORMAT. */
+/* Decodes every row. It does not compare rows with each other, as cv fsck does. Errors: of master_dir_open() and
+ * master_store_open(); -CV_BAD_FORMAT. */
 int master_check(const char *path, uint64_t *ret_rows);

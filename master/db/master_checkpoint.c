@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and removes checkpoints of the metadata database, for snapshots and backups. */
 #include "master/db/master_checkpoint.h"
 
 #include <dirent.h>
@@ -49,7 +50,7 @@ static int make_in(const char *temporary, struct master_store *store, struct uui
     if (r == 0 && !path)
         r = -ENOMEM;
     if (r == 0)
-        r = manifest_remove_dir(path); /* an earlier run may have left one of the same index */
+        r = manifest_remove_dir(path); /* an earlier run may have left a checkpoint of the same index */
     if (r == 0 && rename(temporary, path) < 0)
         r = -errno;
     return r == 0 ? manifest_sync_dir(dir) : r;

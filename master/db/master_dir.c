@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats, restores, locks and opens a master's data directory, and selects the database in it. */
 #include "master/db/master_dir.h"
 
 #include <dirent.h>
@@ -106,7 +107,7 @@ static int open_formatted(const char *path, int *ret_fd, struct master_ident *re
 /* An unformatted directory that is locked and was found empty. */
 struct fresh {
     int dir_fd, lock_fd;
-    char *rows; /* where its database is made */
+    char *rows; /* where the new database is made */
 };
 
 static void fresh_fini(struct fresh *f)
@@ -247,7 +248,8 @@ int master_dir_open(const char *path, struct master_dir *ret)
 {
     struct master_ident id;
     int dir_fd cleanup(closep) = -1;
-    int r = open_formatted(path, &dir_fd, &id); /* first, so that an unformatted directory gets no lock file */
+    /* This comes first, so that an unformatted directory gets no lock file. */
+    int r = open_formatted(path, &dir_fd, &id);
     if (r < 0)
         return r;
     int lock_fd cleanup(closep) = -1;

@@ -37,11 +37,11 @@
 struct master_ident {
     uint64_t magic;
     uint32_t version;
-    uint32_t reserved; /* 0 */
+    uint32_t reserved; /* always 0 */
     struct uuid cluster;
     uint64_t master;     /* a random id that distinguishes this directory from all others */
     uint64_t created_ns; /* wall clock; for people */
-    uint8_t unused[12];  /* 0 */
+    uint8_t unused[12];  /* always 0 */
     uint32_t crc;        /* CRC32C of the preceding bytes */
 } __attribute__((packed));
 static_assert(sizeof(struct master_ident) == 64, "on disk");

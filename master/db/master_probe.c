@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Measures the latency of the metadata database's disk, by writing a page each second. */
 #include "master/db/master_probe.h"
 
 #include "base/cleanup.h"
@@ -12,7 +13,7 @@ static uint64_t recent_wait_ns(const struct master_probe *p)
     return clock_ns() < p->ended_ns + RECENT_NS ? p->worst_ns : 0;
 }
 
-/* Errors are left to the database's own writes. */
+/* The probe's thread. It ignores errors, which the database's own writes will report. */
 static void *probe_main(void *arg)
 {
     struct master_probe *p = arg;

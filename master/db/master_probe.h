@@ -14,7 +14,7 @@
 struct master_probe {
     const char *dir;
     struct thread thread;
-    _Atomic uint64_t began_ns;           /* of the write under way; 0: there is none */
+    _Atomic uint64_t began_ns;           /* when the running write began; 0: there is none */
     _Atomic uint64_t worst_ns, ended_ns; /* the approximate duration of the slowest recent write, and its end */
 };
 

@@ -34,14 +34,14 @@ static const char *const family_names[META_FAMILY_COUNT] = {
 enum { INFO_LOG_WARN = 2 }; /* rocksdb::InfoLogLevel */
 
 #define MEMTABLE_BYTES (1ull << 30) /* never reached: a batch is far smaller and flushed at once */
-/* This many among twice as many consecutive rows trigger a compaction of their file. */
+/* This many deletions among twice as many consecutive rows trigger a compaction of their file. */
 #define DENSE_REMOVALS    UINT64_C(8192)
-#define FIRST_LEVEL_BYTES (16u << 20) /* about four flushes */
+#define FIRST_LEVEL_BYTES (16u << 20) /* the size of RocksDB's first level: about four flushes */
 #define MANIFEST_BYTES                                                                                                 \
-    (32u << 20) /* a start reads it; it grows with each flush, and needs about 100 bytes for each file */
+    (32u << 20) /* limit of RocksDB's MANIFEST, which a start reads; it needs about 100 bytes a file */
 #define OPEN_FILES_MAX  (1 << 20) /* with any limit but -1, a start opens only the first few files */
 #define OPENED_AT_START 16        /* kInitialLoadLimit in RocksDB's version_builder.cc */
-#define GRANT_KINDS     2         /* meta_format.h: of inodes and sessions, of attachments */
+#define GRANT_KINDS     2         /* kinds of id grants (meta_format.h): for inodes and sessions, and for attachments */
 
 struct master_store {
     char *path;
@@ -51,7 +51,7 @@ struct master_store {
     rocksdb_cache_t *cache;
     rocksdb_readoptions_t *read_cached, *read_blocking, *read_persisted;
     rocksdb_writeoptions_t *write_options;
-    _Atomic uint64_t applied, flushed; /* any thread */
+    _Atomic uint64_t applied, flushed; /* log indexes that are written, and durable; any thread may read them */
     /* The writer's counters. Any thread reads them for metrics. */
     _Atomic uint64_t writes, rows, flushes, write_ns, flush_ns;
 };
@@ -344,7 +344,8 @@ int master_store_checkpoint(struct master_store *s, const char *path)
     return take_error(&error);
 }
 
-/* The stores are ahead of the backup. Counters without an incarnation make write-back wait for cv sync resume. */
+/* Pauses write-back in a restored database. The stores are ahead of the backup. Counters without an incarnation make
+ * write-back wait for cv sync resume. */
 static int hold_writeback(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
@@ -443,7 +444,7 @@ int master_store_try(struct master_store *s, enum meta_family family, struct tex
     int r = get_value(s, s->read_cached, family, key, &v);
     if (r < 0)
         return r;
-    if (v.text.n == 0) { /* it may stand for a file that is not open: see rocks_table.c */
+    if (v.text.n == 0) { /* an empty value may stand for a file that is not open: see rocks_table.c */
         master_value_release(&v);
         return -EAGAIN;
     }
@@ -459,7 +460,7 @@ int master_store_get(struct master_store *s, enum meta_family family, struct tex
 struct master_iter {
     rocksdb_iterator_t *rows;
     rocksdb_readoptions_t *how;
-    char end[]; /* RocksDB borrows it */
+    char end[]; /* the iterator's upper bound, which RocksDB borrows */
 };
 
 static rocksdb_iterator_t *inner(const struct master_iter *it)
@@ -531,7 +532,8 @@ struct text master_iter_value(const struct master_iter *it)
     return (struct text){p, (uint32_t)n};
 }
 
-/* RocksDB has no call that opens one file. A seek opens the one of each level that may have the key. */
+/* Opens one file of the database. RocksDB has no call that opens one file. A seek opens the one of each level that may
+ * have the key. */
 static int open_file(struct master_store *s, const rocksdb_livefiles_t *files, int index)
 {
     int family = 0;

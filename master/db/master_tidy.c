@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Merges small files of the metadata database that RocksDB's own compaction leaves alone. */
 #include "master/db/master_tidy.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
-/* A run of files, from index first to index last. */
+/* A range of adjacent files, from index first to index last. */
 struct run {
     int first, last;
 };
@@ -27,7 +28,8 @@ static int lowest_level(const rocksdb_livefiles_t *files, int count, const char 
     return lowest;
 }
 
-/* Relies on RocksDB's order of files: by level, and by key within each level below the first. */
+/* Finds the longest range of adjacent small files. Relies on RocksDB's order of files: by level, and by key within each
+ * level below the first. */
 static unsigned longest_run(const rocksdb_livefiles_t *files, int count, const char *name, int level, struct run *ret)
 {
     unsigned longest = 0, n = 0;

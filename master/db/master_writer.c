@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that writes committed rows to the metadata database, and flushes them. */
 #include "master/db/master_writer.h"
 
 #include <assert.h>
@@ -11,22 +12,22 @@
 #include "base/thread.h"
 #include "meta/format/meta_redo.h"
 
-enum { TIDY_EVERY = 16 /* flushes */ };
+enum { TIDY_EVERY = 16 /* flushes between merges of small files */ };
 
 struct master_writer {
     struct loop *loop;
     struct master_store *store;
     const struct master_writer_events *events;
     pthread_t thread;
-    bool idle;        /* the loop's */
-    bool gave_up;     /* the loop's */
-    int error;        /* the thread's, then the loop's: no_space */
-    unsigned flushes; /* the thread's */
+    bool idle;        /* only the loop accesses this */
+    bool gave_up;     /* only the loop accesses this */
+    int error;        /* the error for no_space(); the thread sets it, then the loop reads it */
+    unsigned flushes; /* only the writer's thread accesses this */
     struct loop_job written_job, flushed_job, no_space_job;
 
     pthread_mutex_t lock; /* guards the following */
     pthread_cond_t changed;
-    struct meta_delta *delta; /* given and not freed yet */
+    struct meta_delta *delta; /* the delta that the writer has taken, until it is freed */
     bool acknowledged;        /* written() has run, so only the writer still uses the delta */
     bool stop;
 };
@@ -101,7 +102,7 @@ static void write_and_flush(struct master_writer *w, struct meta_delta *d)
         loop_post(w->loop, &w->written_job);
         r = check_error(master_store_flush(w->store));
         acknowledge(w, d);
-    } /* otherwise the core keeps the frozen delta, and reads its rows there */
+    } /* after an error the core keeps the frozen delta, and reads its rows there */
     pthread_mutex_lock(&w->lock);
     w->delta = NULL;
     pthread_mutex_unlock(&w->lock);

@@ -23,7 +23,7 @@
 
 /* The newest page of a stream. It is stored again as it grows. */
 struct history_page {
-    uint64_t number; /* the steady time at which it began */
+    uint64_t number; /* the steady time at which the page began */
     struct buf entries;
     uint32_t count;
     bool is_unsaved;
@@ -33,7 +33,7 @@ struct history_page {
 struct history_source {
     uint64_t id;
     enum history_stream stream;
-    uint64_t rested_ns;           /* when its allowance is a whole burst again */
+    uint64_t rested_ns;           /* when the source may add a whole burst again */
     struct buf merged;            /* the encoded entry that merges those beyond the burst; may be empty */
     uint64_t began_ns, latest_ns; /* the first and the last merged entry */
 };
@@ -66,8 +66,8 @@ struct master_history {
     uint64_t save_ns, trim_ns;
     struct history_page pages[HISTORY_STREAMS];
     struct history_source sources[HISTORY_SOURCES];
-    uint32_t names_budget;     /* names that searches in memory may still compare in this iteration */
-    uint64_t search_rested_ns; /* as rested_ns, for searches on the disk */
+    uint32_t names_budget;     /* names that path searches in memory may still compare in this iteration */
+    uint64_t search_rested_ns; /* until when path searches on the disk have used up their time allowance */
     struct meta_request request;
 };
 

@@ -166,7 +166,7 @@ int history_notes_init(struct master_history *h)
 
 /* A path, which is built from its end. */
 struct path {
-    uint64_t inode;    /* whose path this is; 0: none yet */
+    uint64_t inode;    /* the inode whose path this is; 0: none yet */
     uint64_t unknown;  /* the lowest inode whose name was not found; 0: none */
     uint32_t n, known; /* the path's length; the length of its part below `unknown` */
     char bytes[HISTORY_PATH_SIZE];
@@ -200,7 +200,7 @@ static uint64_t find_name(struct master_history *h, uint64_t inode, struct text 
     return i.parent;
 }
 
-/* [R] */
+/* Builds as much of an inode's path as memory has. [R] */
 static void find_in_memory(struct master_history *h, uint64_t inode, struct path *p)
 {
     char unknown[32];

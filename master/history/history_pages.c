@@ -14,7 +14,7 @@
 static const uint8_t eighths[HISTORY_STREAMS] = {
     [HISTORY_SLOW] = 2, [HISTORY_EVENTS] = 1, [HISTORY_LOG_LINES] = 1, [HISTORY_REMOVALS] = 4};
 
-/* Returns HISTORY_STREAMS for an unknown key. */
+/* Returns the stream of a record's key, or HISTORY_STREAMS for an unknown key. */
 static enum history_stream stream_of(const struct rec_record *r)
 {
     return r->key.n == KEY_BYTES ? min((uint8_t)r->key.p[0], (uint8_t)HISTORY_STREAMS) : HISTORY_STREAMS;
@@ -25,7 +25,7 @@ static uint64_t number_of(const struct rec_record *r)
     return get_be64((const uint8_t *)r->key.p + 1);
 }
 
-/* A warning about a failure would be one more entry to store. */
+/* Ends a change of a page's record. A failure is not logged, since the warning would be one more entry to store. */
 static void on_changed(void *arg, int error, uint64_t revision)
 {
     ((struct master_history *)arg)->changing--;

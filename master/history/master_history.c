@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that collects the cluster's history for cv log, and stores it as records. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -8,7 +9,7 @@
 #define SAVE_NS     NS_PER_S
 #define COMMIT_NS   NS_PER_S /* how long a read or a stop waits for pages that are being stored */
 #define ENTRY_BYTES 1536
-/* names compared in one iteration, which delays the applier by about a millisecond at most. */
+/* The most names that are compared in one iteration, which delays the applier by about a millisecond at most. */
 #define NAMES_BUDGET 32768
 
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e)
@@ -49,7 +50,7 @@ static void forget(struct master_history *h)
     }
 }
 
-/* Returns whether we lead. */
+/* Runs one iteration of the history's thread. Returns whether this master leads. */
 static bool run_iteration(struct master_history *h, bool all)
 {
     if (!master_core_leads(h->core))

@@ -29,7 +29,7 @@
 #define NAME_NS     NS_PER_S           /* how long a request for one name waits for a listing */
 #define TREE_NS     (2500 * NS_PER_MS) /* how long a listing waits for the renewal of its tree */
 #define PROGRESS_NS (5 * NS_PER_S)     /* the interval of progress reports to a patient request */
-#define RETURN_NS   NS_PER_S           /* the time within which that request is resent */
+#define RETURN_NS   NS_PER_S           /* the time within which a client resends a request after a progress report */
 #define LIST_NS     (15 * NS_PER_S)    /* master_import_list() keeps a failing listing alive for so long */
 
 static void tick_fired(struct loop_timer *timer);
@@ -113,8 +113,8 @@ static void end_as_down(struct master_import_wait *w)
     import_wait_end(w, -CV_UFS_FAILED);
 }
 
-/* Gathers the input of the plan. Guesses leave a quarter of the listing slots to requests that need them. Inspecting a
- * tree is expensive, so that is done only where the plan could use it. */
+/* Gathers the input of the plan. Speculative listings leave a quarter of the listing slots to requests that need them.
+ * Inspecting a tree is expensive, so that is done only where the plan could use it. */
 static struct import_facts facts_of(const struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
     struct master_import *m = d->import;
@@ -163,7 +163,7 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
             f.walk =
                 import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
         } else if (p.action == PLAN_QUERY_FLAT) {
-            /* that visit is already counted. */
+            /* That visit is already counted. */
             const bool by_date = !import_flat_page_of(d, w->oldest_ns) && f.has_page;
             *ret_page = by_date ? NULL
                                 : import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d),
@@ -268,7 +268,7 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         return;
     if (w->forgets)
         return forget_files(d, w);
-    /* such a directory shows only the names that were looked up. */
+    /* Such a directory shows only the names that were looked up. */
     const bool has_all = !w->name.n && import_kind_of(d) == UFS_UNLISTABLE;
     struct master_import *m = d->import;
     if (has_all || (w->known && master_ufs_is_down(m->ufs, d->attachment))) {
@@ -278,7 +278,7 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     if (w->undated.n)
         return import_date_request(d, w);
     struct listing *l = d->listing;
-    /* delays have shifted the resent request's start. */
+    /* Delays have shifted the resent request's start. */
     if (l && w->changes && l->owed.until_ns && l->owed.session == w->session) {
         w->oldest_ns = min(w->oldest_ns, l->owed.oldest_ns);
         l->owed.until_ns = 0;
@@ -390,7 +390,7 @@ void master_import_want(struct master_import *m, struct master_import_wait *w)
     loop_post(m->loop, &w->request_job);
 }
 
-/* Threads may lose each other's counts. That only delays the renewal. */
+/* Counts a use of an expiring listing. Threads may lose each other's counts. That only delays the renewal. */
 static uint32_t count_use(struct master_import *m, const struct meta_expiring *listing)
 {
     const uint64_t hash = hash_u64(hash_u64(listing->directory) + listing->listed_ns);

@@ -28,19 +28,19 @@
 #include "master/attachments/master_ufs.h"
 #include "meta/meta_sought.h"
 
-#define IMPORT_NAMES 500 /* in a batch */
+#define IMPORT_NAMES 500 /* the most names in a batch */
 
 struct master_import; /* opaque */
 
 /* --- batches of names --- */
 struct master_import_name {
-    struct text name;   /* in the namespace: escaped */
-    struct text key;    /* within the directory's key; empty: as the name; "/": it is the empty one */
-    struct text target; /* of a symlink */
+    struct text name;   /* the name in the namespace, escaped */
+    struct text key;    /* the key below the directory's key; empty: equal to the name; "/": the empty key */
+    struct text target; /* the target of a symlink */
     struct text xattrs; /* base/xattr_list.h */
     struct text version;
     uint32_t storage_class;
-    uint64_t mtime_ns; /* of the content; 0: that of the identity */
+    uint64_t mtime_ns; /* the content's mtime; 0: use that of the identity */
     enum ufs_type type;
     struct ufs_identity identity;
     uint32_t mode, uid, gid; /* mode 0: the store has none */
@@ -58,7 +58,7 @@ struct master_import_batch {
     bool guess;            /* the listing is speculative */
     uint64_t total;
     uint64_t took_ns;             /* with complete: how long the listing took; 0: not known */
-    struct directory_date date;   /* with complete */
+    struct directory_date date;   /* the directory's date; set only with `complete` */
     struct text dated;            /* as in struct meta_import */
     bool more_here;               /* result, with complete: the namespace has further names, which need a sweep */
     struct meta_changes *changes; /* collects the resulting changes; may be NULL */
@@ -84,7 +84,7 @@ struct master_import_sweep {
     uint64_t requested_ns;                       /* when the listing began */
     bool (*listed)(void *arg, struct text name); /* under the namespace's lock, on any thread */
     void *arg;
-    struct meta_changes *changes; /* as in a batch */
+    struct meta_changes *changes; /* as in struct master_import_batch */
     bool compare_only;
     struct directory_date date;
     bool forgets;        /* as in struct master_import_wait */
@@ -98,7 +98,7 @@ struct master_import_sweep {
 /* A query for a directory's place: its attachment and its key there. */
 struct master_import_place {
     uint64_t directory;
-    /* Results. */
+    /* The query's results follow. */
     uint32_t attachment;
     struct text prefix;  /* key below the attachment's URI: "" or with a final '/'; copied by master_import_placed() */
     struct loop_job job; /* this and the next field belong to the sink */
@@ -144,7 +144,7 @@ struct master_import_wait {
     struct text undated;         /* as in struct meta_unlisted; valid until the wait ends */
     uint64_t oldest_ns;          /* a query that began at this time or later is fresh enough */
     uint64_t staleness_ns;       /* how long the result also serves later requests */
-    uint64_t term;               /* of our leadership; 0: not given */
+    uint64_t term;               /* the term of our leadership; 0: not given */
     bool known;                  /* the namespace has an expired result */
     bool guess_lacks_name;       /* as in struct meta_unlisted */
     bool in_tree, wants_listing; /* as in struct meta_unlisted */
@@ -152,8 +152,8 @@ struct master_import_wait {
     bool for_time; /* all names are wanted only for the directory's time, as on the way to a file */
     /* The wait ends with -EINPROGRESS once the first names are imported: see wire/early_page.h. */
     bool wants_early_page;
-    bool for_job;                 /* a job lists it, perhaps together with the directories before it */
-    enum meta_sought sought;      /* of one name */
+    bool for_job;                 /* a job lists the directory, perhaps together with the directories before it */
+    enum meta_sought sought;      /* what the caller expects the one name to be */
     uint32_t job_names;           /* how many names a job will look up here, including this one; 0: not given */
     struct meta_changes *changes; /* collects the directory's differences from the store; may be NULL */
     uint64_t session;             /* with changes: the caller's session */
@@ -167,18 +167,18 @@ struct master_import_wait {
      * -CV_STOPPING. -CV_BUSY: too many requests wait. -EACCES (only with `known`), -CV_UFS_FAILED and others are the
      * store's errors, which are logged: see master_ufs_failing(). */
     int result;
-    bool store_is_down; /* with -CV_UFS_FAILED */
+    bool store_is_down; /* set together with the result -CV_UFS_FAILED */
 
     /* Private. */
     struct list link, all;
     struct master_import *import;
     struct loop_job request_job;
     uint32_t attachment;
-    uint64_t began_ns;  /* when its place was known; 0: not yet */
-    uint64_t failed_ns; /* when its query failed, or 0; it then waits to learn whether the store is down */
+    uint64_t began_ns;  /* when the directory's place in the store was known; 0: not yet */
+    uint64_t failed_ns; /* when the query failed, or 0; the request then waits to learn whether the store is down */
     bool of_listing;
     uint32_t uses;               /* not 0: no request waits, and this many have used a listing that expires soon */
-    uint64_t listed_ns, entries; /* of that listing */
+    uint64_t listed_ns, entries; /* the time and size of the expiring listing */
 };
 
 int master_import_new(struct master_ufs *ufs, const struct master_import_sink *sink, struct master_import **ret);
@@ -208,17 +208,18 @@ const _Atomic uint16_t *master_import_listings(const struct master_import *m);
 
 /* Any thread. Invalidates all prefetched keys, because a store may have changed. */
 void master_import_forget(struct master_import *m);
-/* Invalidates those of writable attachments only. Call it before the namespace records a step of write-back. */
+/* Invalidates the prefetched keys of writable attachments only. Call it before the namespace records a step of
+ * write-back. */
 void master_import_forget_writable(struct master_import *m);
 
 /* Ends all waits, and refuses new ones. The sink must still complete its calls. Do not call it on the loop. */
 void master_import_stop(struct master_import *m);
-/* Waits for those completions. Call it before master_ufs_stop(). */
+/* Waits until the sink has completed its calls. Call it before master_ufs_stop(). */
 void master_import_end(struct master_import *m);
 
 /* Counters since the start. Any thread may read them. */
 struct master_import_stats {
     uint64_t lookups, listings, listings_failed, names, names_skipped;
-    uint64_t waiting; /* requests, now */
+    uint64_t waiting; /* requests that are waiting now */
 };
 void master_import_get_stats(const struct master_import *m, struct master_import_stats *ret);

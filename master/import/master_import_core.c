@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Passes the names that were listed in a store to the applier, which imports them into the namespace. */
 #include "master/import/master_import_core.h"
 
 #include <errno.h>
@@ -34,9 +35,9 @@ static bool leads(const struct master_import_core *c)
 /* One batch or sweep in progress: prepare --> (rows from disk) --> applier --> done. It is prepared again if its rows
  * were evicted. A sweep repeats these steps for each page of names. */
 struct importing {
-    struct master_request base; /* first: chains point here */
+    struct master_request base; /* must be the first field: request chains point here */
     struct master_import_core *c;
-    struct master_import_batch *batch; /* NULL: a sweep */
+    struct master_import_batch *batch; /* NULL: this is a sweep, not a batch */
     struct master_import_sweep *sweep;
     struct io_op fetch;
     struct loop_timer retry;
@@ -79,7 +80,7 @@ static void import_end(struct importing *x, int error)
         return next_page(x);
     if (b && !x->what.listed)
         b->more_here = x->what.more_here;
-    if (x->what.listed == has_no_name && error == -ESTALE) /* it was removed meanwhile */
+    if (x->what.listed == has_no_name && error == -ESTALE) /* the directory was removed during the sweep */
         error = 0;
     if (error == 0 && x->vacated.n)
         return sweep_vacated(x);

@@ -16,8 +16,8 @@
 
 #include "master/import/master_import_internal.h"
 
-#define FLAT_SIBLINGS 4u             /* a flat page is worth trying for at least this many */
-#define FLAT_NS       (2 * NS_PER_S) /* the timeout of that page; each directory is then queried alone */
+#define FLAT_SIBLINGS 4u /* a flat (recursive) page is worth trying for at least this many sibling directories */
+#define FLAT_NS       (2 * NS_PER_S) /* the timeout of the flat page; each directory is then queried alone */
 #define LISTS_NS      (5 * NS_PER_S) /* how long a page may serve a listing */
 
 struct dating;
@@ -26,8 +26,8 @@ struct dating;
 struct search {
     struct dating *of;
     struct ufs_op op;
-    struct flat_page *page; /* that op fills */
-    struct buf prefix;      /* of the directory that is read next */
+    struct flat_page *page; /* the page that `op` fills */
+    struct buf prefix;      /* the key prefix of the directory that is read next */
     uint32_t depth;
     struct dated_directory *result;
 };
@@ -47,7 +47,8 @@ static struct master_import *import_of(const struct dating *g)
     return g->lookup->of->import;
 }
 
-/* A policy may allow listings only deeper in the tree. A refused directory keeps its current time. */
+/* Completes the request for dates. A policy may allow listings only deeper in the tree. A refused directory keeps its
+ * current time. */
 static void dating_end(struct dating *g)
 {
     struct import_lookup *k = g->lookup;
@@ -102,7 +103,7 @@ static int open_store(const struct dating *g, struct ufs **ret)
     return import_of(g)->stopping ? -ECANCELED : master_ufs_of(import_of(g)->ufs, g->lookup->of->attachment, ret);
 }
 
-/* Returns NULL without memory. */
+/* Creates an empty page. Returns NULL without memory. */
 static struct flat_page *page_new(const struct dating *g, struct text prefix)
 {
     struct flat_page *p = flat_page_of_tree(g->lookup->of->attachment, prefix);
@@ -215,7 +216,7 @@ static void on_flat_page(struct ufs_op *op)
     search_all(s->of);
 }
 
-/* A program that visits many directories by path buys flat pages, as its lookups in them would. */
+/* A program that visits many directories by path earns flat (recursive) pages, as its lookups in them would. */
 static struct flat_page *buy_page(const struct dating *g)
 {
     const struct import_directory *d = g->lookup->of;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Caches pages of recursive bucket listings, so that one LIST request serves many directories. */
 #include "master/import/master_import_flat.h"
 
 #include <stdio.h>
@@ -17,7 +18,7 @@
 
 struct flat_object {
     uint32_t key_at, key_n;
-    uint32_t target_n, xattrs_n, version_n; /* these texts follow the key */
+    uint32_t target_n, xattrs_n, version_n; /* lengths of the strings that follow the key */
     enum ufs_type type;
     uint32_t mode, uid, gid;
     uint64_t mtime_ns;
@@ -90,7 +91,7 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
     return flat_page_has_below(p, prefix) && (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
-/* '.' comes just before '/'. */
+/* The key is the prefix with ".~" in place of its final '/', since '.' sorts just before '/'. */
 int import_key_before(struct text prefix, struct buf *key)
 {
     assert(prefix.n);

@@ -39,15 +39,15 @@ struct flat_page {
     uint32_t attachment;
     uint64_t requested_ns;
     struct buf after;        /* the page has the keys after this one */
-    uint32_t tree_n;         /* its keys share this many bytes with `after` */
-    bool from_top;           /* `after` is that tree, and the page begins with the tree's first key */
-    bool last;               /* the page has all such keys; otherwise it ends at its last one */
-    bool described;          /* it has only the entries of its first directory, with their metadata */
-    bool preview;            /* it is the preview of the directory `after` */
-    bool restores;           /* it was listed with attributes */
-    bool for_date;           /* it was requested for the date of a directory */
-    uint64_t lists_until_ns; /* with for_date: it may serve a listing until then */
-    uint64_t newest_ns;      /* of a preview: the newest object in the first page, which may be the marker */
+    uint32_t tree_n;         /* the page's keys share this many bytes with `after` */
+    bool from_top;           /* `after` is the prefix of a tree, and the page begins with the tree's first key */
+    bool last;               /* the page has all remaining keys of its tree; otherwise it ends at its last key */
+    bool described;          /* the page has only the entries of its first directory, with their metadata */
+    bool preview;            /* the page has the entries of the one directory `after` */
+    bool restores;           /* the page was listed with attributes */
+    bool for_date;           /* the page was requested for the date of a directory */
+    uint64_t lists_until_ns; /* with for_date: the page may serve a listing until this time */
+    uint64_t newest_ns; /* in a preview: the time of the newest object in the first page, which may be the marker */
     struct buf objects, keys;
 };
 
@@ -61,7 +61,7 @@ struct flat_account {
 };
 
 struct import_flat {
-    struct list pages;   /* the newest first */
+    struct list pages;   /* the newest page comes first */
     uint32_t page_count; /* a long page counts once for each 1,000 keys */
     struct flat_account accounts[16];
 };
@@ -72,7 +72,7 @@ void import_flat_fini(struct import_flat *f);
 /* Returns a page that has all keys of the directory and was requested at oldest_ns or later, or NULL. */
 const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                          uint64_t oldest_ns, uint64_t now);
-/* Returns the directory's preview under the same condition. */
+/* Returns the directory's preview if it was requested at oldest_ns or later. */
 const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                             uint64_t oldest_ns, uint64_t now);
 /* Returns any page or preview of the directory, even one that may not serve a listing. */
@@ -92,7 +92,7 @@ struct flat_page *flat_page_new(uint32_t attachment, struct text prefix, uint32_
 /* Creates an empty page for this directory's whole tree. */
 struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
-int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* in the order of keys. Errors: -ENOMEM */
+int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* call it in the order of keys. Errors: -ENOMEM */
 size_t flat_page_count(const struct flat_page *p);
 /* Records that a lookup has used this preview. A later listing of the directory then queries the store again. */
 void flat_page_note_lookup(const struct flat_page *p);

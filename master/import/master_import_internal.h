@@ -35,30 +35,30 @@
 
 struct listing {
     struct import_directory *of;
-    struct list link; /* queued, until it may begin; or in awaiting; or waiting for a renewal */
+    struct list link; /* link in `queued` until the listing may begin, in `awaiting`, or in a renewal's list */
     struct ufs_op op;
     uint64_t requested_ns, page_ns;          /* when the first and the latest page were requested; 0: not yet */
     bool begun, requesting, more, importing; /* importing: the sink has a batch or the sweep */
     bool progress;                           /* the current page has delivered entries */
-    bool guess;                              /* speculative: it continues while its directory has credit */
-    uint32_t page_price;                     /* a guess's charge for each page */
-    struct ufs_watch watch;                  /* imports and the sweep count as its progress, too */
-    uint64_t begun_ns;                       /* the real start; requested_ns may be that of an older page or bookmark */
-    uint64_t moved_ns, slowest_ns;           /* its progress at the last tick; its longest wait for progress */
-    bool was_down;                           /* the store was down meanwhile, so the duration is meaningless */
-    bool gave_up;                            /* it may have stopped retrying, so its waits stay for the next listing */
-    struct flat_page *flat;                  /* a page to request first */
-    bool given;                              /* it was started with its keys: see import_listing_give() */
-    bool awaits_tree;                        /* see import_tree_await() */
-    uint32_t tree_pages;                     /* the renewal's pages that it has waited for */
-    bool from_flat;                          /* a flat page may have its keys */
-    bool in_flat_tree;                       /* a flat page had its keys, and those of its subdirectories */
-    uint64_t oldest_ns;                      /* the earliest acceptable time of such a page */
-    bool forgets;                            /* it has no pages, and only sweeps */
+    bool guess;                    /* the listing is speculative, and continues while its directory has credit */
+    uint32_t page_price;           /* the credit that a speculative listing pays for each page */
+    struct ufs_watch watch;        /* imports and the sweep count as the listing's progress, too */
+    uint64_t begun_ns;             /* the real start; requested_ns may be that of an older page or bookmark */
+    uint64_t moved_ns, slowest_ns; /* the listing's progress at the last tick, and its longest wait for progress */
+    bool was_down;                 /* the store was down during the listing, so the duration is meaningless */
+    bool gave_up;                  /* the listing may have stopped retrying, so its requests stay for the next one */
+    struct flat_page *flat;        /* a page to request first */
+    bool given;                    /* the listing was started with its keys: see import_listing_give() */
+    bool awaits_tree;              /* see import_tree_await() */
+    uint32_t tree_pages;           /* pages of a tree's renewal that this listing has waited for */
+    bool from_flat;                /* a cached flat page may have the directory's keys */
+    bool in_flat_tree;             /* a flat page had the keys of the directory and of its subdirectories */
+    uint64_t oldest_ns;            /* the earliest acceptable time of a cached flat page */
+    bool forgets;                  /* the listing requests no pages, and only removes names */
     bool failed;
     int error;
     struct ufs_cursor cursor;
-    bool restarts;       /* it starts over once the sink has finished */
+    bool restarts;       /* the listing starts over once the sink has finished */
     struct buf after;    /* last key seen */
     struct buf children; /* as in struct import_walk */
     uint32_t child_count;
@@ -72,16 +72,16 @@ struct listing {
     struct {                      /* a caller that got -CV_STORE_WORKS and will return for the changes */
         uint64_t session, oldest_ns, until_ns;
     } owed;
-    bool lingers;     /* it has ended, and waits only for that caller */
-    bool is_reported; /* it counts in master_import_being_listed() */
+    bool lingers;     /* the listing has ended, and waits only for the caller that will return for the changes */
+    bool is_reported; /* the listing counts in master_import_being_listed() */
     struct master_import_batch *filling;
-    uint32_t batch_names; /* the capacity of its batches */
+    uint32_t batch_names; /* the capacity of the listing's batches */
     struct list ready;    /* master_import_batch.link */
-    uint32_t ready_names; /* in ready and filling */
+    uint32_t ready_names; /* names in the batches `ready` and `filling` */
     struct loop_timer pause;
-    /* Bookmarks. */
-    uint64_t names_before; /* imported by the listing that this one resumes; `seen` lacks them */
-    uint64_t mark_names;   /* of seen, up to mark_key */
+    /* The following fields let an interrupted listing resume (master_import_bookmark.c). */
+    uint64_t names_before; /* names imported by the listing that this one resumes; `seen` lacks them */
+    uint64_t mark_names;   /* the number of seen names up to mark_key */
     struct buf mark_key;   /* the next bookmark, until its names are imported */
 };
 
@@ -91,40 +91,40 @@ struct import_lookup {
     struct ufs_op op;
     struct ufs_watch watch;
     struct ufs_op below;  /* in a bucket, runs beside op and checks for keys below the name */
-    uint32_t questions;   /* how many of these two still run */
+    uint32_t questions;   /* how many of `op` and `below` still run */
     struct buf name, key; /* key: below the attachment's URI */
     uint64_t requested_ns;
     enum meta_sought sought;
-    bool known;        /* the namespace has the name, and loses it if the store has */
-    bool overtaken;    /* a listing has imported names meanwhile. It may be older, and include this name */
+    bool known;        /* the namespace has the name, and removes it if the store has lost it */
+    bool overtaken;    /* a listing has imported names during this lookup; it may be older, and include this name */
     bool head_only;    /* the HEAD's result decides whether to check for keys below the name */
-    bool alone;        /* no directory is expected beside its object */
-    bool no_directory; /* a fresh page has shown that, so the HEAD decides alone */
+    bool alone;        /* no directory of the same name is expected beside the object */
+    bool no_directory; /* a fresh page shows no directory of this name, so the HEAD decides alone */
     bool beside;       /* a directory of the same name exists too */
     bool by_list;      /* the HEAD was refused, so op is a listing */
     bool other;        /* the found entry has another name */
     struct ufs_entry found;
     struct buf extra;          /* storage for `found`: a symlink's target, or xattrs */
-    struct flat_page *preview; /* that `below` fills; may be NULL */
+    struct flat_page *preview; /* the page that `below` fills; may be NULL */
 };
 
 struct import_directory {
     struct master_import *import;
-    struct list link, idle; /* bucket; idle */
+    struct list link, idle; /* links in the hash table, and in the list of idle directories */
     uint64_t inode;
-    bool compare_only;    /* its listings change nothing; the same inode may also have an ordinary entry */
+    bool compare_only;    /* listings of this entry change nothing; the same inode may also have an ordinary entry */
     bool placing, placed; /* placed: attachment and prefix are known */
     struct master_import_place place;
     uint32_t attachment;
     struct buf prefix;
-    struct list parked; /* waits for the place */
+    struct list parked; /* requests that wait until the directory's place in the store is known */
     struct list lookups;
-    struct list waits; /* for the listing */
+    struct list waits; /* requests that wait for the listing */
     struct listing *listing;
     struct import_account account;
     uint64_t removed_ns;              /* when a name was found to be gone: older flat pages may still have it */
     uint64_t missed_ns, missed_name;  /* when a lookup last found nothing; the hash of that name */
-    uint64_t date_refused_ns;         /* when the store has refused to list it for its date */
+    uint64_t date_refused_ns;         /* when the store refused to list the directory for its date */
     struct import_lookup *previewing; /* a nameless lookup that only fetches the preview; may be NULL */
 };
 
@@ -132,15 +132,15 @@ struct import_directory {
 struct import_walk {
     uint32_t attachment;
     uint64_t inode, used_ns;
-    struct buf children; /* their keys, each with a final zero */
+    struct buf children; /* the subdirectories' keys, each with a final zero */
     struct walk_place {
         uint32_t offset, number;
     } at, ahead;         /* the next child to visit, and the next to prefetch */
     uint32_t imported;   /* children before this number may have been imported ahead */
-    uint32_t steps;      /* visits in order */
+    uint32_t steps;      /* subdirectories that were visited in order */
     uint32_t keys_each;  /* the observed number of keys below a child */
     bool has_small_leaf; /* the child that was listed last has few files, and no directory */
-    bool in_flat_tree;   /* one page had all of them, so it needs no spans */
+    bool in_flat_tree;   /* one flat page had all subdirectories, so no listings are needed ahead */
 };
 
 struct master_import {
@@ -148,31 +148,31 @@ struct master_import {
     struct loop *loop;
     struct master_import_sink sink;
     struct list buckets[IMPORT_BUCKETS];
-    struct list idle;             /* the longest idle first */
-    struct list queued;           /* listings */
-    struct list waits;            /* all */
-    uint32_t idle_count, running; /* listings begun */
-    uint64_t progress_ns;         /* of any listing, which also counts as progress for the queued ones */
+    struct list idle;             /* idle directories, the longest idle first */
+    struct list queued;           /* listings that wait for a slot */
+    struct list waits;            /* all waiting requests */
+    uint32_t idle_count, running; /* the numbers of idle directories, and of listings that have begun */
+    uint64_t progress_ns;         /* the last progress of any listing, which also counts for the queued ones */
     struct loop_timer tick, expiry;
     struct import_flat flat;
     struct import_walk walks[16];
-    struct list spans, awaiting; /* the running spans; the listings that wait for one */
+    struct list spans, awaiting; /* flat listings that run ahead of a walk, and the listings that wait for one */
     struct list datings;
     struct listing *buyer; /* the latest listing with a flat page to fetch, until that arrives; or NULL */
     uint32_t span_count;
     void (*span_ended)(struct master_import *m);
-    struct list renewals;             /* of trees, the oldest first */
+    struct list renewals;             /* running renewals of trees (master_import_tree.c), the oldest first */
     struct loop_timer renewals_timer; /* continues the renewals */
     struct list undecided;            /* listings that await a tree, and have to choose their next page */
-    uint32_t given_count;             /* listings */
+    uint32_t given_count;             /* listings that were started by import_listing_give() */
     uint64_t term;
-    _Atomic uint64_t forgotten_ns; /* older flat pages are invalid */
-    _Atomic uint64_t written_ns;   /* the same, for writable attachments only */
-    _Atomic uint64_t uses[4096];   /* of expiring listings: a hash in the high half, a count in the low one */
-    _Atomic uint16_t reported[64]; /* listings, by their directory's bit */
+    _Atomic uint64_t forgotten_ns; /* flat pages from before this time are invalid */
+    _Atomic uint64_t written_ns;   /* flat pages of writable attachments from before this time are invalid */
+    _Atomic uint64_t uses[4096];   /* uses of expiring listings: a hash in the high half, a count in the low one */
+    _Atomic uint16_t reported[64]; /* counts of the background listings, by their directory's bit */
     _Atomic uint16_t listing_counts[META_LISTING_COUNTS]; /* see master_import_listings() */
     _Atomic bool stopping;
-    _Atomic uint32_t active; /* lookups and listings */
+    _Atomic uint32_t active; /* running lookups and listings */
     _Atomic uint64_t lookups, listings, listings_failed, names, names_skipped, waiting;
 };
 
@@ -215,7 +215,7 @@ void import_directory_free(struct import_directory *d);
 struct text import_prefix_of(const struct import_directory *d);
 int import_set_prefix(struct import_directory *d, struct text prefix); /* Errors: -ENOMEM. */
 struct rec_freeze import_freeze_of(const struct import_directory *d);
-/* For ufs_op.as_of_ns. */
+/* Returns the value for ufs_op.as_of_ns in the directory's requests. */
 uint64_t import_as_of_ns(const struct import_directory *d);
 /* Returns whether a freeze has ended the wait. If not, w may now wait for all names, because a lookup would show the
  * current object. */
@@ -273,7 +273,7 @@ int import_listing_start(struct import_directory *d);
 void import_listing_give(struct import_directory *d, const struct flat_page *p);
 /* Begins queued listings while slots are free. */
 void import_listing_next(struct master_import *m);
-/* Continues the listings that waited for a span, after one has ended. */
+/* Continues the listings that waited for a flat listing ahead of a walk, after one has ended. */
 void import_listing_resume(struct master_import *m);
 /* Returns whether a flat page that begins before the directory is being fetched. */
 bool import_listing_brings(const struct import_directory *d);
@@ -287,8 +287,8 @@ void import_walk_note(struct listing *l, const struct ufs_entry *e);
 void import_walk_listed(struct listing *l);
 /* Records that a program wants all names of the directory. */
 void import_walk_visit(struct import_directory *d, bool for_job, uint64_t oldest_ns, uint64_t now);
-/* After that visit, finds the next directories that are worth importing with it (from import_find_at()). Returns their
- * number. */
+/* After import_walk_visit(), finds the next directories that are worth importing with it (from import_find_at()).
+ * Returns their number. */
 #define IMPORT_AHEAD_MAX 64u
 unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
                           struct import_directory *ret[IMPORT_AHEAD_MAX]);
@@ -309,7 +309,7 @@ void import_lookup_end(struct import_lookup *k, int result);
 void import_lookup_name(struct import_directory *d, struct master_import_wait *w, bool by_preview);
 /* Requests the directory's preview. Lookups that can use it wait for it. */
 void import_lookup_preview(struct import_directory *d);
-/* instead of waiting for the listing. */
+/* Looks up the request's name, instead of waiting for the listing. */
 void import_lookup_instead(struct import_directory *d, struct master_import_wait *w);
 void import_lookup_cancel(struct import_lookup *k);
 void import_lookup_imported(struct import_lookup *k, int error);

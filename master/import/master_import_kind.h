@@ -5,7 +5,7 @@
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_directory.h"
 
-/* The directory's place must be known. */
+/* Returns the directory's kind. The directory's place must be known. */
 static inline enum ufs_directory import_kind_of(const struct import_directory *d)
 {
     struct ufs *u;

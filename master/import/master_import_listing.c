@@ -17,7 +17,7 @@
 #include "ufs/ufs_escape.h"
 #include "wire/early_page.h"
 
-#define PAGE_KEYS    20000u          /* requested at a time */
+#define PAGE_KEYS    20000u          /* keys that are requested at a time */
 #define READY_LOW    (PAGE_KEYS / 2) /* the next page is requested when fewer names await their import */
 #define PAUSE_MAX_NS (50 * NS_PER_MS)
 #define LIST_NS      (15 * NS_PER_S) /* the time for retries, once no request waits */
@@ -83,7 +83,7 @@ static void respond_to_waiters(const struct listing *l, int error)
     }
 }
 
-/* Returns 0 if the duration does not predict the next listing's. */
+/* Returns the listing's duration, or 0 if that does not predict the next listing's. */
 static uint64_t duration_of(const struct listing *l)
 {
     return l->begun && !l->was_down && !l->names_before && !l->forgets ? clock_ns() - l->begun_ns : 0;
@@ -96,7 +96,7 @@ static void note_listed(struct listing *l)
     const struct wire_list names = wire_list_of(&l->left_out.list, l->left_out.named);
     struct text key = import_prefix_of(d), name = {0};
     struct buf path cleanup(buf_fini) = {0};
-    key.n -= key.n > 0; /* the final '/' */
+    key.n -= key.n > 0; /* drop the final '/' */
     if (key.n && ufs_key_to_path(key, false, &path) < 0)
         return;
     if (duration_of(l) && import_kind_of(d) == UFS_CHANGING)
@@ -108,7 +108,8 @@ static void note_listed(struct listing *l)
                              l->left_out.counts[STORE_LEFT_OUT], name);
 }
 
-/* A guess serves a wait only when it is complete and has the name. Other waits fall back to a lookup. */
+/* A speculative listing serves a request only when it is complete and has the name. Other requests fall back to a
+ * lookup. */
 static void release_waits(struct listing *l, bool whole, bool ends)
 {
     assert(l->guess);
@@ -294,7 +295,7 @@ static void listing_start_over(struct listing *l)
     drop_names(l);
     meta_changes_fini(&l->left_out);
     l->left_out = (struct meta_changes){0};
-    if (l->of->compare_only) { /* it will find the same changes again */
+    if (l->of->compare_only) { /* the new listing will find the same changes again */
         meta_changes_fini(&l->changes);
         l->changes = (struct meta_changes){0};
     }
@@ -311,7 +312,7 @@ static void listing_page_done(struct ufs_op *op)
     struct listing *l = container_of(op, struct listing, op);
     struct import_directory *d = l->of;
     l->requesting = false;
-    if (op->result == -E2BIG) { /* a guess has spent its credit */
+    if (op->result == -E2BIG) { /* a speculative listing has spent its credit */
         d->account.names = max(d->account.names, l->cursor.level_max);
         d->account.credit = 0;
     }
@@ -321,7 +322,7 @@ static void listing_page_done(struct ufs_op *op)
     }
     bool again = op->result < 0 && op->result != -ECANCELED && op->result != -ENOMEM && l->progress;
     int r = again ? 0 : import_said(op->result);
-    if (r == -ENOENT && d->prefix.n) /* all its names are gone, as in a bucket */
+    if (r == -ENOENT && d->prefix.n) /* all names of the directory are gone, as in a bucket */
         r = op->more = 0;
     l->more = again || (r == 0 && op->more);
     master_ufs_note(d->import->ufs, d->attachment, r, op->message);
@@ -341,7 +342,8 @@ static int flat_each(struct ufs_op *op, const struct ufs_entry *e)
     return flat_page_add(container_of(op, struct listing, op)->flat, e);
 }
 
-/* A failure is not the directory's, because a policy may forbid listings of the tree above it. */
+/* Handles the end of a flat page's request. A failure is not the directory's, because a policy may forbid listings of
+ * the tree above it. */
 static void flat_done(struct ufs_op *op)
 {
     struct listing *l = container_of(op, struct listing, op);
@@ -381,7 +383,8 @@ static int flat_take(struct listing *l, const struct flat_page *p)
     return r < 0 ? r : listing_last(l);
 }
 
-/* A listing whose store is down must not keep the listings of other stores in the queue. */
+/* Returns whether a request still waits for the listing. A listing whose store is down must not keep the listings of
+ * other stores in the queue. */
 static bool is_awaited(struct ufs_watch *watch)
 {
     struct listing *l = container_of(watch, struct listing, watch);
@@ -420,7 +423,8 @@ static int listing_request_page(struct listing *l)
     return 0;
 }
 
-/* A program that lists a directory for the first time gets a new listing, whatever it has looked up in there before. */
+/* Returns a cached page that may serve the listing. A program that lists a directory for the first time gets a new
+ * listing, whatever it has looked up in there before. */
 static const struct flat_page *page_of(const struct listing *l)
 {
     const bool by_preview = l->guess && import_is_plain(l->of);

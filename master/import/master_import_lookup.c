@@ -14,7 +14,7 @@
 #include "ufs/ufs_escape.h"
 #include "ufs/ufs_write.h"
 
-#define SEARCH_NS NS_PER_S        /* between two missing names of one search */
+#define SEARCH_NS NS_PER_S        /* two missing names within this time belong to one search */
 #define LOOKUP_NS (10 * NS_PER_S) /* the time for retries, once no request waits */
 
 static struct text name_of(const struct import_lookup *k)
@@ -165,7 +165,7 @@ static int lookup_directory(struct import_lookup *k)
         return r;
     ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){0}, 1, false,
              lookup_any, lookup_listed);
-    k->key.n--; /* the call has made its own copy */
+    k->key.n--; /* the request has made its own copy of the key */
     return 0;
 }
 
@@ -202,7 +202,7 @@ static void lookup_described(struct ufs_op *op)
     if (op->result < 0)
         return lookup_continue(k, r);
     ufs_entry_restore(&k->found, &op->entry.metadata);
-    if (k->found.type == UFS_DIRECTORY && !op->entry.identity.size) /* it has a marker */
+    if (k->found.type == UFS_DIRECTORY && !op->entry.identity.size) /* the directory has a marker object */
         memcpy(k->found.identity.etag, op->entry.identity.etag, sizeof(k->found.identity.etag));
     if (op->entry.target.n && k->found.type == UFS_FILE) {
         op->result = lookup_take_target(op, op->entry.target.p, op->entry.target.n);
@@ -248,7 +248,7 @@ static int preview_add(struct ufs_op *op, const struct ufs_entry *e)
     return flat_page_add(container_of(op, struct import_lookup, below)->preview, e);
 }
 
-/* Without memory, `below` only proves the directory. */
+/* Prepares a page for the entries that `below` lists. Without memory, `below` only proves the directory. */
 static void preview_begin(struct import_lookup *k, struct text prefix)
 {
     k->preview = flat_page_of_tree(k->of->attachment, prefix);
@@ -268,7 +268,8 @@ static void preview_keep(struct import_lookup *k)
     import_flat_keep(&k->of->import->flat, take(k->preview));
 }
 
-/* Like a guess, a preview confirms names and denies none. as_prefix: the key with a final '/'. */
+/* Returns whether the directory's preview has the name. Like a speculative listing, a preview confirms names and denies
+ * none. as_prefix: the key with a final '/'. */
 static bool preview_decides(struct import_lookup *k, struct text as_prefix, uint64_t oldest_ns)
 {
     const struct flat_page *p = import_preview_of(k->of, oldest_ns);
@@ -376,7 +377,7 @@ static int take_object(struct ufs_op *op, const struct ufs_entry *e)
     return 0;
 }
 
-/* An object sorts before all other keys that begin like it. */
+/* Handles the listing that replaces a refused HEAD. An object sorts before all other keys that begin like it. */
 static void object_listed(struct ufs_op *op)
 {
     struct import_lookup *k = container_of(op, struct import_lookup, op);
@@ -466,8 +467,9 @@ static int lookup_key(struct import_lookup *k)
     return r == -EINVAL ? -ENOENT : r;
 }
 
-/* A program that searches for a module or a library tries one name after the other. From its second name on, a fresh page or guess stands in for
- * the LIST. The HEAD still finds a new object at once, and a program that polls for one name also finds a new directory at once. */
+/* A program that searches for a module or a library tries one name after the other. From its second name on, a fresh
+ * page or speculative listing stands in for the LIST. The HEAD still finds a new object at once, and a program that
+ * polls for one name also finds a new directory at once. */
 static bool page_denies_directory(const struct import_lookup *k, const struct master_import_wait *w)
 {
     const struct import_directory *d = k->of;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts the keys of a store's listing to names of the namespace, and escapes those that collide. */
 #include "master/import/master_import_names.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@ struct held_name {
     struct list link;
     struct ufs_entry entry;
     uint32_t n;
-    char key[]; /* the component and '/', n + 1 bytes; the target of a symlink; xattrs */
+    char key[]; /* the component and '/' (n + 1 bytes), then a symlink's target, then xattrs */
 };
 
 void import_names_init(struct import_names *n)

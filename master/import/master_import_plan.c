@@ -75,11 +75,11 @@
 #include "base/hash.h"
 #include "master/import/master_import_names.h"
 
-#define BURST_LOOKUPS 8u /* within a second; one more for each page of the directory */
-/* between two previews of a directory, since write-back may outdate each at once. */
+#define BURST_LOOKUPS 8u /* lookups a second that make a burst; one more for each page of the directory */
+/* The least time between two previews of a directory, since write-back may outdate each at once. */
 #define PREVIEW_PAUSE_NS (10 * NS_PER_S)
-#define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* for a HEAD and a LIST */
-#define FIRST_PAGES      6u                      /* three such look-ups */
+#define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* the credit of a lookup that sends a HEAD and a LIST */
+#define FIRST_PAGES      6u                      /* pages of credit for a first listing: three lookups with a LIST */
 
 static bool count_lookup(struct import_account *a, uint64_t now)
 {
@@ -133,7 +133,7 @@ static bool has_earned_listing(const struct import_facts *f)
 static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
 {
     const bool previewed = f->previewing || f->has_preview;
-    if (previewed && !w->known && f->is_plain) /* the guess will send no request */
+    if (previewed && !w->known && f->is_plain) /* the speculative listing will send no request */
         return LOOKUP_CREDIT;
     if (!takes_only_head(f, w) && (!previewed || f->is_plain))
         return LOOKUP_CREDIT;
@@ -223,7 +223,8 @@ static enum import_action for_job(struct import_facts *f, const struct master_im
     return PLAN_GUESS_FOR_JOB;
 }
 
-/* No HEAD can confirm the time of a directory, so shuffled paths would cost a LIST each. */
+/* Returns whether the request only passes through the directory. No HEAD can confirm the time of a directory, so
+ * shuffled paths would cost a LIST each. */
 static bool is_on_path(const struct import_facts *f, const struct master_import_wait *w)
 {
     return !w->name.n && w->for_time && w->known && (w->in_tree || f->tree_is_small);
@@ -275,7 +276,8 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         a->names = max(a->names, f->preview_names);
     }
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
-    if (!guesses && !(w->name.n && serves_later && f->is_bucket)) /* such a listing is worth one page at most */
+    /* On this path, a listing is worth one page at most. */
+    if (!guesses && !(w->name.n && serves_later && f->is_bucket))
         return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
     p->by_preview = may_use_preview(f, w);
     if (!guesses)

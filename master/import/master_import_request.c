@@ -28,7 +28,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .guess_lacks_name = u->guess_lacks_name,
         .sought = u->sought,
         .job_names =
-            u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* of a path's last name */
+            u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* only for a path's last name */
         .in_tree = u->in_tree,
         .wants_early_page = q->type == MSG_readdir && q->message.readdir.flags & READDIR_EARLY && !u->known,
         .for_job = q->type == MSG_readdir && q->message.head.flags & OP_FRESH,

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A hash set of the names that one listing has returned. */
 #include "master/import/master_import_seen.h"
 
 #include <errno.h>

@@ -11,9 +11,9 @@
 #include "base/text.h"
 
 struct import_seen {
-    uint64_t *slots;   /* 0: free */
+    uint64_t *slots;   /* 0: the slot is free */
     uint64_t capacity; /* a power of two, or 0 */
-    uint64_t count;    /* different names */
+    uint64_t count;    /* the number of different names */
 };
 
 void import_seen_fini(struct import_seen *s);

@@ -36,8 +36,8 @@
 #define BRANCHES_MAX      128u /* a tree that needs more is too large to wait for */
 #define WAITED_PAGES_MAX  3u
 #define BEHIND_PAGES      3u      /* this many pages of unspent credit begin a branch */
-#define FIRST_DIRECTORIES 4u      /* fewer are renewed alone */
-#define ENTRIES_MAX       100000u /* a directory with more entries is renewed alone too */
+#define FIRST_DIRECTORIES 4u      /* fewer expiring directories are renewed one by one */
+#define ENTRIES_MAX       100000u /* a directory with more entries is renewed by a listing of its own */
 #define IMPORTS_MAX       32u     /* directories that the sink imports at a time */
 #define PAGE_NS           (10 * NS_PER_S)
 #define BRANCH_NS         (60 * NS_PER_S) /* the longest lifetime of an idle branch */
@@ -45,9 +45,10 @@
 
 struct level {
     struct list link;
-    uint64_t inode;         /* 0: nobody has visited it */
-    uint32_t capacity_left; /* for further entries */
-    struct flat_page *page; /* its objects, and the first one below each subdirectory; NULL: it is not imported */
+    uint64_t inode;         /* 0: nobody has visited the directory */
+    uint32_t capacity_left; /* how many further entries the directory may have */
+    /* The directory's objects, and the first one below each subdirectory; NULL: it is not imported. */
+    struct flat_page *page;
     struct buf prefix;
 };
 
@@ -64,7 +65,7 @@ struct renewal {
     uint64_t staleness_ns, began_ns, page_ns;
     uint64_t gap_ns; /* since when we may have missed new keys between the last one and the next */
     uint64_t directories[FIRST_DIRECTORIES];
-    uint64_t heads; /* its credit */
+    uint64_t heads; /* the renewal's credit, in HEADs */
     struct ufs_op op;
     struct ufs_cursor cursor;
     bool requesting;
@@ -115,8 +116,9 @@ static void level_close(struct renewal *t)
     t->closed_count++;
 }
 
-/* Without its mode, a private file or subdirectory would be open to everybody. Where modes cost a HEAD, no listing
- * shows that a directory's mode has changed. */
+/* Returns whether the flat listing lacks metadata that the entry needs. Without its mode, a private file or
+ * subdirectory would be open to everybody. Where modes cost a HEAD, no listing shows that a directory's mode has
+ * changed. */
 static bool lacks_metadata(const struct renewal *t, const struct level *v, const struct ufs_entry *e, bool is_deeper)
 {
     if (is_deeper)
@@ -427,7 +429,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
     return paid->requesting || may_request(paid);
 }
 
-/* A tenth of the page is left for new keys. */
+/* The limit leaves a tenth of the page for new keys. */
 bool import_tree_is_small(const struct import_directory *d)
 {
     const struct master_import *m = d->import;
@@ -462,7 +464,7 @@ static struct level *closed_level_of(const struct import_directory *d, struct re
 bool import_tree_brings(const struct import_directory *d, uint64_t now)
 {
     struct renewal *t;
-    bool left_out = false; /* another page would not bring it either */
+    bool left_out = false; /* true: the directory was skipped, and another page would not bring it either */
     drop_old(d->import, now);
     list_for_each (e, &d->import->renewals) {
         t = list_entry(e, struct renewal, link);

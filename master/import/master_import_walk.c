@@ -29,7 +29,7 @@
 #define SPAN_KEYS          (IMPORT_PAGE_KEYS * 9 / 10)
 #define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a separate walk */
 #define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger directory saturate the connection anyway */
-#define AHEAD_MIN          8u                     /* directories that are imported together */
+#define AHEAD_MIN          8u                     /* the fewest directories that are imported together */
 #define SPAN_NS            (3 * NS_PER_S)         /* a span's timeout; its directories are then listed alone */
 
 struct span {
@@ -38,7 +38,7 @@ struct span {
     struct ufs_op op;
     struct ufs_cursor cursor;
     struct flat_page *page;
-    struct buf last, key; /* its last directory; the last received key */
+    struct buf last, key; /* the span's last directory, and the last received key */
     uint32_t pages_left, keys, children;
 };
 
@@ -264,7 +264,8 @@ void import_walk_listed(struct listing *l)
     const struct import_directory *d = l->of;
     struct master_import *m = d->import;
     struct import_walk *w = d->prefix.n ? walk_of(m, d->attachment, parent_of(import_prefix_of(d))) : NULL;
-    if (w && w->steps < FIRST_STEPS && w->ahead.number <= w->at.number) { /* later, spans give a better estimate */
+    /* later, the listings ahead of the walk give a better estimate. */
+    if (w && w->steps < FIRST_STEPS && w->ahead.number <= w->at.number) {
         w->keys_each = (uint32_t)min(d->account.names, (uint64_t)UINT32_MAX);
         w->has_small_leaf = !l->child_count && w->keys_each <= SPAN_KEYS / 2;
     }

@@ -10,7 +10,7 @@
 #include "wire/membership.h"
 
 struct process_scan {
-    uint64_t *present; /* identities of those on the process list, sorted */
+    uint64_t *present; /* sorted identities of the processes that have checked in */
     uint32_t present_count;
     uint32_t skip, count;
     struct buf *page;

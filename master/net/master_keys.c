@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The master's handling of access keys: admits clients, hands out secrets, and encrypts the secrets of stores. */
 #include "master/net/master_keys.h"
 
 #include "base/clock.h"
 #include "master/attachments/master_attachments.h"
 #include "meta/meta_record.h"
 
-#define CAPABILITY_MS 10000 /* so long a worker may go on serving a key that was revoked */
+#define CAPABILITY_MS 10000 /* a worker may go on serving a revoked key for this long */
 
 /* ---- keys ---- */
 
@@ -55,7 +56,7 @@ static void store_mode(struct master_net *n, enum access_mode mode)
     const char value = (char)mode;
     const struct msg_record_put put = {
         .kind = RECORD_ACCESS, .key = TEXT(ACCESS_KEY), .value = {&value, 1}, .if_revision = RECORD_ABSENT};
-    (void)master_records_put(&n->records, &put, NULL, NULL); /* or at the next check-in */
+    (void)master_records_put(&n->records, &put, NULL, NULL); /* after a failure, the next check-in stores the mode */
 }
 
 enum access_mode master_keys_mode(struct master_net *n)
@@ -151,7 +152,7 @@ int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, stru
     struct auth_key wanted cleanup(auth_key_wipe), of_requester cleanup(auth_key_wipe);
     const struct text secret = {(const char *)wanted.secret, sizeof(wanted.secret)};
     int r = find_wanted(n, rpc, &wanted);
-    if (r == 0) /* so that no copy of the secret is left behind */
+    if (r == 0) /* reserve first, so that no copy of the secret is left behind */
         r = buf_reserve(texts, 2 * META_PATH_MAX);
     if (r < 0 || (r = buf_append(texts, wanted.id, AUTH_ID_SIZE)) < 0)
         return r;
@@ -213,7 +214,8 @@ static int add_param(struct encryption *s, struct rec_attachment_param p)
 {
     struct buf clear cleanup(auth_buf_wipe) = {0}, encrypted cleanup(buf_fini) = {0};
     int r = 0;
-    if (is_unencrypted(s, &p) && auth_encrypted_issuer(p.value).n) { /* by an earlier cluster key */
+    /* An earlier cluster key has encrypted this secret. */
+    if (is_unencrypted(s, &p) && auth_encrypted_issuer(p.value).n) {
         r = auth_ring_decrypt(auth_process_ring(), p.name, p.value, &clear);
         p.value = (struct text){(const char *)clear.p, (uint32_t)clear.n};
     }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Serves the requests that the master handles without the namespace's core: registrations, heartbeats and status. */
 #include "master/net/master_local.h"
 
 #include <errno.h>
@@ -27,7 +28,7 @@ struct local_request {
     struct rpc_request *rpc;
     struct master_workers *workers;
     uint64_t now_ns;
-    struct buf texts; /* what the response points to */
+    struct buf texts; /* storage for the response's strings */
     char address[MASTER_ADDRESS_SIZE];
     union {
         struct msg_leader_response leader;
@@ -46,7 +47,7 @@ struct local_request {
     } response;
 };
 
-/* A quota may lie in a directory that the asker cannot enter. */
+/* Hides a quota's path, which may lie in a directory that the requester cannot enter. */
 static void hide_path(struct rec_node_info *n, char *subject, size_t size)
 {
     if (!text_equal(n->state, TEXT("QUOTA_FULL")) && !text_equal(n->state, TEXT("QUOTA_NEARLY_FULL")))
@@ -60,7 +61,7 @@ static void hide_path(struct rec_node_info *n, char *subject, size_t size)
 static int hide_problems(struct local_request *o, bool subtree, struct wire_list *nodes)
 {
     char subject[32];
-    struct buf all = o->texts; /* nodes lie in it */
+    struct buf all = o->texts; /* the response's nodes point into this buffer */
     uint32_t count = 0;
     int r = 0;
     o->texts = (struct buf){0};
@@ -182,7 +183,8 @@ static int serve_costs(struct local_request *o)
     return r < 0 ? r : master_costs_fill_response(o->n->o->costs, &m, &o->response.costs, &o->texts);
 }
 
-/* Under the lock, so that no removal comes between the question and the registration. */
+/* Registers a worker unless it was removed. This holds the lock, so that no removal comes between the check and the
+ * registration. */
 static int register_unless_removed(struct local_request *o, const struct msg_worker_register *m)
 {
     master_core_read_lock(o->n->core);
@@ -203,7 +205,7 @@ static int serve_worker_register(struct local_request *o)
     o->response.registered.incarnation = incarnation(o);
     o->response.registered.bundles = o->response.registered.volumes = true;
     if (r == 0)
-        master_applier_poke(o->n->applier); /* its row */
+        master_applier_poke(o->n->applier); /* the applier stores the worker's row */
     return r;
 }
 
@@ -266,7 +268,7 @@ static int serve_sessions_check(struct local_request *o)
     return r;
 }
 
-/* worker: only a worker may ask. leader: only who leads may answer. */
+/* A request that the daemon serves itself. worker: only a worker may send it. leader: only the leader may respond. */
 struct local_op {
     uint16_t type;
     bool worker, leader;
@@ -289,7 +291,7 @@ static const struct local_op ops[] = {
     {MSG_seal_params,      false, true,  delegation_seal_params},
     {MSG_repair_take,      true,  true,  serve_repair_take},
     {MSG_repair_status,    false, true,  serve_repair_status},
-    {MSG_raft_admin,       false, false, NULL}, /* answered later: master/core/master_admin.h */
+    {MSG_raft_admin,       false, false, NULL}, /* the response comes later: master/core/master_admin.h */
 };
 // clang-format on
 
@@ -306,7 +308,7 @@ bool master_local_serves(uint16_t type)
     return find(type) != NULL;
 }
 
-/* Who asks may know that the cluster continues without us. */
+/* Records the requester's incarnation, which may show that the cluster continues without this master. */
 static void note_incarnation(struct master_net *n, const struct rpc_request *rpc)
 {
     struct msg_leader m;
@@ -331,7 +333,8 @@ static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
     return true;
 }
 
-/* Who looks for a leader and has heard of the last one: we may be the next. */
+/* Returns whether to hold the query: its sender searches for a leader and knows of the last one, so this master may be
+ * the next. */
 static bool may_wait(struct master_net *n, struct rpc_request *rpc)
 {
     struct msg_leader m;
@@ -363,7 +366,8 @@ void master_local_request(struct master_net *n, struct rpc_request *rpc)
         r = -CV_NOT_LEADER;
     else
         r = op->run(&o);
-    /* No lease is asked for: what a leader of before says of workers and ended sessions was true and does no harm. */
+    /* The leader lease is not checked: a former leader's statements about workers and ended sessions were true, and do
+     * no harm. */
     if (r == 0 && op->leader && !master_core_leads(n->core))
         r = -CV_NOT_LEADER;
     master_net_count(n, master_op_of(rpc->header.type), received_ns, r, clock_ns());

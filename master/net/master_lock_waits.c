@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Serves the long poll by which a client waits for file locks (MSG locks_wait). */
 #include "master/net/master_lock_waits.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@
 
 struct question {
     struct link link; /* key: session */
-    bool parked;      /* guarded by the lock; the thread that clears it must arrange the response */
+    bool parked; /* the poll is waiting; guarded by the lock. The thread that clears this must arrange the response */
     struct master_net *net;
     struct rpc_request *rpc;
     struct msg_locks_wait message;
@@ -28,7 +29,8 @@ static bool unpark(struct master_lock_waits *w, struct question *q)
     return true;
 }
 
-/* The caller holds [R], so the applier cannot wake a request between the check and the parking. */
+/* Parks the poll until the applier wakes it, or its timer expires. The caller holds [R], so the applier cannot wake a
+ * request between the check and the parking. */
 static void park(struct question *q)
 {
     struct master_lock_waits *w = q->net->o->lock_waits;
@@ -76,7 +78,7 @@ static void on_timer(struct loop_timer *timer)
         check_woken(q, false);
 }
 
-/* Runs on the applier. */
+/* Wakes the session's parked poll. Runs on the applier. */
 static void wake(void *arg, uint64_t session, uint64_t waiter_id)
 {
     struct master_lock_waits *w = arg;

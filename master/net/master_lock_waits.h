@@ -18,7 +18,7 @@ struct rpc_request;
 /* The parked polls of all network loops. */
 struct master_lock_waits {
     pthread_mutex_t lock;     /* guards parked; taken after the core's lock */
-    struct link_table parked; /* by session */
+    struct link_table parked; /* the parked polls, by session */
 };
 
 /* Initialize before the applier starts, and finalize after it has stopped. Errors: -ENOMEM. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Serves the check-ins of processes, dynamic settings, and the queries of the history and the audit log. */
 #include "master/net/master_membership.h"
 
 #include <errno.h>

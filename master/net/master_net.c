@@ -2,7 +2,7 @@
 /*
  * One network loop. A request is in one place at a time:
  *
- *      arrived --turn--> [read lock] --> uncertain --> waiting for `released` --> answered
+ *      arrived --pass--> [read lock] --> uncertain --> waiting for `released` --> answered
  *          ^   \                    \--> with the apply thread --> uncertain ----------> answered
  *          |    \--> file thread (rows from disk) --.
  *          |-----------------------------------------'------ with the apply thread: rows left memory: again
@@ -38,11 +38,11 @@
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 
-#define GROUP_MAX     64   /* looked at under one lock: bounds how long the apply thread waits */
-#define ROUNDS_MAX    16   /* a request that finds its rows in the database's memory this often goes to a thread */
-#define REQUESTED_MAX 4096 /* names one request asks under file systems for: a path has no more */
+#define GROUP_MAX     64   /* requests handled under one lock: bounds how long the applier waits */
+#define ROUNDS_MAX    16   /* a request that needs rows from the database's memory this often moves to a file thread */
+#define REQUESTED_MAX 4096 /* the most names that one request looks up in stores: a path has no more */
 
-#define AGAIN_MIN_NS (NS_PER_MS / 2) /* between looks at a request that is OWNED or SILENT */
+#define AGAIN_MIN_NS (NS_PER_MS / 2) /* the least pause before an OWNED or SILENT request is retried */
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
 
 /* ---- back from the apply thread ----------------------------------------------------------------------------------------- */
@@ -67,7 +67,7 @@ static void take_back(struct loop_job *job)
     net_release_waiting(n, now);
 }
 
-/* ---- the turn ----------------------------------------------------------------------------------------------------- */
+/* ---- one iteration of the loop ---- */
 
 static int fetch_work(void *arg)
 {
@@ -75,7 +75,8 @@ static int fetch_work(void *arg)
     return meta_fetch(&q->net->core->base, &q->base.meta, false);
 }
 
-/* What others can read is not an error yet. */
+/* Handles a failed read of rows. That is not yet an error for the client, since another master may be able to read
+ * them. */
 static void fetch_failed(struct net_request *q, int error, uint64_t now)
 {
     bool damaged = error == -EIO || error == -CV_BAD_CHECKSUM;
@@ -92,7 +93,7 @@ static void fetch_done(struct io_op *op, int result)
         net_schedule(q);
 }
 
-/* What there is to say without the core: 0: continue. */
+/* Returns the error for a request that is refused without running the core, or 0. */
 static int refuse(const struct net_request *q, uint64_t now)
 {
     if (atomic_load_explicit(&q->rpc->cancelled, memory_order_relaxed))
@@ -101,7 +102,7 @@ static int refuse(const struct net_request *q, uint64_t now)
         return -CV_DEADLINE;
     if (!master_core_leads(q->net->core))
         return -CV_NOT_LEADER;
-    /* A client of any release then looks for the leader, and reports its handles as after every failover. */
+    /* A client of any release then searches for the leader, and reports its handles as after every failover. */
     return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
 }
 
@@ -122,7 +123,7 @@ static void receive_report(struct net_request *q, uint64_t session, struct text 
     master_membership_receive_report(q->net, report);
 }
 
-/* [R] */
+/* Renews a client's session. [R] */
 static int renew_session(struct net_request *q, uint64_t now)
 {
     struct msg_session_renew m;
@@ -163,7 +164,7 @@ static bool may_list_into_reserve(const struct net_request *q)
     return removes && !q->base.meta.unlisted.known && !q->net->core->disk_held;
 }
 
-/* [R] Returns its outcome. */
+/* [R] Reads or prepares one request. Returns its outcome. */
 static int run_one(struct net_request *q, uint64_t now)
 {
     struct master_core *c = q->net->core;
@@ -185,21 +186,22 @@ static int run_one(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_writeback_report && q->base.meta.message.writeback_report.outcome != WRITEBACK_RUNNING)
         master_import_forget_writable(q->net->o->import);
     if (r == 0)
-        return q->base.meta.op_class == META_READ ? 0 : EXECUTE; /* meta_read() may have changed it */
+        /* meta_read() may have changed the operation's class. */
+        return q->base.meta.op_class == META_READ ? 0 : EXECUTE;
     if (r == -CV_OWNED)
         return DELEGATED;
     if (r != -CV_NOT_LISTED)
         return FETCH;
     if (!c->refuses_new || frees_names(q) || may_list_into_reserve(q))
         return LIST;
-    if (!q->base.meta.unlisted.known) /* names that come in take space, too */
+    if (!q->base.meta.unlisted.known) /* imported names take disk space, too */
         return -ENOSPC;
     master_ufs_count_stale(q->net->o->ufs, q->base.meta.unlisted.attachment);
     q->base.meta.as_of_ns = 0;
     return run_one(q, now);
 }
 
-/* Off the lock: get its rows, at once if the database has them in memory. */
+/* Without the lock: fetches the request's rows, at once if the database has them in memory. */
 static void fetch(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
@@ -217,7 +219,7 @@ static void fetch(struct net_request *q, uint64_t now)
     }
 }
 
-/* What the under file system said, or why it cannot say. */
+/* Continues a request after the import has the store's response, or has failed. */
 static void listed_run(struct loop_job *job)
 {
     struct net_request *q = container_of(container_of(job, struct master_import_wait, job), struct net_request, wait);
@@ -226,14 +228,15 @@ static void listed_run(struct loop_job *job)
     r < 0 ? net_respond(q, r, clock_ns()) : net_schedule(q);
 }
 
-/* For an operation on a store. Its error tells more than a timeout, so it has to arrive in time. */
+/* Returns the deadline for an operation on a store. The store's error says more than a timeout, so it has to arrive in
+ * time. */
 static uint64_t store_deadline_ns(const struct net_request *q)
 {
     const uint64_t end_ns = q->rpc->deadline_ns;
     return end_ns == UINT64_MAX ? 0 : end_ns - min((end_ns - min(end_ns, q->received_ns)) / 8, 3 * NS_PER_S);
 }
 
-/* Off the lock: let the under file system be asked. */
+/* Without the lock: lets the request wait for the import of the names that it lacks. */
 static void list_names(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
@@ -277,7 +280,8 @@ static void recheck(struct loop_timer *timer)
         net_schedule(q);
 }
 
-/* Off the lock: it holds nothing meanwhile and begins anew, which repeats the call. */
+/* Without the lock: runs the request again after a pause. It holds nothing during the pause, and the retry repeats the
+ * recall. */
 static void retry_soon(struct net_request *q, uint64_t now)
 {
     rpc_request_park(q->rpc);
@@ -285,14 +289,14 @@ static void retry_soon(struct net_request *q, uint64_t now)
     loop_timer_start(q->net->loop, &q->idle_timer, now + min(AGAIN_MIN_NS + (now - q->received_ns) / 4, AGAIN_MAX_NS));
 }
 
-/* Off the lock: send each where its outcome says. */
+/* Without the lock: passes each request to the step that its outcome names. */
 static void dispatch(struct net_request *q, struct master_chain *to_applier, uint64_t now)
 {
     hops_note(&q->hops, HOP_self, now);
     if (q->outcome == EXECUTE) {
         q->base.again = false;
         q->base.taken_ns = 0;
-        q->base.certain = true; /* until the apply thread finds that nothing of it is committed */
+        q->base.certain = true; /* true until the applier finds that the request commits nothing */
         q->base.deadline_ns = q->rpc->deadline_ns;
         q->base.cancelled = &q->rpc->cancelled;
         master_chain_add(to_applier, &q->base);
@@ -349,7 +353,7 @@ static void on_iteration_end(struct loop_hook *hook)
         net_release_waiting(n, clock_ns());
 }
 
-/* ---- attachments: their under file system is asked first --------------------------------------------------------- */
+/* ---- attachments: their store is checked first ---- */
 
 static void refuse_attachment(struct net_request *q, const struct master_ufs_check *c)
 {
@@ -378,15 +382,16 @@ static void encrypt_and_continue(struct net_request *q)
 static void checked_run(struct loop_job *job)
 {
     struct net_request *q = container_of(job, struct net_request, back);
-    const struct master_ufs_check *c = q->check; /* its remark goes into the response */
+    const struct master_ufs_check *c = q->check; /* the check's remark goes into the response */
     bool emptied =
-        q->op == MASTER_OP_attachment_update && c->result == -ENOENT; /* it is attached, so the prefix was right */
+        /* The store is attached already, so the prefix was right. */
+        q->op == MASTER_OP_attachment_update && c->result == -ENOENT;
     union meta_message *m = &q->base.meta.message;
     master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
                                                                        : &m->attachment_update.params);
     master_params_fix_commit(q->check, &m->attachment_add.params);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
-    /* cv doctor changes no parameter, and wants to hear of a directory that is gone. */
+    /* cv doctor changes no parameter, and must report a directory that is gone. */
     if (c->result == 0 || (emptied && m->attachment_update.params.count))
         encrypt_and_continue(q);
     else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
@@ -395,14 +400,15 @@ static void checked_run(struct loop_job *job)
         refuse_attachment(q, c);
 }
 
-/* On the thread ufs. */
+/* Returns a finished check of a store to the request's loop. Runs on the thread ufs. */
 static void check_done(struct master_ufs_check *c)
 {
     struct net_request *q = c->arg;
     loop_post(q->net->loop, &q->back);
 }
 
-/* What would be opened afterwards: the attachment as it is, with the changes. Nothing when there is none: the core says so. */
+/* Builds the check for an update: the attachment's parameters with the changes. There is no check if the attachment
+ * does not exist, which the core reports. */
 static int check_of_update(struct net_request *q)
 {
     const struct msg_attachment_update *m = &q->base.meta.message.attachment_update;
@@ -430,8 +436,8 @@ static int check_of_update(struct net_request *q)
     return r;
 }
 
-/* An administrator of a subtree may not use secrets that others have sealed, nor directories of the daemons' hosts unless
- * cluster.file_stores names some. */
+/* An administrator of a subtree may not use secrets that others have encrypted, nor directories of the daemons' hosts
+ * unless cluster.file_stores names some. */
 static int check_confined(struct net_request *q)
 {
     const union meta_message *m = &q->base.meta.message;
@@ -461,7 +467,7 @@ static int preflight(struct net_request *q)
         r = master_ufs_check_new(m->uri, &m->params, m->flags & ATTACHMENT_WRITEBACK, &q->check);
     if (r < 0)
         return r;
-    if (!q->check) { /* scratch, or no such attachment */
+    if (!q->check) { /* the attachment is scratch space, or does not exist */
         net_schedule(q);
         return 0;
     }
@@ -508,7 +514,8 @@ static void scope_done(struct io_op *op, int result)
     net_respond_locally(q, clock_ns());
 }
 
-/* The store is asked before the core runs the request. A key for a subtree must not get that far with another's attachment. */
+/* Checks the caller's rights first. The store is queried before the core runs the request. A key for a subtree must not
+ * get that far with another's attachment. */
 static int check_before_preflight(struct net_request *q)
 {
     io_work(q->net->loop, &q->fetch, scope_work, q, scope_done);
@@ -537,7 +544,7 @@ static bool is_administrative(const struct net_request *q)
     }
 }
 
-/* Decoded, and it may speak for whom it does: on its way. */
+/* Starts a request that is decoded, and whose caller is authorized. */
 static int begin(struct net_request *q)
 {
     struct meta_caller *caller = &q->base.meta.caller;
@@ -627,7 +634,7 @@ static void on_request(struct rpc_request *rpc, void *user)
     q->called = q->fetched = q->base.install = false;
     int r = 0;
     if (q->op != MASTER_OP_session_renew) {
-        /* What changed is first looked up like an origin: its message begins in the same way. */
+        /* The message origin_changed is first looked up like the message origin, which begins with the same fields. */
         uint16_t type = rpc->header.type == MSG_origin_changed ? MSG_origin : rpc->header.type;
         r = meta_request_decode(&q->base.meta, type, rpc->body, rpc->header.body_len);
         q->base.meta.as_of_ns = q->received_ns;

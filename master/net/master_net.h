@@ -27,7 +27,7 @@
 /* Empty responses to long polls (hold_ms). They leave early when a counter of the core changes. */
 struct held_responses {
     struct list requests;
-    uint64_t news; /* that counter when they were last released */
+    uint64_t news; /* the core's counter when these responses were last released */
 };
 
 struct master_net {
@@ -41,18 +41,19 @@ struct master_net {
     struct master_metrics *metrics;
     struct rpc_metrics *rpc_metrics;
     struct loop_hook iteration_hook;
-    struct list arrived;            /* handled at the end of the iteration */
+    struct list arrived;            /* requests that are handled at the end of the iteration */
     struct list waiting[ACK_MODES]; /* finished reads that depend on an unsafe batch, in the order of the batches */
     struct list leader_waiters;     /* struct master_leader_waiter: held queries for the leader, oldest first */
-    struct loop_timer leader_waiters_timer; /* of the oldest */
+    struct loop_timer leader_waiters_timer; /* expires for the oldest held query */
     struct list uncertain;                  /* responses that need a confirmation of the leadership, by executed_ns */
-    struct held_responses idle;             /* until core.writeback_news changes */
-    struct held_responses idle_polls[MASTER_NEWS_SLOTS]; /* with awaits_counters: until core.slot_news changes */
-    uint64_t counter_news;                               /* core.counter_news when idle_polls were last checked */
-    uint32_t held_count;                                 /* in all of these */
+    struct held_responses idle;             /* polls that are held until core.writeback_news changes */
+    /* Polls with awaits_counters, held until core.slot_news changes. */
+    struct held_responses idle_polls[MASTER_NEWS_SLOTS];
+    uint64_t counter_news; /* core.counter_news when idle_polls were last checked */
+    uint32_t held_count;   /* the number of responses in `idle` and `idle_polls` */
     struct lease_post post;
     struct list calling;           /* changes whose responses wait for the holders of leases */
-    struct loop_timer calls_timer; /* checks whether those leases have expired */
+    struct loop_timer calls_timer; /* checks whether the leases that `calling` waits for have expired */
     struct list spare;             /* requests for reuse */
     uint32_t spare_count;
     struct buf out; /* responses are encoded here */
@@ -62,30 +63,30 @@ struct master_net {
 
 /* One request on this loop. */
 struct net_request {
-    struct master_request base; /* first: chains point here */
+    struct master_request base; /* must be the first field: request chains point here */
     struct rpc_request *rpc;
     struct master_net *net;
-    struct list link; /* arrived, waiting or spare */
+    struct list link; /* link in the list `arrived`, `waiting` or `spare` */
     struct io_op fetch;
     uint64_t received_ns, view;
-    uint64_t holder, held_stamp; /* of a renewal */
+    uint64_t holder, held_stamp; /* set only for a session's renewal */
     struct hops hops;
     uint8_t op;           /* enum master_op */
-    uint8_t rounds;       /* how often its rows came from the database's memory */
-    bool called;          /* it has waited for a delegated directory */
+    uint8_t rounds;       /* how often the request's rows came from the database's memory */
+    bool called;          /* the request has waited for a delegated directory */
     bool fetched;         /* some rows were not in the tree, and are worth installing */
-    struct loop_job back; /* from the thread ufs */
+    struct loop_job back; /* returns the request from the thread ufs */
     struct master_ufs_check *check;
     struct master_describe *describe;
-    struct buf encrypted; /* the parameters of an attachment */
-    struct buf id_map;    /* of the key that a worker queries */
+    struct buf encrypted; /* an attachment's parameters, with their secrets encrypted */
+    struct buf id_map;    /* the id map of the key that a worker queries */
     struct loop_timer idle_timer;
-    uint64_t news, slot_news; /* of the core, when the request came */
+    uint64_t news, slot_news; /* the core's counters of write-back events when the request came */
     struct master_import_wait wait;
-    struct meta_changes changes; /* of MSG compare */
-    uint32_t requested;          /* how often it has waited for an import */
-    struct buf name;             /* of an object that has been replaced */
-    int outcome;                 /* of the current attempt */
+    struct meta_changes changes; /* the result of MSG compare */
+    uint32_t requested;          /* how often the request has waited for an import */
+    struct buf name;             /* the name of an object that has been replaced */
+    int outcome;                 /* the outcome of the current attempt */
 };
 
 #define COUNT(n, name, by)                                                                                             \
@@ -130,7 +131,7 @@ void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc,
 
 /* Holds the query. After -ENOMEM or -CV_STOPPING, the caller must respond at once. */
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc);
-/* those received before before_ns. */
+/* Responds to the held queries that were received before before_ns. */
 void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns);
 
 int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_applier *applier,

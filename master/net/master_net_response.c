@@ -25,7 +25,7 @@
 #include "wire/catalog.h"
 
 #define LEADER_WAIT_MS 100 /* how long a query for the leader is held */
-#define CALLS_MS       10  /* between checks of the responses that wait for lease holders */
+#define CALLS_MS       10  /* interval between checks of the responses that wait for lease holders */
 #define SPARE_BYTES    (128u << 10)
 
 /* ---- requests ------------------------------------------------------------------------------------------------- */
@@ -138,7 +138,7 @@ static int complete_response(struct net_request *q, struct buf *texts)
         a->sync.early = q->net->core->acks_early;
         return 0;
     case MASTER_OP_statfs:
-        if (a->statfs.total_bytes) /* set from a quota or a store */
+        if (a->statfs.total_bytes) /* a quota or a store has supplied the size */
             return 0;
         master_workers_get_stats(o->workers, clock_ns(), &w);
         a->statfs.total_bytes = w.free_space + w.awaited_bytes + w.dirty;
@@ -277,7 +277,7 @@ void net_respond(struct net_request *q, int error, uint64_t now)
     if (!error && q->base.meta.hold_ms && hold_response(q, now))
         return;
     if (!error && q->base.meta.provision.number && q->view != n->core->view)
-        error = -CV_UNKNOWN_OUTCOME; /* it may have been undone while it waited for the holders of leases */
+        error = -CV_UNKNOWN_OUTCOME; /* the change may have been undone while it waited for the holders of leases */
     if (q->op == MASTER_OP_origin_changed && !error && is_moved_by_us(q))
         error = -EAGAIN;
     if (q->op == MASTER_OP_origin_changed && !error && reimport_origin(q))
@@ -386,7 +386,8 @@ static void respond_after_holders(struct net_request *q, uint64_t now)
         loop_timer_start(n->loop, &n->calls_timer, now + CALLS_MS * NS_PER_MS);
 }
 
-/* A stopping master does not wait. The client retries at the next leader, which does. */
+/* Sends the responses whose lease holders have acknowledged. A stopping master does not wait. The client retries at the
+ * next leader, which does. */
 static void respond_to_settled(struct master_net *n)
 {
     uint64_t now = clock_ns();
@@ -544,7 +545,7 @@ bool net_anybody_waits(const struct master_net *n)
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
                             struct msg_leader_response *ret)
 {
-    uint64_t led_since_ns = n->core->led_since_ns; /* read first: a stale value only costs another query */
+    uint64_t led_since_ns = n->core->led_since_ns; /* read this first: a stale value only costs another query */
     master_core_leader(n->core, address, ret);
     if (!ret->serving)
         return;

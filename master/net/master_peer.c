@@ -16,22 +16,22 @@
 #include "master/net/master_net.h"
 
 #define GROUPS_MAX    1024
-#define STRANGERS_MAX 500 /* in one response */
+#define STRANGERS_MAX 500 /* the most connections listed in one response */
 
 struct master_peer {
     struct lease_line line;
-    bool trusted; /* may act for any user */
-    bool foreign; /* master_peer_log_foreign() */
+    bool trusted; /* the peer may act for any user */
+    bool foreign; /* master_peer_log_foreign() has logged this peer */
     struct auth_principal who;
     struct meta_rights rights;
-    struct buf id_map; /* of the rights */
+    struct buf id_map; /* storage for the id map in the peer's rights */
     struct master_peers *all;
-    struct list stranger; /* in all->strangers, if it is one */
+    struct list stranger; /* link in all->strangers, if a closed cluster would refuse this peer */
     char host[HOST_NAME_MAX + 1], address[NET_TEXT_MAX], program[64];
     uint32_t pid;
     struct process_list_entry *entry;
-    uint64_t session;    /* the last one that it opened */
-    uint32_t restarts;   /* as in its session_resume */
+    uint64_t session;    /* the last session that the peer has opened */
+    uint32_t restarts;   /* as in the peer's session_resume */
     uint64_t leadership; /* see master_peer_note_leadership(); 0: none */
     uid_t uid;
     gid_t gid;

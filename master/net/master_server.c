@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts and stops the master's network loops and listeners. */
 #include "master/net/master_server.h"
 
 #include <assert.h>
@@ -23,7 +24,7 @@ struct master_server {
     _Atomic uint32_t stopping; /* loops whose server has not stopped yet */
 };
 
-/* The default leaves cores for the applier, the writer and the journal. */
+/* Returns the number of network loops. The default leaves cores for the applier, the writer and the journal. */
 static uint32_t loops_wanted(const struct master_options *o)
 {
     uint32_t n = o->threads ?: host_defaults()->master_net_loops;

@@ -33,7 +33,7 @@ struct master_server_options {
     const struct master_options *options; /* listen, port, threads, connections, sessions; borrowed */
     const char *socket;                   /* path of the unix socket; NULL: none */
     struct uuid cluster;
-    uint64_t master;         /* random id of the directory */
+    uint64_t master;         /* the random id of the master's data directory */
     struct metrics *metrics; /* may be NULL */
     uint32_t io_backend;     /* enum loop_backend */
     struct master_sessions *sessions;
@@ -78,6 +78,6 @@ void master_server_end(struct master_server *s);
 /* Returns the TCP port, which the kernel chooses if the option is 0. */
 uint16_t master_server_port(const struct master_server *s);
 
-/* Any thread, approximate. */
+/* The server's gauges. Any thread may read them, and they are approximate. */
 struct master_gauges;
 void master_server_gauges(struct master_server *s, struct master_gauges *g);

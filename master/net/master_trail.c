@@ -264,7 +264,7 @@ static void note_job(struct net_request *q)
 
 void master_trail_note(struct net_request *q)
 {
-    /* these messages begin with the same fields. */
+    /* These messages begin with the same fields. */
     const struct msg_attachment_remove *m = &q->base.meta.message.attachment_remove;
     struct meta_attachment_row row;
     if (q->rpc->header.type == MSG_job_put)
@@ -381,7 +381,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     if (write_members(rpc, error, &d, &line) < 0)
         return;
     struct text members = {(const char *)line.p, (uint32_t)line.n};
-    if (!refused) /* before the response leaves, so that kill -9 cannot lose it */
+    if (!refused) /* log before the response leaves, so that kill -9 cannot lose the entry */
         log_info("audit: {" TEXT_FMT "}", TEXT_ARG(members));
     master_audit_add(((struct master_net *)net)->o->audit, refused ? AUDIT_REFUSED : AUDIT_CHANGES, members);
 }

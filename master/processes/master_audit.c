@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes, rotates and reads the files of the master's audit log. */
 #include "master/processes/master_audit.h"
 
 #include <errno.h>
@@ -66,7 +67,7 @@ static int end_last_line(int fd)
     return whole || write(fd, "\n", 1) == 1 ? 0 : -errno;
 }
 
-/* The file is opened each time, so logrotate may move it away. */
+/* Appends lines to a log file. The file is opened each time, so logrotate may move it away. */
 static int append(const struct master_audit *a, enum audit_file file, const struct buf *lines)
 {
     char path[PATH_MAX], older[PATH_MAX];
@@ -87,7 +88,7 @@ static int append(const struct master_audit *a, enum audit_file file, const stru
     return file == AUDIT_CHANGES && fdatasync(fd) < 0 ? -errno : 0;
 }
 
-/* files_lock is held. */
+/* Writes one file's queued lines. The caller holds files_lock. */
 static void flush(struct master_audit *a, enum audit_file file)
 {
     char lost[128];

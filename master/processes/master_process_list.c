@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's in-memory list of the processes that check in. */
 #include "master/processes/master_process_list.h"
 
 #include <assert.h>
@@ -16,18 +17,18 @@
 #include "wire/membership.h"
 
 #define MS_PER_PROCESS    10u   /* so the leader gets 100 check-ins a second at most */
-#define SILENT_AFTER_MS   5000u /* beyond the interval */
+#define SILENT_AFTER_MS   5000u /* a process counts as silent when its check-in is this late */
 #define PROCESS_BYTES_MAX 16384
 
 struct process_list_entry {
     struct list link;
-    uint64_t due_ns;    /* after this it is silent */
-    struct buf process; /* encoded */
+    uint64_t due_ns;    /* the process counts as silent after this time */
+    struct buf process; /* the encoded rec_process */
     uint64_t certificate_due_ns;
     uint8_t role;
     bool is_own;
-    uint64_t host;       /* a hash of its name */
-    int64_t clock_ns[2]; /* its clock minus clock_ns(), at the last two check-ins */
+    uint64_t host;       /* a hash of the host's name */
+    int64_t clock_ns[2]; /* the process's clock minus clock_ns(), at the last two check-ins */
     uint64_t readings;
 };
 

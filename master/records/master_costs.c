@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * If attachments overlap, a request is charged to the one with the longest matching URI, or to the first of several
- * such.
+ * Sums each attachment's monthly store requests and reads, for cost reports and budgets. If attachments overlap, a
+ * request is charged to the one with the longest matching URI, or to the first of several such.
  */
 #include "master/records/master_costs.h"
 
@@ -17,9 +17,9 @@
 #include "ufs/ufs_meter.h"
 
 #define SAVE_NS        (30 * NS_PER_S)
-#define REPORTS_MAX    4096       /* remembered ids, to detect a repeated report */
-#define TEAMS_MAX      500        /* of one attachment, so that they fit its record: further ones count for no team */
-#define RECEIVED_BYTES (2u << 20) /* of reports that wait to be booked; cv top triggers that each second */
+#define REPORTS_MAX    4096 /* remembered ids, to detect a repeated report */
+#define TEAMS_MAX      500  /* teams of one attachment, so that they fit its record; further ones count for no team */
+#define RECEIVED_BYTES (2u << 20) /* limit of the reports that wait to be summed, which cv top triggers each second */
 
 struct account {
     struct list link;
@@ -27,8 +27,10 @@ struct account {
     uint64_t created_ns;
     struct store_months months;
     struct buf served[2];  /* as in struct master_cost */
-    uint32_t counted_from; /* as in its record, but never 0 */
-    bool on_trial; /* a date on trial has changed its month; it is not saved, so its record keeps the earlier months */
+    uint32_t counted_from; /* as in the account's record, but never 0 */
+    /* An unconfirmed date has changed the account's month. The account is not saved, so its record keeps the earlier
+     * months. */
+    bool on_trial;
 };
 
 struct master_costs {
@@ -38,10 +40,10 @@ struct master_costs {
     struct loop_timer timer;
     pthread_mutex_t received_lock; /* guards received; taken last */
     struct buf received;           /* struct rec_served */
-    pthread_mutex_t lock;          /* of all below; taken before the namespace's */
+    pthread_mutex_t lock;          /* guards all below; taken before the namespace's lock */
     uint64_t term;                 /* the term of the accounts; 0: this master does not lead */
     uint32_t month;
-    bool on_trial;        /* the date of `month` is on trial (master_clock.h) */
+    bool on_trial;        /* the date of `month` is not confirmed yet (master_clock.h) */
     struct list accounts; /* one for each attachment at most */
     uint64_t reports[REPORTS_MAX];
 };

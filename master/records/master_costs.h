@@ -29,15 +29,15 @@ struct master_cost {
     struct text path;
     union store_usage usage, previous; /* this month, and the one before */
     struct store_prices prices;
-    const struct buf *served; /* two, for the same months: a struct rec_served for each subtree */
-    bool partial[2];          /* the same months: an older leader has counted requests, but no reads */
+    const struct buf *served; /* two buffers, for this month and the last: a struct rec_served for each subtree */
+    bool partial[2];          /* for this month and the last: an older leader has counted requests, but no reads */
 };
 
 /* Calls each() for every attachment that has a store, under the namespace's read lock. It does nothing on a
  * follower. */
 void master_costs_each(struct master_costs *c, void (*each)(void *arg, const struct master_cost *cost), void *arg);
 
-/* The response points into texts. Errors: -ENOMEM. */
+/* Fills in the usage of all attachments. The response points into texts. Errors: -ENOMEM. */
 int master_costs_fill_response(struct master_costs *c, const struct msg_costs *m, struct msg_costs_response *ret,
                                struct buf *texts);
 /* Appends a problem (rec_node_info) for each attachment over its budget. Returns how many. */

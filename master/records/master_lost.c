@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that keeps the records of the files that have lost data (health code DATA_LOST). */
 #include "master/records/master_lost.h"
 
 #include <errno.h>
@@ -83,7 +84,7 @@ static bool find_file(struct master_lost *l, uint64_t inode, struct file *ret)
     return next_file(l, inode - 1, ret) && ret->inode == inode;
 }
 
-/* A failed write is retried at the next report or review. */
+/* Stores the file's record. A failed write is retried at the next report or review. */
 static void store(struct master_lost *l, const struct file *f)
 {
     uint8_t key[sizeof(uint64_t)];
@@ -111,7 +112,8 @@ static int query_core(struct master_lost *l, uint16_t type, const void *message)
     return l->thread.stopping ? -CV_STOPPING : master_core_read(l->core, &l->request, type, message);
 }
 
-/* Errors: -ENODATA if no worker needs to have this block, because it was truncated or uploaded. */
+/* Reads the block's extent row. Errors: -ENODATA if no worker needs to have this block, because it was truncated or
+ * uploaded. */
 static int read_extent(struct master_lost *l, uint64_t inode, uint32_t block, struct rec_extent *ret)
 {
     const struct rec_layout *layout = &l->request.response.layout.layout;

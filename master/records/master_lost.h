@@ -33,7 +33,7 @@ struct master_lost *master_lost_free(struct master_lost *l);
 
 /* Queues the lost blocks that a heartbeat reports. */
 void master_lost_receive(struct master_lost *l, const struct msg_worker_heartbeat *m);
-/* A repair has found no replica with all of this block. */
+/* Records that a repair has found no replica with all of this block. */
 void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block);
 /* The applier calls this when the inode was truncated to this size. */
 void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Submits changes of records (wire/record.h) to the applier from inside the leading master. */
 #include "master/records/master_records.h"
 
 struct change {
     struct master_request base;
-    struct buf body; /* the request borrows from it */
+    struct buf body; /* the encoded message, from which the request borrows */
     void (*done)(void *arg, int error, uint64_t revision);
     void *arg;
 };
@@ -26,7 +27,7 @@ static void take_back(struct loop_job *job)
     }
 }
 
-/* Records are always in memory, so there is nothing to prepare. */
+/* Pushes the change to the applier. Records are always in memory, so there is nothing to prepare. */
 static int submit(struct master_records *records, uint16_t type, const void *message,
                   void (*done)(void *arg, int error, uint64_t revision), void *arg)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's repair thread: finds written blocks that lack replicas or need repair, and assigns them to workers. */
 #include "master/repair/master_repair.h"
 
 #include <inttypes.h>
@@ -17,13 +18,14 @@
 #include "meta/meta_record.h"
 #include "wire/replica.h"
 
-#define IDLE_NS    (100 * NS_PER_MS)
-#define NOTED_NS   (200 * NS_PER_MS) /* most files that are being written are closed by then */
-#define AGAIN_NS   (30 * NS_PER_S)   /* between scans for files that the queue had to forget */
-#define CHECKS_MAX 256u              /* files in one step */
+#define IDLE_NS (100 * NS_PER_MS)
+/* Delay before a changed file is checked: most files that are being written are closed by then. */
+#define NOTED_NS   (200 * NS_PER_MS)
+#define AGAIN_NS   (30 * NS_PER_S) /* interval between scans for files that the queue had to forget */
+#define CHECKS_MAX 256u            /* files checked in one step */
 
-/* A pass over the extent rows. The queue may not hold all files that it finds. Then it only counts the rest, and later passes take
- * them up from where that began. */
+/* A pass over the extent rows. If the queue cannot hold all files that the pass finds, the pass only counts the rest,
+ * and later passes begin at the first of those. */
 struct pass {
     struct rec_block_id at;
     bool running, counts;
@@ -37,21 +39,21 @@ struct master_repair {
     struct master_lost *lost;
     struct thread thread;
 
-    /* The thread's. */
+    /* Only the repair thread uses the following fields. */
     struct meta_request request;
     struct pass pass;
-    uint64_t space_ns;   /* when it last summed up the room that it lacks */
-    uint64_t signature;  /* of all that decides what needs repair */
-    uint64_t rest_inode; /* the first file that found no room; 0: none */
+    uint64_t space_ns;   /* when the thread last summed up the space that repairs lack */
+    uint64_t signature;  /* a hash of everything that decides which blocks need repair */
+    uint64_t rest_inode; /* the first file that did not fit into the queue; 0: none */
 
-    pthread_mutex_t lock; /* guards all below; taken under the core's */
+    pthread_mutex_t lock; /* guards all below; taken under the core's lock */
     struct repair_queue queue;
-    struct repair_count rest, evicted; /* of files that are not in the queue */
+    struct repair_count rest, evicted; /* counts for the files that are not in the queue */
     uint64_t scan_ns;                  /* when the next whole scan is due; UINT64_MAX: none is */
     bool counting;
 };
 
-/* ---- what the namespace asks; [R] ------------------------------------------------------------------------------------------ */
+/* ---- callbacks for the namespace; [R] ---- */
 
 static uint32_t on_wanted(void *arg)
 {
@@ -126,7 +128,8 @@ static int scan_page(struct master_repair *r, struct rec_block_id *at, bool one_
     return e;
 }
 
-/* Its owner has deleted it, as cv health advises for a lost file. It must not keep the cluster degraded from the trash. */
+/* Returns whether the owner has deleted a lost file, as cv health advises. Such a file must not keep the cluster
+ * degraded from the trash. */
 static bool is_lost_and_removed(struct master_repair *r, uint64_t inode)
 {
     struct rec_repair_failure failure;
@@ -158,7 +161,7 @@ static void check_file(struct master_repair *r, uint64_t inode)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* Returns whether there were any. */
+/* Checks the queued files that are due. Returns whether there were any. */
 static bool check_due_files(struct master_repair *r)
 {
     uint64_t inodes[CHECKS_MAX];
@@ -170,7 +173,7 @@ static bool check_due_files(struct master_repair *r)
     return n > 0;
 }
 
-/* Locked. */
+/* Queues the file of a row that the pass has found, or only counts the row. The caller holds the lock. */
 static void pass_take(struct master_repair *r, const struct rec_repair_row *row)
 {
     struct pass *p = &r->pass;
@@ -190,7 +193,8 @@ static void pass_take(struct master_repair *r, const struct rec_repair_row *row)
     }
 }
 
-/* Locked. A whole scan waits until the rest of the last one is in the queue, or it would never get that far. */
+/* Begins a pass if one is due. The caller holds the lock. A whole scan waits until the rest of the last one is in the
+ * queue, or it would never get that far. */
 static void pass_begin(struct master_repair *r, uint64_t now)
 {
     if (r->rest_inode && r->queue.files.count > bound(master_repair_files) / 2)
@@ -232,7 +236,7 @@ static bool is_up(void *arg, uint64_t worker)
     return on_state(arg, worker) & META_WORKER_REPAIRS;
 }
 
-/* With one worker there is nothing to copy. */
+/* Schedules a scan when workers or options have changed. With one worker there is nothing to copy. */
 static void note_changes(struct master_repair *r, uint64_t now)
 {
     const struct master_hosts hosts = master_workers_hosts(r->workers);
@@ -257,7 +261,7 @@ static void note_changes(struct master_repair *r, uint64_t now)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* Returns whether there is more to do at once. */
+/* Runs one step of the repair thread. Returns whether there is more to do at once. */
 static bool step(struct master_repair *r, uint64_t now)
 {
     note_changes(r, now);
@@ -276,7 +280,7 @@ static bool step(struct master_repair *r, uint64_t now)
     return check_due_files(r) || r->pass.running;
 }
 
-/* It rests as long as it has worked, so clients keep most of the lock and the disk. */
+/* The repair thread. It rests as long as it has worked, so clients keep most of the lock and the disk. */
 static void *run(void *arg)
 {
     struct master_repair *r = arg;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's queue of files that need repair, and of their blocks that wait for a worker. */
 #include "master/repair/repair_queue.h"
 
 #include <assert.h>
@@ -12,21 +13,22 @@
 #include "base/error.h"
 #include "wire/replica.h"
 
-#define BATCH_BYTES   (64u << 20)
-#define PAUSE_NS      (100 * NS_PER_MS)
-#define OPEN_MAX_NS   (3 * NS_PER_S) /* a short limit, since no event reports a closed file or freed space */
+#define BATCH_BYTES (64u << 20)
+#define PAUSE_NS    (100 * NS_PER_MS)
+/* The longest pause for an open file: no event reports a closed file or freed space. */
+#define OPEN_MAX_NS   (3 * NS_PER_S)
 #define FAILED_MAX_NS (60 * NS_PER_S)
 
 struct file {
     struct link link; /* key: the inode */
     struct list of_all;
     uint64_t due_ns;
-    uint32_t tasks, tries; /* tries: checks since one of its blocks was last repaired */
+    uint32_t tasks, tries; /* tries: checks since one of the file's blocks was last repaired */
     struct repair_count count;
-    uint32_t index; /* of the block that is held up, */
-    int error;      /* and why; 0: none is */
+    uint32_t index; /* the index of the block whose repair is held up */
+    int error;      /* why the repair is held up; 0: it is not */
     char *why;
-    bool failed; /* since the last check */
+    bool failed; /* a task has failed since the last check */
 };
 
 struct task {
@@ -167,7 +169,7 @@ static void tasks_end(struct repair_queue *q, struct list *tasks, uint64_t now_n
 
 void repair_count_add(struct repair_count *c, const struct rec_repair_row *row)
 {
-    if (row->state == REPAIR_UNREACHABLE) /* nothing can be done */
+    if (row->state == REPAIR_UNREACHABLE) /* no repair is possible for an unreachable block */
         return;
     c->blocks++;
     c->bytes += row->length;
@@ -290,7 +292,8 @@ bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker)
     return r && (!list_empty(&r->waiting) || !list_empty(&r->taken));
 }
 
-/* The writers of an open file wait for its whole batch, so it shares that with no other file. */
+/* Returns whether the task may join the batch. The writers of an open file wait for its whole batch, so it shares that
+ * with no other file. */
 static bool joins(const struct task *t, const struct task *first, uint64_t bytes)
 {
     return bytes + t->length <= BATCH_BYTES && (t->file == first->file || (!t->open && !first->open));

@@ -16,7 +16,7 @@
 #include "base/list.h"
 #include "wire/message.h"
 
-#define REPAIR_WHY_SIZE (32 + ERROR_TEXT_SIZE) /* a worker's id, and its error */
+#define REPAIR_WHY_SIZE (32 + ERROR_TEXT_SIZE) /* space for a worker's id and its error */
 
 struct repair_count {
     uint64_t blocks, bytes, short_blocks;
@@ -24,9 +24,9 @@ struct repair_count {
 
 struct repair_queue {
     struct link_table files, runners;
-    struct list all; /* files */
+    struct list all; /* all queued files */
     uint64_t tasks;
-    struct repair_count count; /* of all files */
+    struct repair_count count; /* the sums over all queued files */
 };
 
 int repair_queue_init(struct repair_queue *q); /* Errors: -ENOMEM */
@@ -49,7 +49,7 @@ void repair_queue_retry(struct repair_queue *q, bool (*is_up)(void *arg, uint64_
 void repair_queue_evict(struct repair_queue *q, struct repair_count *left);
 
 bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker);
-/* MSG repair_take. The list borrows from texts. Errors: -ENOMEM. */
+/* Serves MSG repair_take: gives the worker a batch of tasks. The list borrows from texts. Errors: -ENOMEM. */
 int repair_queue_take(struct repair_queue *q, const struct msg_repair_take *m, uint64_t now_ns, struct buf *texts,
                       struct wire_list *ret);
 /* Returns the bytes of the files that lack a replica because no worker has space. It walks the whole queue. */

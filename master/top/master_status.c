@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds a master's status for cluster_status, metrics, /readyz and /status. */
 #include "master/processes/master_process_list.h"
 #include "master/top/master_status.h"
 
@@ -33,13 +34,13 @@ static void read_stats(struct master_status *s, struct meta_stats *ret)
     master_core_unlock(s->core);
 }
 
-/* Append what we know of a node; without memory it is left out. */
+/* Appends a node to the status. Without memory the node is left out. */
 static uint32_t add_node(struct buf *list, const struct rec_node_info *node)
 {
     return rec_node_info_append(list, node) == 0;
 }
 
-/* What is wrong, with which disk, and what that means now. */
+/* Returns the master's problem as a sentence: what is wrong, with which disk, and what that means now. */
 static struct text trouble(const struct master_core *c)
 {
     bool own = c->disks_low & MASTER_DISK_OWN;
@@ -77,7 +78,7 @@ static uint32_t add_self(const struct master_status *s, const struct master_appl
     return add_node(list, &node);
 }
 
-/* The journal we are attached to. What others there are it knows, not we. */
+/* Adds the node of this master's journal. Only the journal knows the other members. */
 static uint32_t add_journal(const struct master_status *s, const struct master_applier_status *applier,
                             struct buf *list)
 {
@@ -138,7 +139,7 @@ static bool visit_silent(void *arg, uint64_t session, const struct meta_session_
     return true;
 }
 
-/* Clients that live report to a new leader within a lease. */
+/* Counts the sessions that have not contacted this leader. A live client contacts a new leader within one lease. */
 static struct silent find_silent(const struct master_status *s, struct buf *list)
 {
     struct silent silent = {.list = list};
@@ -150,7 +151,7 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
     return silent;
 }
 
-/* The attachments that fill workers. */
+/* Adds the attachments whose unsaved data fills workers. */
 static uint32_t add_fillers(const struct master_status *s, struct buf *list)
 {
     struct buf texts cleanup(buf_fini) = {0}, words cleanup(buf_fini) = {0};
@@ -178,7 +179,7 @@ static uint32_t add_fillers(const struct master_status *s, struct buf *list)
         count += rec_node_info_append(list, &problem) == 0;
     }
     if (texts.n)
-        explicit_bzero(texts.p, texts.n); /* secrets */
+        explicit_bzero(texts.p, texts.n); /* the strings may contain secrets */
     return count;
 }
 
@@ -188,7 +189,7 @@ struct failing_reads {
     uint32_t count;
 };
 
-/* BUCKET_SILENT says more, if the master fails too. */
+/* Reports an attachment whose store the workers cannot read. BUCKET_SILENT says more, if the master fails too. */
 static bool visit_reads(void *arg, const struct meta_attachment_row *row)
 {
     struct failing_reads *f = arg;
@@ -386,7 +387,7 @@ void master_status_gauges(void *arg, void *gauges)
     g->refuses_new = s->core->refuses_new;
 }
 
-/* A master that follows is ready too: it is what takes over. */
+/* A follower counts as ready too, because it can take over. */
 int master_status_ready(const struct master_status *s, char *why, size_t why_size)
 {
     struct master_applier_status applier;

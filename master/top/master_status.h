@@ -33,7 +33,7 @@ struct master_status {
     uint64_t master;
     uint64_t started_ns, started_wall_ns;
     char address[300];   /* where clients reach us */
-    const char *journal; /* its socket */
+    const char *journal; /* the path of the journal's socket */
 };
 
 /* Fills in the response to cluster_status. Its strings are stored in texts, which must be empty. */

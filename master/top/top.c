@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that aggregates the reports of clients and workers, and serves cv top. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -42,7 +43,7 @@ void top_post(struct top *t, enum row_kind kind, uint64_t id, struct text report
     struct letter l = {id, clock_ns(), report.n, (uint8_t)kind, last};
     pthread_mutex_lock(&t->lock);
     if (l.bytes > REPORT_BYTES_MAX || t->inbox.n + l.bytes > bound(top_inbox_bytes) / 4 * 3)
-        l.bytes = 0; /* the rest of the inbox is for signs of life */
+        l.bytes = 0; /* the rest of the inbox is reserved for empty reports, which show that a node is alive */
     if (t->inbox.n < bound(top_inbox_bytes) && buf_reserve(&t->inbox, sizeof(l) + l.bytes) == 0) {
         (void)buf_append(&t->inbox, &l, sizeof(l));
         (void)buf_append(&t->inbox, l.bytes ? report.p : "", l.bytes);
@@ -120,7 +121,7 @@ static bool catch_up(struct top *t, uint64_t now_ns)
         top_buckets_collect(t, now_ns);
         top_jobs_collect(t, now_ns);
     }
-    empty_inbox(t); /* after new nodes have their rows, and before those that closed lose theirs */
+    empty_inbox(t); /* this must follow the creation of new nodes' rows, and precede the removal of closed ones */
     top_nodes_sweep(&t->nodes, ROW_CLIENT, now_ns);
     top_nodes_sweep(&t->nodes, ROW_WORKER, now_ns);
     top_nodes_sweep(&t->nodes, ROW_BUCKET, now_ns);
@@ -152,7 +153,7 @@ static void on_tick(struct loop_timer *timer)
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
-/* Runs on the request's network loop. */
+/* Sends the finished response. Runs on the request's network loop. */
 static void on_response_ready(struct loop_job *job)
 {
     struct requester *a = container_of(job, struct requester, job);

@@ -19,7 +19,7 @@ struct rpc_request;
 
 /* status is borrowed, and complete by top_start(); metrics may be NULL. Errors: those of loop_new(). */
 int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_backend, struct top **ret);
-struct top *top_free(struct top *t); /* after the network loops have ended */
+struct top *top_free(struct top *t); /* call it after the network loops have ended */
 
 int top_start(struct top *t);
 /* Stops querying the applier, and refuses requests. Call it before the applier stops. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The bounded list of recent events for cv top, in which repeated events are counted. */
 #include "master/top/top_events.h"
 
 #include <ctype.h>
@@ -40,7 +41,8 @@ static uint64_t likeness(const struct top_event *event)
     return hash_bytes(hash_bytes(event->from_log, event->name.p, event->name.n), words, n);
 }
 
-/* Evicts the oldest event of the larger group, so that log lines and the leader's events cannot push each other out. */
+/* Chooses the event to evict: the oldest event of the larger group, so that log lines and the leader's events cannot
+ * push each other out. */
 static struct stored_event *victim(const struct top_events *e)
 {
     struct stored_event *oldest[2] = {NULL, NULL};

@@ -12,7 +12,7 @@ struct top_event {
     enum row_level level;
     struct text name; /* the event's subject */
     struct text code, text;
-    bool from_log; /* it may name files, so only administrators see it */
+    bool from_log; /* the event comes from a log and may name files, so only administrators see it */
 };
 
 /* A zeroed struct is empty. */
@@ -20,7 +20,7 @@ struct top_events {
     struct stored_event *stored;
     uint32_t count;
     uint64_t serial;
-    /* called for each event, including repeats; may be NULL. */
+    /* Called for each event, including repeats; may be NULL. */
     void (*on_event)(void *arg, const struct top_event *event);
     void *arg;
 };

@@ -25,7 +25,7 @@
 
 struct top_peer {
     struct top *top;
-    uint64_t id; /* of its journal */
+    uint64_t id; /* the id of the other master's journal */
     struct rpc_client *client;
     struct rpc_call call;
 };
@@ -36,7 +36,7 @@ struct top_masters {
     bool querying_journal;
     uint32_t pending;               /* running queries and closing connections */
     uint64_t known_ns;              /* when the journal last responded */
-    void (*settled)(struct top *t); /* pending has become 0 */
+    void (*settled)(struct top *t); /* runs when `pending` has become 0 */
 };
 
 struct top {
@@ -52,7 +52,7 @@ struct top {
     struct loop_timer tick, patience;
     uint64_t watched_ns; /* the time of cv top's last request */
 
-    uint64_t term;       /* that the aggregates belong to; 0: we do not lead */
+    uint64_t term;       /* the term that the aggregates belong to; 0: we do not lead */
     uint32_t leadership; /* a random id, renewed whenever the aggregates restart */
     struct top_nodes nodes;
     struct top_masters masters;

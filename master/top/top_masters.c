@@ -120,7 +120,8 @@ static void describe_other(struct top *t, struct top_node *n, const json_t *memb
 {
     const char *address = string_of(member, "client_address");
     uint64_t led_ms = (now_ns - t->nodes.began_ns) / NS_PER_MS;
-    uint64_t silent_ms = min(number_of(progress, "heard_ago_ms"), led_ms); /* never: -1 */
+    /* heard_ago_ms is -1 if there was never a contact. */
+    uint64_t silent_ms = min(number_of(progress, "heard_ago_ms"), led_ms);
     struct rows *w = top_node_describe(n, text_of(*address ? address : string_of(member, "address")));
     bool alone = json_is_true(json_object_get(member, "journal_only"));
     rows_text(w, F_kind, text_of(alone ? "journal" : string_of(member, "role")));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of cv top, with one row for each client, worker, master, bucket and job. */
 #include "master/top/top_nodes.h"
 
 #include <stdio.h>
@@ -11,9 +12,9 @@
 #define LOST_PERIODS   10
 #define PERIOD_MIN_MS  1000
 #define OTHERS         0    /* the id of the row "(others)", which no session has */
-#define FIGURES_BYTES  512  /* of one node */
+#define FIGURES_BYTES  512  /* the size of one node's figures */
 #define STALLED_MS     5000 /* a mount counts as stalled when a request has waited this long */
-#define EVENTS_MAX     8    /* of one report */
+#define EVENTS_MAX     8    /* the most events taken from one report */
 
 void top_nodes_init(struct top_nodes *t, uint64_t now_ns)
 {
@@ -130,7 +131,8 @@ static bool quiet_for(const struct top_node *n, uint64_t periods, uint64_t now_n
     return n->down || age_ms(n, now_ns) >= periods * max(n->period_ms, (uint64_t)PERIOD_MIN_MS);
 }
 
-/* Programs and jobs come and go all the time; mounts and daemons do not. */
+/* Returns whether the node's arrival and departure are events. Programs and jobs come and go all the time; mounts and
+ * daemons do not. */
 static bool is_notable(const struct top_node *n)
 {
     return n->kind != ROW_JOB && row_text(top_half(&n->about), F_mount).p[0] != '[';

@@ -21,24 +21,24 @@ struct top_load {
 };
 
 struct top_node {
-    struct top_node *next; /* in its bucket */
+    struct top_node *next; /* the next node in the hash bucket */
     struct list link;
     enum row_kind kind;
     uint64_t id;
 
-    /* The leader's half; its sources set these. */
+    /* The leader's facts about the node, which the sources (top_sources.c and others) set. */
     char name[TOP_NAME_BYTES];
-    char state[16];       /* while it reports; "": ok */
-    enum row_level level; /* of that state */
+    char state[16];       /* the node's state while it reports; "": ok */
+    enum row_level level; /* the severity of `state` */
     bool down, seen;      /* seen: since the last sweep */
-    uint32_t open;        /* files of a client */
-    uint64_t period_ms;   /* between its reports */
+    uint32_t open;        /* the files that a client has open */
+    uint64_t period_ms;   /* the interval between the node's reports */
     uint64_t started_wall_ns;
-    uint64_t version;  /* of a job's record */
+    uint64_t version;  /* the version of a job's record */
     struct rows about; /* one row of further cells */
     void *past;        /* private to the node's source; freed with the node */
 
-    /* From its reports. */
+    /* The following fields come from the node's reports. */
     uint64_t last_contact_ns;
     bool lost, closed, announced;
     struct rows figures;
@@ -62,7 +62,7 @@ void top_nodes_fini(struct top_nodes *t);
 struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id);
 /* Finds or creates a node, and marks it as seen. Returns NULL at the limit of nodes. */
 struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns);
-/* Clears the leader's half, and returns it for new cells. */
+/* Clears the leader's facts about the node, and returns their row for new cells. */
 struct rows *top_node_describe(struct top_node *n, struct text name);
 /* Sets the node's state. A change into or out of a bad state adds an event, and so does each change of a job's
  * state. */
@@ -81,8 +81,8 @@ struct top_sums {
     uint32_t count, up;
     struct top_load load;
     uint64_t recent_read, recent_hit;
-    uint64_t dirty;     /* also of workers that are lost */
-    uint32_t uncounted; /* workers that this sum lacks */
+    uint64_t dirty;     /* unsaved bytes, including those of lost workers */
+    uint32_t uncounted; /* workers that the sum `dirty` lacks */
 };
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 void top_nodes_write(const struct top_nodes *t, uint64_t now_ns, uint64_t wall_ns, struct rows *w);

@@ -27,8 +27,8 @@ static bool visit_session(void *arg, uint64_t session, const struct meta_session
     return true;
 }
 
-/* Returns the state for a problem of the worker's service, or NULL. `rest` is the list after the worker's node, which
- * begins with its problems. */
+/* Returns the state that cv top shows if a worker serves badly, or NULL. The caller passes in `rest` the status nodes
+ * after the worker's own; the worker's problems come first there. */
 static const char *state_of_service(struct wire_list rest, uint64_t worker, struct text *ret_why)
 {
     static const struct {
@@ -88,7 +88,8 @@ void top_sources_workers(struct top *t, uint64_t now_ns)
             visit_worker(t, &info, rest, now_ns);
 }
 
-/* Renewals, heartbeats and polls would hide that a cluster is idle, and requests that wait on purpose would hide its latency. */
+/* Returns whether the operation counts as load. Renewals, heartbeats and polls would hide that a cluster is idle, and
+ * requests that wait on purpose would hide its latency. */
 static bool is_load(enum master_op op)
 {
     switch (op) {

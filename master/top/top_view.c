@@ -8,8 +8,9 @@
 #include "meta/meta_path.h"
 
 #define HOT_SHOWN     100
-#define PATH_CACHE_MS 10000 /* a rename shows after this */
-#define NAMES_BUDGET  32768 /* compared for one answer: the apply thread waits about a millisecond at most */
+#define PATH_CACHE_MS 10000 /* a cached path expires after this, so a rename shows by then */
+/* Names compared for one response, which delays the applier by about a millisecond at most. */
+#define NAMES_BUDGET 32768
 
 static struct row own_figures(struct top *t, uint64_t now_ns)
 {

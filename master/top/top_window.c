@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Aggregates operation latencies and the busiest inodes over a sliding window, for cv top. */
 #include "master/top/top_window.h"
 
 #include "base/bound.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that runs the leader's periodic health checks and scheduled backups, and publishes their findings. */
 #include "master/watch/watch_internal.h"
 
 #include <errno.h>

@@ -11,13 +11,13 @@
 
 struct master_watch;
 
-/* All borrowed. */
+/* All pointers in this struct are borrowed. */
 struct master_watch_options {
     struct master_core *core;
     const struct master_options *options;
     struct master_workers *workers;
     struct master_process_list *process_list;
-    const char *socket; /* of this master */
+    const char *socket; /* the path of this master's unix socket */
 };
 
 /* Call before the applier starts. loop is as for master_records_init(). Errors: -ENOMEM; those of thread_start(). */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader runs `cv backup --scheduled`, and `cv restore --drill` after the first backup and then daily. The two take turns, because
- * a backup deletes older ones.
+ * The leader runs `cv backup --scheduled`, and `cv restore --drill` after the first backup and then daily. The two
+ * alternate, because a backup deletes older ones.
  */
 #include "base/hash.h"
 #include "master/watch/watch_internal.h"
@@ -14,9 +14,9 @@ static const struct watch_command backup_command = {"backup", "--scheduled", "ba
 static const struct watch_command drill_command = {"restore", "--drill", "drill", HOUR_NS, HOUR_NS};
 
 struct schedule {
-    uint64_t revision, every_ns; /* 0: there is none */
-    uint64_t stamp;              /* a key that was revoked must leave the newest backup at once */
-    bool in_directory;           /* then each leader sees only its own backups */
+    uint64_t revision, every_ns; /* 0: there is no schedule */
+    uint64_t stamp;              /* changes when a key is revoked, which must leave the newest backup at once */
+    bool in_directory;           /* backups go to a local directory, so each leader finds only its own */
     struct rec_backup_made last, drill;
 };
 
@@ -43,7 +43,7 @@ static struct schedule schedule_of(struct master_core *core)
             s.stamp = hash_u64(s.stamp) + r.revision;
     }
     master_core_unlock(core);
-    if (s.drill.plan_revision != s.revision) /* of another place, or with other credentials */
+    if (s.drill.plan_revision != s.revision) /* the last drill used another place, or other credentials */
         s.drill.began_ns = 0;
     return s;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the problems and counts that one periodic health check has found. */
 #include "master/watch/watch_internal.h"
 
 #include <stdarg.h>

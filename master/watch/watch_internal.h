@@ -22,9 +22,9 @@
 #include "master/watch/master_watch.h"
 #include "wire/operate.h"
 
-#define WATCH_NAMED_MAX 20 /* problems of one code */
+#define WATCH_NAMED_MAX 20 /* the most problems listed for one health code */
 
-/* Each is a gauge of that name. */
+/* The counts that the checks produce. Each becomes a gauge of the same name. */
 // clang-format off
 #define WATCH_COUNTS_(X) \
     X(nodes_in_maintenance) X(down_blocks) X(gateways_up) X(gateways_down) X(keys_expiring) X(keys_unusable) \
@@ -64,13 +64,13 @@ struct watch_run {
     pid_t pid; /* 0: not running */
     int output_fd, leash_fd;
     uint64_t began_ns, again_ns;
-    uint32_t failures; /* in a row */
+    uint32_t failures; /* consecutive failures */
     char failure[400];
 };
 
 struct watch_command {
     const char *name, *option;
-    const char *noun; /* for the log */
+    const char *noun; /* the command's name in the log */
     uint64_t hung_ns, retry_max_ns;
 };
 
@@ -84,8 +84,8 @@ struct backup_runs {
     uint64_t plan_revision;
     struct watch_run backup, drill;
     struct rec_backup_made made; /* the record to store if the backup succeeds */
-    bool made_here;              /* in this term */
-    uint64_t drill_seen_ns;      /* the record, when the last drill began */
+    bool made_here;              /* this master has made a backup in this term */
+    uint64_t drill_seen_ns;      /* the time in the drill's record when the last drill began */
 };
 
 struct master_watch {
@@ -93,16 +93,16 @@ struct master_watch {
     struct master_records records;
     struct thread thread;
 
-    /* The thread's. */
+    /* Only the watch thread uses the following fields. */
     struct meta_request request;
     uint64_t term, due_ns[WATCH_PARTS];
     struct down_count down;
     struct vanished_search vanished;
     struct backup_runs backup;
 
-    pthread_mutex_t lock; /* guards all below; taken under the core's */
+    pthread_mutex_t lock; /* guards all below; taken under the core's lock */
     struct findings found[WATCH_PARTS];
-    struct buf teams; /* watch_traffic.c */
+    struct buf teams; /* traffic that is not saved yet: see watch_traffic.c */
 };
 
 void watch_nodes(struct master_watch *w, struct findings *f);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks periodically for keys that are about to expire, and for quotas and tables that are nearly full. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -52,7 +53,7 @@ static void check_key(struct master_watch *w, const struct rec_key *k, struct fi
                          SHELL_TEXT(k->name));
 }
 
-/* Returns the number of keys, as check_quotas() does for quotas. */
+/* Reports the keys that are about to expire. Returns the number of keys. */
 static uint64_t check_keys(struct master_watch *w, struct findings *f)
 {
     struct buf copy cleanup(buf_fini) = {0};

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Checks periodically for nodes in maintenance, missing gateways, and replicas on workers that are down. */
 #include <stdio.h>
 
 #include "master/processes/master_process_list.h"
@@ -8,7 +9,7 @@
 
 #define SLICE_NS   (100 * NS_PER_MS)
 #define RECOUNT_NS (30 * NS_PER_S)
-#define SEARCH_MS  4000u /* within its interval and this, a gateway has found a new leader */
+#define SEARCH_MS  4000u /* a gateway finds a new leader within its check-in interval plus this */
 
 /* ---- maintenance ---- */
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Attributes the requests to stores to teams, by the directory subtrees of their keys. */
 #include <stdlib.h>
 
 #include "master/core/master_path.h"

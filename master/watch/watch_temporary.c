@@ -12,7 +12,7 @@
 
 #define SLICE_NS (100 * NS_PER_MS)
 
-/* [R] */
+/* Returns whether a record marks the worker as temporary. [R] */
 static bool is_recorded(const struct master_watch *w, uint64_t worker)
 {
     uint8_t key[WORKER_KEY_BYTES];
@@ -21,7 +21,8 @@ static bool is_recorded(const struct master_watch *w, uint64_t worker)
                               &r);
 }
 
-/* [R] Workers that have registered with us decide what the records say. The records decide about the others. */
+/* [R] Reconciles the records of temporary workers with the table of workers. Workers that have registered with us
+ * decide what the records say. The records decide about the others. */
 static void match_records(struct master_watch *w, const struct buf *temporary)
 {
     uint8_t key[WORKER_KEY_BYTES];
@@ -39,7 +40,8 @@ static void match_records(struct master_watch *w, const struct buf *temporary)
                                         NULL, NULL);
 }
 
-/* Goes on where it was. Returns 1 if a block names the worker, 0 if none does. Errors: -EAGAIN not known yet. */
+/* Continues the search for the worker's blocks. Returns 1 if a block names the worker, 0 if none does. Errors: -EAGAIN
+ * not known yet. */
 static int search(struct master_watch *w, struct vanished_search *s)
 {
     const struct msg_worker_blocks_response *page = &w->request.response.worker_blocks;
@@ -54,7 +56,7 @@ static int search(struct master_watch *w, struct vanished_search *s)
     return -EAGAIN;
 }
 
-/* The cache may have the only copy of a frozen file. */
+/* Notes whether an attachment is frozen. The cache may have the only copy of a frozen file. */
 static bool visit_frozen(void *has_pins, const struct meta_attachment_row *row)
 {
     *(bool *)has_pins |= row->freeze_state == FREEZE_FROZEN;

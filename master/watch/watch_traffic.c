@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Sums the bytes that each team reads and writes, and saves the sums as records. */
 #include "attachment/store_usage.h"
 #include "base/bound.h"
 #include "base/search.h"
@@ -55,14 +56,14 @@ void master_watch_traffic(struct master_watch *w, uint64_t subtree, struct text 
         count_for(w, subtree, more);
 }
 
-/* A date on trial does not end a month. */
+/* Returns whether the sums are for the current month. An unconfirmed date (master_clock.h) does not end a month. */
 static bool is_current(const struct rec_record *r, struct clock_date date, struct rec_traffic *ret)
 {
     return rec_traffic_decode(r->value.p, r->value.n, ret) == 0 &&
            (date.on_trial || ret->month == store_month_of(date.wall_ns));
 }
 
-/* [R] */
+/* Adds the team's traffic to its record. [R] */
 static void save(struct master_watch *w, struct team t, struct clock_date date)
 {
     struct buf value cleanup(buf_fini) = {0};

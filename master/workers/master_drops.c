@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The ring buffer of the deletions and truncations that the leader sends to workers with heartbeat responses. */
 #include "master/workers/master_drops.h"
 
 #include <assert.h>

@@ -9,20 +9,21 @@
 #include "base/text.h"
 #include "wire/message.h"
 
-#define MASTER_DROPS_PER_RESPONSE 8192       /* in one response */
-#define MASTER_DROPS_PER_ROUND    (1u << 20) /* the total of one response to each worker */
+#define MASTER_DROPS_PER_RESPONSE 8192 /* the most deletions in one heartbeat response */
+/* The most deletions in one response to each worker, summed over all workers. */
+#define MASTER_DROPS_PER_ROUND (1u << 20)
 
 struct master_drops {
     struct rec_worker_drop *ring; /* indexed by sequence modulo capacity */
     uint64_t capacity;
-    uint64_t last; /* sequence of the newest */
+    uint64_t last; /* the sequence number of the newest entry */
     uint64_t last_fence;
 };
 
 /* A worker's position in the ring. Initialize `done` to master_drops.last. */
 struct master_drops_place {
     uint64_t done; /* the worker has executed or missed all drops up to this sequence */
-    bool forgot;   /* it has missed some; the owner clears this */
+    bool forgot;   /* the worker has missed some deletions; the caller clears this */
 };
 
 /* Errors: -ENOMEM. */

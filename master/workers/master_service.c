@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rates how well one worker serves its users, from the reports of clients and workers. */
 #include "master/workers/master_service.h"
 
 #include <inttypes.h>
@@ -12,11 +13,12 @@
 #define SCORE_BAD    2
 #define SCORE_STANDS 6
 #define SCORE_MAX    8
-#define STANDS_NS    (4 * NS_PER_S)   /* longer than a restart */
-#define WITNESS_NS   (12 * NS_PER_S)  /* a client retests a worker that it avoids more often than that */
-#define PEER_NS      (120 * NS_PER_S) /* a worker does not retest: it stops contacting a blamed peer */
-#define STORE_NS     (20 * NS_PER_S)
-/* readers then try this worker's path to the store again, since nothing else tests it. */
+#define STANDS_NS    (4 * NS_PER_S) /* bad reports must last this long to count: longer than a restart */
+/* Lifetime of a client's complaint; a client retests an avoided worker more often. */
+#define WITNESS_NS (12 * NS_PER_S)
+#define PEER_NS    (120 * NS_PER_S) /* lifetime of a worker's complaint; a worker does not retest a blamed peer */
+#define STORE_NS   (20 * NS_PER_S)
+/* After this time, readers try this worker's path to the store again, since nothing else tests it. */
 #define AVOID_SLOW_NS (10 * NS_PER_S)
 #define TOGETHER_NS   (2 * NS_PER_S) /* reports about one moment arrive within this */
 #define DISK_SLOW_MS  2000
@@ -42,7 +44,8 @@ static struct complaint *find(struct complaint *all, size_t count, uint64_t key,
     return spare;
 }
 
-/* A good report weighs less than a bad one, so that an intermittent fault keeps its complaint. */
+/* Applies one report to a complaint's score. A good report weighs less than a bad one, so that an intermittent fault
+ * keeps its complaint. */
 static void weigh(struct master_service *s, struct complaint *c, const struct outcomes *o, uint64_t now_ns)
 {
     if (!is_bad(o)) {
@@ -131,7 +134,8 @@ void master_service_age(struct master_service *s, uint64_t now_ns)
         s->bad_ns = 0;
 }
 
-/* A worker that finds another one slow has nothing to compare with. So that alone is no reason for an alarm. */
+/* Returns the first complaint that justifies a verdict. A worker that finds another one slow has nothing to compare
+ * with. So that alone is no reason for an alarm. */
 static const struct complaint *first_reason(const struct master_service *s)
 {
     for (const struct complaint *c = s->witnesses; c < s->witnesses + SERVICE_WITNESSES; c++)
@@ -169,7 +173,8 @@ bool master_service_is_alone(const struct complaint *store, const struct store_s
     return false;
 }
 
-/* A store's refusal costs a reader little, and the worker's cache is still useful. */
+/* Returns whether the complaint about a store delays readers. A store's refusal costs a reader little, and the worker's
+ * cache is still useful. */
 static bool delays_readers(const struct complaint *store, uint64_t now_ns)
 {
     return store->stands && !store->error && now_ns < store->last_ns + AVOID_SLOW_NS;

@@ -22,11 +22,11 @@
 
 struct complaint {
     uint64_t key;               /* the witness, or the attachment */
-    uint64_t first_ns, last_ns; /* of its bad reports */
+    uint64_t first_ns, last_ns; /* the times of the first and the last bad report */
     uint8_t score;              /* 0: the slot is free */
-    bool stands;                /* it has lasted long enough to count */
+    bool stands;                /* the complaint has lasted long enough to count */
     bool of_worker;
-    int error; /* 0: slow */
+    int error; /* 0: the requests were slow, but did not fail */
     char name[WITNESS_NAME_SIZE];
 };
 
@@ -42,7 +42,7 @@ struct master_service {
     struct complaint witnesses[SERVICE_WITNESSES], stores[SERVICE_STORES], disk;
     struct success content[SERVICE_WITNESSES];
     uint64_t disk_wait_ms;
-    uint64_t bad_ns; /* of the last bad report; 0: no complaint is left */
+    uint64_t bad_ns; /* the time of the last bad report; 0: no complaint is left */
 };
 
 struct store_successes {

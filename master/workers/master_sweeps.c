@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rate-limits the workers' scans for orphaned blocks, so that they do not overload the leader. */
 #include "master/workers/master_sweeps.h"
 
 #include <stdbool.h>

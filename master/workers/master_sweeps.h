@@ -26,7 +26,7 @@ struct master_sweeps {
 /* The reservations of one worker. */
 struct master_sweeps_place {
     uint64_t due_ns[MASTER_SWEEP_QUEUES];
-    uint32_t pages[MASTER_SWEEP_QUEUES]; /* 0: none */
+    uint32_t pages[MASTER_SWEEP_QUEUES]; /* the pages reserved in each queue; 0: none */
 };
 
 void master_sweeps_note_duration(struct master_sweeps *s, uint64_t check_ns);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects problems in a worker's heartbeats, such as a wrong clock, damaged data or a cloned worker. */
 #include "master/workers/master_symptoms.h"
 
 #include <inttypes.h>
@@ -24,7 +25,8 @@ void master_symptoms_receive(struct master_symptoms *s, const struct msg_worker_
         m->wall_ns ? (int64_t)(m->wall_ns - wall_ns) / (int64_t)NS_PER_MS : 0;
 }
 
-/* A heartbeat that was delayed looks like a slow clock, so the smallest difference counts. */
+/* Returns how far the worker's clock is ahead. A heartbeat that was delayed looks like a slow clock, so the smallest
+ * difference counts. */
 static int64_t clock_ahead_ms(const struct master_symptoms *s)
 {
     int64_t least = s->ahead_ms[0];

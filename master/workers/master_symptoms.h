@@ -11,15 +11,15 @@
 
 /* Another process that claims the worker's id. */
 struct master_rival {
-    uint64_t started_ns;               /* as reported by that process */
-    uint64_t requested_ns, refused_ns; /* its first request, and its last refusal */
+    uint64_t started_ns;               /* the start time that the other process reports */
+    uint64_t requested_ns, refused_ns; /* the other process's first request, and its last refusal */
     char address[256];
 };
 
-/* All zero before the first heartbeat. */
+/* The symptoms of one worker. The struct is all zero before the first heartbeat. */
 struct master_symptoms {
     struct master_rival rival;
-    int64_t ahead_ms[SYMPTOM_CLOCK_SAMPLES]; /* its clock minus the cluster's time, at the last heartbeats */
+    int64_t ahead_ms[SYMPTOM_CLOCK_SAMPLES]; /* the worker's clock minus the cluster's time, at the last heartbeats */
     uint32_t beats;
     uint64_t misplaced_bytes;
     uint64_t errors, error_ns; /* damaged chunks and lost blocks; when that number last grew */
@@ -31,7 +31,7 @@ struct master_symptom_counts {
     uint64_t unreachable_bytes, misplaced_bytes;
 };
 
-/* wall_ns: the cluster's time. */
+/* Updates the symptoms from a heartbeat. wall_ns is the cluster's time. */
 void master_symptoms_receive(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
                              uint64_t wall_ns);
 

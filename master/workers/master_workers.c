@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A table of workers. Nothing runs by itself: the caller brings the time, and who is up
- * and in is worked out first (workers_refresh), so the version of the map always fits what it says.
+ * The leader's table of workers. It has no thread: each caller passes the time, and workers_refresh() first decides
+ * which workers are up and in. So the map's version always matches its content.
  */
 #include "master/workers/master_workers_internal.h"
 
@@ -20,7 +20,8 @@
 #include "base/search.h"
 #include "attachment/tier.h"
 
-#define REFRESH_NS (10 * NS_PER_MS) /* each renewal of a session asks for the version */
+/* The least time between refreshes, since each renewal of a session reads the version. */
+#define REFRESH_NS (10 * NS_PER_MS)
 
 int master_workers_new(const struct master_options *options, struct master_workers **ret)
 {
@@ -94,14 +95,15 @@ static void changed(struct master_workers *w)
     w->version++;
 }
 
-/* Its row must say something else. */
+/* Notes that the worker's stored row is outdated. */
 static void row_changed(struct master_workers *w, struct worker *k)
 {
     k->stored = false;
     w->to_store = true;
 }
 
-/* Soon all of a job's readers wait at such a worker. Only when they move do we learn whether the others reach the store. */
+/* Returns whether a store is slow for this worker alone, as far as is known. Soon all of a job's readers wait at such a
+ * worker. Only when they move do we learn whether the others reach the store. */
 static bool waits_alone(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
 {
     const uint64_t attachment = master_service_slow_store(&k->service, now_ns);
@@ -188,7 +190,7 @@ static int find_or_add(struct master_workers *w, uint64_t id, struct worker **re
     return 0;
 }
 
-/* Copy a text that may be shown and sent on. Returns whether it differs from what was there. */
+/* Copies a string that may be displayed and forwarded. Returns whether it differs from the old one. */
 static bool set_text(char *to, size_t size, struct text t)
 {
     assert(t.n < size);
@@ -229,7 +231,7 @@ int master_workers_known(struct master_workers *w, const struct meta_worker_row 
         SET(k, row, boot);
         k->in = row->in;
         k->draining = row->duty == WORKER_DRAINING;
-        k->up = true; /* until it is found silent */
+        k->up = true; /* the worker counts as up until it is found silent */
         k->weight = row->weight;
         k->stored = true;
         k->last_contact_ns = now_ns;
@@ -268,8 +270,9 @@ static void take_dirs(struct worker *k, const struct wire_list *dirs)
     k->failed = failed;
 }
 
-/* Is it a second process under the id of one that runs? A worker that has rebooted or moved looks the same, until the first process
- * is heard of again, or is not. Foreign disks wait for that without end: they may lack what was written since the copy. */
+/* Checks whether a second process uses the id of a running worker. A worker that has rebooted or moved looks the same,
+ * until the first process either makes contact again or stays silent. Foreign disks wait without a time limit, because
+ * they may lack what was written since the copy. */
 static int check_clone(const struct master_workers *w, struct worker *k, const struct msg_worker_register *m,
                        uint64_t now_ns)
 {
@@ -297,7 +300,8 @@ static int check_clone(const struct master_workers *w, struct worker *k, const s
     return proven ? -CV_WORKER_CLONED : -CV_BUSY;
 }
 
-/* A temporary worker has formatted an empty disk in their place. */
+/* Marks the earlier workers with the same host and socket as temporary: a temporary worker has formatted an empty disk
+ * in their place. */
 static void mark_replaced(struct master_workers *w, const struct worker *fresh)
 {
     for (uint32_t i = 0; i < w->count; i++) {
@@ -313,7 +317,7 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
     int r = k ? check_clone(w, k, m, now_ns) : m->cloned ? -CV_WORKER_CLONED : find_or_add(w, m->worker, &k);
     if (r < 0)
         return r;
-    w->members_old = true; /* its room */
+    w->members_old = true; /* the worker's free space may have changed */
     bool differs = SET(k, m, address);
     differs |= SET(k, m, socket);
     differs |= SET(k, m, host);
@@ -468,13 +472,13 @@ void master_workers_drop(struct master_workers *w, uint64_t inode, uint64_t size
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = size, .epoch = epoch});
 }
 
-/* To an older worker this is a truncation that takes nothing away. */
+/* To a worker of an older release, this notice is a truncation that takes nothing away. */
 void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t base_version)
 {
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = INT64_MAX, .saved = base_version});
 }
 
-/* So is this. */
+/* To a worker of an older release, a fence is a truncation that takes nothing away. */
 void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t from_epoch, uint64_t to_epoch)
 {
     push_to_all(w, (struct rec_worker_drop){
@@ -483,13 +487,15 @@ void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t fro
 
 /* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
 
-/* An older one compares the times of files with its own clock. */
+/* Returns whether the worker may delete expired files. Its clock must not be ahead, because a worker of an older
+ * release compares the times of files with its own clock. */
 static bool may_expire_files(const struct worker *k)
 {
     return k->up && k->registered && k->in && !master_symptoms_clock_is_ahead(&k->symptoms);
 }
 
-/* The first that may. For a moment it may be two, which does no harm. */
+/* Returns whether this worker deletes expired files: the first one that may. For a moment two may do so, which does no
+ * harm. */
 static bool expires_files(const struct master_workers *w, const struct worker *k)
 {
     uint32_t i = 0;

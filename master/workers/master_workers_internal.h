@@ -24,31 +24,33 @@
 struct worker {
     uint64_t id;
     char address[256], socket[256], host[256], boot[256], version[80], trouble[160];
-    bool in, up, registered; /* registered: with us, in this term */
-    bool stored;             /* what its row says is so */
+    bool in, up, registered; /* registered: with this leader, in this term */
+    bool stored;             /* the worker's stored row is up to date */
     bool draining, repairs;
-    bool failed;        /* it runs, but none of its disks works */
-    bool absent;        /* in maintenance */
-    uint64_t rack;      /* a hash of its name; 0: none, or not registered */
-    bool temporary;     /* worker.temporary, or such a worker has taken its place */
-    bool forgotten;     /* its row is to be deleted */
-    uint64_t needed_ns; /* when it was last found to have written data, while it was down; 0: it was not */
+    bool failed;        /* the worker runs, but none of its disks works */
+    bool absent;        /* the worker is in maintenance */
+    uint64_t rack;      /* a hash of the rack's name; 0: none, or not registered */
+    bool temporary;     /* worker.temporary is set, or a temporary worker has replaced this one */
+    bool forgotten;     /* the worker's row is to be deleted */
+    uint64_t needed_ns; /* when the worker, being down, was last found to have written data; 0: never */
     struct rec_scrub_state scrub;
-    bool counted;     /* dirty is what it has told us */
-    uint32_t fullest; /* the attachment with the most of it */
+    bool counted;     /* the worker has reported `dirty` to this leader */
+    uint32_t fullest; /* the attachment with the most unsaved data on this worker */
     uint32_t weight;
-    uint32_t checked; /* incarnation in which it has asked about all it holds; 0: none */
+    uint32_t checked; /* the incarnation in which the worker has checked all its blocks; 0: none */
     uint64_t last_contact_ns;
-    uint64_t started_ns; /* wall clock, its own */
-    uint64_t size;       /* as configured. The weight follows it, so that other data on a disk moves no cached data */
-    uint64_t capacity;   /* of its block stores, which lower it when a disk is full. Placement follows it */
-    uint64_t usable;     /* the capacity that users see: without other data and the reserve */
-    uint64_t writable;   /* that, and the reserve that written data may take */
+    uint64_t started_ns; /* the worker's start, by its own wall clock */
+    /* The configured size. The weight follows it, so that other data on a disk moves no cached data. */
+    uint64_t size;
+    /* The capacity of the worker's block stores, which lower it when a disk is full. Placement follows it. */
+    uint64_t capacity;
+    uint64_t usable;   /* the capacity that users see: without other data and the reserve */
+    uint64_t writable; /* `usable`, plus the reserve that written data may take */
     uint64_t used, dirty, damaged_chunks, lost_blocks;
     uint64_t disk_capacity, disk_dirty; /* without the memory tier, which takes written data only on request */
     struct master_symptoms symptoms;
     struct master_service service;
-    bool sick; /* by its service: readers and new data avoid it */
+    bool sick; /* the worker serves badly (master_service.h), so readers and new data avoid it */
     struct master_drops_place drops;
     struct master_sweeps_place sweeps;
 };
@@ -56,27 +58,28 @@ struct worker {
 struct master_workers {
     pthread_mutex_t lock; /* guards all below */
     const struct master_options *o;
-    struct master_clock *clock;   /* may be NULL */
-    struct worker **list;         /* sorted by id */
-    struct place_member *members; /* for placing: as many as list, as of members_version and not old */
-    struct place_member *spares;  /* the same for further replicas */
-    struct place_member *roomy;   /* the same without those that are nearly full */
-    uint64_t *host_hashes;        /* for counting them */
-    struct master_hosts hosts;    /* as of the members */
+    struct master_clock *clock; /* may be NULL */
+    struct worker **list;       /* sorted by id */
+    /* The candidates for placement, one for each worker; valid at members_version unless members_old. */
+    struct place_member *members;
+    struct place_member *spares; /* the candidates for further replicas */
+    struct place_member *roomy;  /* the candidates without the workers that are nearly full */
+    uint64_t *host_hashes;       /* scratch array for counting the hosts */
+    struct master_hosts hosts;   /* the hosts' counts, computed together with `members` */
     uint64_t covered;
     uint64_t members_version;
     bool members_old;
     uint32_t count;
     uint64_t version;
     bool following;
-    uint64_t fresh_until_ns; /* who is up and in needs no look before */
+    uint64_t fresh_until_ns; /* the states up and in need no refresh before this time */
     uint8_t digests[WORKER_MAP_DIGEST_BYTES];
     uint64_t digests_version;
     struct store_successes successes;
     struct master_sweeps sweeps;
     struct master_drops drops;
     uint64_t drops_queued, drops_lost;
-    _Atomic bool to_store; /* any thread: some are not stored */
+    _Atomic bool to_store; /* some workers' rows are not stored; any thread may read this */
 };
 
 /* Only unsaved data takes space from writers, because the worker can evict all other data. A sixteenth stays for reads. */
@@ -109,5 +112,6 @@ uint32_t workers_position(const struct master_workers *w, uint64_t id);
 struct worker *workers_find(const struct master_workers *w, uint64_t id);
 /* Decides which members take written data. It does the work after news from a worker, not for each block. */
 void workers_update_members(struct master_workers *w);
-/* It is temporary and down, and another worker is up. Whether it has data is still to be seen. */
+/* Returns whether the worker is temporary and down, while another worker is up. It does not check whether the worker
+ * has data. */
 bool workers_may_forget(const struct master_workers *w, const struct worker *k);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the map of workers that clients and workers fetch, without the parts that the requester already has. */
 #include <string.h>
 
 #include "base/bytes.h"
@@ -33,7 +34,7 @@ static int append_worker(struct buf *texts, const struct worker *k)
     return rec_worker_append(texts, &row);
 }
 
-/* Of what clients use. It does not depend on who leads. */
+/* Returns a digest of the map's fields that clients use. It does not depend on which master leads. */
 static uint64_t digest_of(const struct worker *k)
 {
     uint64_t digest = hash_u64(k->id) + ((uint64_t)k->weight << 2 | (uint64_t)k->in << 1 | k->up);
@@ -44,7 +45,7 @@ static uint64_t digest_of(const struct worker *k)
     return digest;
 }
 
-/* Returns the parts that the asker has, one bit each. */
+/* Returns the parts that the requester has, one bit each. */
 static uint64_t compare_digests(struct master_workers *w, struct text theirs)
 {
     uint64_t same = 0;

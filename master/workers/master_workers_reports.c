@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Receives the reports in which clients and workers say how workers and stores respond to them. */
 #include <string.h>
 
 #include "base/clock.h"
 #include "master/workers/master_workers_internal.h"
 #include "report/reporter.h"
 
-#define ROWS_MAX 256 /* of one report, because the lock is held meanwhile */
+#define ROWS_MAX 256 /* the most rows taken from one report, because the lock is held while they are processed */
 
 /* Complaints count only about a worker with recent heartbeats. That a dead or restarting one is unreachable is already
  * known. */
@@ -15,7 +16,7 @@ static bool is_beating(const struct master_workers *w, const struct worker *k, u
            now_ns < k->last_contact_ns + 2 * w->o->worker_heartbeat_ms * NS_PER_MS + NS_PER_S / 2;
 }
 
-/* sender: NULL for a client. */
+/* Applies the rows of a report to the workers that they name. sender is NULL for a client. */
 static void receive_report(struct master_workers *w, struct worker *sender, struct text name, struct text report,
                            uint64_t now_ns)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the workers and sums their figures, for status, health and metrics. */
 #include <stdio.h>
 
 #include "base/error.h"
@@ -9,7 +10,7 @@ static const char *state_name(const struct worker *k)
     return !k->in ? "out" : k->up ? "up" : "down";
 }
 
-/* It raises no alarm while the leader looks whether it can be forgotten. */
+/* Returns whether the worker raises no alarm, because the leader is still checking whether it can be forgotten. */
 static bool is_leaving_quietly(const struct master_workers *w, const struct worker *k)
 {
     return k->forgotten || (!k->needed_ns && !k->dirty && workers_may_forget(w, k));
@@ -33,7 +34,8 @@ static struct rec_node_info node_of(const struct worker *k)
     };
 }
 
-/* What a worker that is down has written is out of reach, unless others have replicas of all of it. */
+/* Describes the worker for the check of its symptoms. The written data of a worker that is down is out of reach, unless
+ * others have replicas of all of it. */
 static struct rec_node_info patient_of(struct master_workers *w, const struct worker *k)
 {
     struct rec_node_info node = node_of(k);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which temporary workers have vanished and may be forgotten. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "master/workers/master_workers_internal.h"
 
-#define AGAIN_NS (10 * NS_PER_S) /* between two searches for the blocks of one worker */
+#define AGAIN_NS (10 * NS_PER_S) /* the interval between two searches for the blocks of one worker */
 
 int master_workers_temporary(struct master_workers *w, struct buf *ids)
 {

@@ -20,7 +20,7 @@
 #define TICK_NS         (500 * NS_PER_MS)
 #define PAGE_KEYS       1000u
 #define DIRECTORIES_MAX (8 * PAGE_KEYS)
-#define HEADS_MAX       32u /* at a time */
+#define HEADS_MAX       32u /* HEAD requests that run at a time */
 
 struct marker_head {
     struct ufs_op op;
@@ -39,9 +39,9 @@ struct master_describe {
     struct ufs_identity identity;
     char version[UFS_VERSION_SIZE];
     struct buf lines, record;             /* lines: the headers to or from the store */
-    struct msg_object_list_response page; /* its objects lie in record */
+    struct msg_object_list_response page; /* the page's objects point into `record` */
     struct buf directories;               /* struct meta_page_directory */
-    struct buf marked;                    /* uint32_t: the indexes of those that wait for a HEAD */
+    struct buf marked;                    /* uint32_t indexes of the directories that wait for a HEAD */
     struct marker_head *heads;
     uint32_t heads_running;
     int heads_result;
@@ -53,7 +53,7 @@ static struct text text_in(const struct buf *b)
     return (struct text){(const char *)b->p, (uint32_t)b->n};
 }
 
-/* The daemon takes -ENOENT for "no such name", and would run the request again. */
+/* Ends the query, and maps its error. The daemon takes -ENOENT for "no such name", and would run the request again. */
 static void finish(struct master_describe *d, int r)
 {
     if (r == 0)
@@ -84,7 +84,7 @@ static void tags_read(struct ufs_op *op)
     finish(d, r ? r : object_record_with_tags(text_in(&plain), text_in(&tagged), &d->record));
 }
 
-/* Some stores do not count the tags in the response to a HEAD. */
+/* Handles the response to the object's HEAD. Some stores do not count the tags in the response to a HEAD. */
 static void on_stat(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
@@ -234,7 +234,8 @@ static void listed(struct ufs_op *op)
     r < 0 || d->request->caller.uid == 0 ? finish(d, r) : request_markers(d);
 }
 
-/* If the import needs no HEADs, this refuses: the import then lists flat itself, and keeps the names. */
+/* Lists a page of keys. If the import needs no HEADs, this refuses: the import then lists flat itself, and keeps the
+ * names. */
 static void list(struct master_describe *d)
 {
     const struct meta_request *q = d->request;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the staging objects that write-back has left orphaned in stores, for cv health. */
 #include "master/writeback/master_orphan_keys.h"
 
 #include "base/clock.h"

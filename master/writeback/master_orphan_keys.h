@@ -34,6 +34,7 @@ struct master_orphan_keys {
 void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_list *attachments,
                                 struct meta_request *q);
 void master_orphan_keys_outdate(struct master_orphan_keys *s); /* any thread: some keys may have been deleted */
-uint64_t master_orphan_keys_of(const struct master_orphan_keys *s, uint32_t attachment); /* any thread */
-uint64_t master_orphan_keys_total(const struct master_orphan_keys *s);                   /* any thread */
-void master_orphan_keys_fini(struct master_orphan_keys *s); /* after the thread ufs has ended */
+/* Any thread may call this. */
+uint64_t master_orphan_keys_of(const struct master_orphan_keys *s, uint32_t attachment);
+uint64_t master_orphan_keys_total(const struct master_orphan_keys *s); /* any thread may call this */
+void master_orphan_keys_fini(struct master_orphan_keys *s);            /* call it after the thread ufs has ended */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists or deletes one page of write-back's staging objects in a store. */
 #include "master/writeback/master_staged.h"
 
 #include <stdio.h>
@@ -9,7 +10,7 @@
 #include "wire/writeback_flags.h"
 
 #define REQUEST_NS (10 * NS_PER_S)
-#define ENOUGH     (-ENODATA) /* ends a listing */
+#define ENOUGH     (-ENODATA) /* the code with which a callback ends a listing early */
 
 struct staged_deletion {
     struct ufs_op op;

@@ -9,8 +9,8 @@
 struct master_staged {
     struct master_ufs *ufs;
     uint32_t attachment;
-    void (*done)(struct master_staged *s); /* perhaps before the call returns */
-    uint64_t deadline_ns;                  /* of the waiting user, or 0 */
+    void (*done)(struct master_staged *s); /* may run before the starting call returns */
+    uint64_t deadline_ns;                  /* the deadline of the waiting user, or 0 */
 
     int result;
     struct msg_writeback_strays_response page; /* the listed or deleted keys; valid until the next call */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that monitors write-back for health and metrics, and copies its state to sync.db. */
 #include "master/writeback/master_writeback.h"
 
 #include <inttypes.h>
@@ -15,17 +16,19 @@
 #include "master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
 
-#define PAGES_A_TICK  32          /* of one attachment: a long queue takes several seconds */
-#define REPORTS_BYTES (64u << 20) /* that wait for a slow disk */
+#define PAGES_A_TICK  32          /* pages read of one attachment in a tick: a long queue takes several seconds */
+#define REPORTS_BYTES (64u << 20) /* limit of the reports that wait for a slow disk */
 #define KEY_SIZE      256
-#define OVERDUE       2 /* times max_dirty_age: an upload that begins at that age needs time, too */
+/* An upload is overdue at this many times max_dirty_age, since it begins at that age and needs time. */
+#define OVERDUE 2
 
 /* A pass over the queue of an attachment. */
 struct pass {
     uint32_t attachment;
     uint64_t number, from, rows, oldest_so_far_ns;
-    _Atomic uint64_t oldest_ns; /* of the last whole pass; 0: nothing is pending. Any thread */
-    char blocked_key[KEY_SIZE]; /* of the first blocked inode; under the lock */
+    /* The oldest pending change at the last whole pass; 0: none. Any thread may read it. */
+    _Atomic uint64_t oldest_ns;
+    char blocked_key[KEY_SIZE]; /* the key of the first blocked inode; under the lock */
     bool met_blocked;
 };
 
@@ -34,7 +37,7 @@ struct master_writeback {
     char path[PATH_MAX];
     struct thread thread;
     struct sync_db *db; /* NULL: not open */
-    int error;          /* of sync.db, as last logged */
+    int error;          /* the error of sync.db that was logged last */
     bool db_current;    /* sync.db has the summary, and nothing is pending */
     struct meta_request request;
     struct master_orphan_keys orphan_keys;
@@ -45,13 +48,13 @@ struct master_writeback {
     uint32_t report_count, attachment_count;
 };
 
-/* The response is in m->request. */
+/* Runs a read request in the namespace. The response is in m->request. */
 static int query_core(struct master_writeback *m, uint16_t type, const void *message)
 {
     return master_core_read(m->core, &m->request, type, message);
 }
 
-/* Returns whether the summary has changed. */
+/* Reads the attachments' summary again. Returns whether it has changed. */
 static bool renew_summary(struct master_writeback *m)
 {
     struct wire_list now = {0};
@@ -252,7 +255,7 @@ static bool is_held_back(const struct rec_writeback_attachment *attachment)
 struct problems {
     struct buf *list;
     uint32_t count;
-    const struct pass *pass; /* of the next attachment; NULL: the caller gets no paths */
+    const struct pass *pass; /* the pass of the next attachment; NULL: the caller gets no paths */
     const struct master_orphan_keys *orphan_keys;
 };
 

@@ -15,7 +15,8 @@ struct master_writeback;
 int master_writeback_start(struct master_core *core, struct master_ufs *ufs, const char *dir,
                            struct master_writeback **ret);
 void master_writeback_stop(struct master_writeback *m); /* before the thread ufs ends; accepts NULL */
-struct master_writeback *master_writeback_free(struct master_writeback *m); /* after the thread ufs has ended */
+/* Call it after the thread ufs has ended. */
+struct master_writeback *master_writeback_free(struct master_writeback *m);
 
 /* Triggers a new count of orphaned keys, after an attachment was added or such keys were deleted. */
 void master_writeback_recount(struct master_writeback *m);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Writes sync.db, the SQLite file in which administrators can query the state of write-back. */
 #include "master/writeback/sync_db.h"
 
 #include <errno.h>
@@ -70,7 +71,7 @@ static const char *const statements[STATEMENTS] = {
 struct sync_db {
     sqlite3 *sql;
     sqlite3_stmt *prepared[STATEMENTS];
-    int error; /* the first of this transaction */
+    int error; /* the first error of this transaction */
     bool led;
     uint64_t now_s;
 };
@@ -152,7 +153,8 @@ static void remove_logs(const char *path)
 
 static int open_once(const char *path, const char *const *migrations, struct sync_db **ret)
 {
-    int fd = open(path, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0640); /* it names the files of all users */
+    /* The mode is restrictive, because the file names the files of all users. */
+    int fd = open(path, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0640);
     if (fd >= 0) {
         close(fd);
         remove_logs(path);

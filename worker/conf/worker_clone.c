@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects that a worker's disks were copied or moved to another host, and lets the operator adopt or empty them. */
 #include "worker/conf/worker_clone.h"
 
 #include <errno.h>

@@ -9,7 +9,7 @@
 
 #include "worker/conf/worker_dir.h"
 
-#define WORKER_HOST_FILE  "host"  /* where it last registered: see worker_host_describe() */
+#define WORKER_HOST_FILE  "host"  /* names the host on which the worker last registered: see worker_host_describe() */
 #define WORKER_CLONE_FILE "clone" /* the leader had contact with another process with this id */
 #define WORKER_HOST_SIZE  400
 

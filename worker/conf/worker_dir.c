@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses, formats and sizes a worker's data directories. */
 #include "worker/conf/worker_dir.h"
 
 #include <errno.h>
@@ -15,7 +16,8 @@
 #include "base/random.h"
 #include "conf/data_dirs.h"
 
-/* The first disk may be new, or not mounted. Formatting it would make a second worker beside the others. */
+/* Returns the first disk of the configuration, or a formatted one if the first is not formatted. The first disk may be
+ * new, or not mounted. Formatting it would make a second worker beside the others. */
 static const char *first_formatted(const struct option_list *dirs)
 {
     struct block_identity_options id;

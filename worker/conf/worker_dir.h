@@ -17,10 +17,10 @@ struct worker_dir {
     char path[WORKER_PATH_MAX];
     enum block_kind kind; /* BLOCK_SSD unless given */
     bool kind_given;
-    uint64_t capacity_bytes; /* 0: what the file system has, less worker.reserve_bytes */
+    uint64_t capacity_bytes; /* 0: the file system's space, less worker.reserve_bytes */
 };
 
-/* Errors: -EINVAL; -ENODEV an unknown tier; -ENAMETOOLONG. */
+/* Parse "[KIND:SIZE]PATH". Errors: -EINVAL; -ENODEV an unknown tier; -ENAMETOOLONG. */
 int worker_dir_parse(const char *text, struct worker_dir *ret);
 
 /* Returns whether two paths name the same directory, or one lies within the other. It compares their text, and their

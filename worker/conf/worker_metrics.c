@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the worker's table of metrics from worker_metrics.def. */
 #include "worker/conf/worker_metrics.h"
 
 #include "wire/message.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the worker's table of options from worker_options.def, and validates their values. */
 #include "worker/conf/worker_options.h"
 
 #include <errno.h>
@@ -8,7 +9,7 @@
 #include "conf/common_options.h"
 #include "worker/conf/worker_dir.h"
 
-#define FILL_RATE_MIN (1u << 20) /* a chunk a second: below it readers miss their deadlines */
+#define FILL_RATE_MIN (1u << 20) /* one chunk a second: at a lower rate readers miss their deadlines */
 
 #define OPTIONS_DEF    "worker/conf/worker_options.def"
 #define OPTIONS_STRUCT struct worker_options

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches the list of attachments from the master, and opens each one's under file system at its first use. */
 #include "worker/core/worker_attachments.h"
 
 #include <errno.h>
@@ -25,14 +26,14 @@ struct worker_attachment {
     struct ufs *ufs; /* NULL: not opened */
     struct ufs_counters counted;
     bool is_frozen;
-    bool seen; /* in the newest response */
+    bool seen; /* the master's newest list has this attachment */
 };
 
 struct worker_attachments {
     struct loop *loop;
     struct worker_master *master;
     struct worker_metrics *metrics;
-    struct list attachments, waiting; /* waiting: for the master's response */
+    struct list attachments, waiting; /* `waiting` has the callers that wait for the master's response */
     struct worker_call call;
     struct worker_usage usage;
     struct loop_timer tick;
@@ -157,7 +158,8 @@ static int open_attachment(struct worker_attachments *m, struct worker_attachmen
     return r;
 }
 
-/* End the wait. The store is opened at its first use, so a bad one is reported then, and retried at the next. */
+/* Give a waiting caller the attachment's store. The store is opened at its first use, so a bad one is reported then,
+ * and retried at the next. */
 static void end_wait(struct worker_attachments *m, struct attachment_wait *w, int r)
 {
     struct worker_attachment *x = find(m, w->attachment);
@@ -173,7 +175,7 @@ static void end_wait(struct worker_attachments *m, struct attachment_wait *w, in
 
 /* ---- from the master -------------------------------------------------------------------------------------------- */
 
-/* x has other parameters than old. Running operations continue with the new ones. */
+/* Replace an attachment by x, which has other parameters. Running operations continue with the new ones. */
 static void replace(struct worker_attachments *m, struct worker_attachment *old, struct worker_attachment *x)
 {
     if (old->ufs && strcmp(old->uri, x->uri) == 0 && open_attachment(m, x) == 0) {

@@ -12,7 +12,7 @@ struct worker_attachments;
 
 int worker_attachments_new(struct loop *loop, struct worker_master *master, struct worker_metrics *metrics,
                            struct worker_attachments **ret);
-/* Close them all; stopped() runs when that is done. */
+/* Close all under file systems; stopped() runs when that is done. */
 void worker_attachments_stop(struct worker_attachments *m, void (*stopped)(void *arg), void *arg);
 struct worker_attachments *worker_attachments_free(struct worker_attachments *m);
 
@@ -39,7 +39,7 @@ struct attachment_wait {
 };
 void worker_attachments_get(struct worker_attachments *m, uint32_t attachment, struct attachment_wait *w);
 
-/* NULL: it is not open. */
+/* Returns the attachment's under file system, or NULL if that is not open. */
 const struct ufs *worker_attachments_peek(struct worker_attachments *m, uint32_t attachment);
 
 bool worker_attachments_is_frozen(struct worker_attachments *m, uint32_t attachment);

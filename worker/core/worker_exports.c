@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two arrays with binary search: which session holds which file, by (file, session), tens of thousands at most; and the
- * last release of each session. A release waits for exports under way, which are short: one of them may be of the same
- * file and not in the table yet.
+ * Tracks which sessions hold descriptors of which files, in memory and in DIR/exports. There are two arrays with binary
+ * search: which session holds which file, by (file, session), tens of thousands at most; and the last release of each
+ * session. A release waits for exports under way, which are short: one of them may be of the same file and not in the
+ * table yet.
  *
  * One thread at a time writes the file, without the lock. If its disk hangs, the home changes, and the others go on with a new file.
  *
@@ -30,14 +31,14 @@
 #include "worker/block/store/block_export.h"
 #include "worker/block/disk/block_io.h"
 
-#define RECORD      24    /* u64 session, u64 file, u32 added, u32 crc */
+#define RECORD      24    /* bytes of a record: u64 session, u64 file, u32 added, u32 crc */
 #define REWRITE_MIN 65536 /* records in the file before it is written anew */
 #define BATCH       64    /* files that are released in one pause of the exports */
 
 struct held {
     uint64_t file, session;
-    uint64_t order; /* the newest call that exported it; 0: a call before this process */
-    uint64_t whole; /* its bytes, if the kernel reads it by itself; not recorded */
+    uint64_t order; /* the newest call that exported the file; 0: a call before this process */
+    uint64_t whole; /* the file's size if the kernel reads it by passthrough; not saved on disk */
 };
 
 struct holder {
@@ -49,22 +50,22 @@ struct worker_exports {
     struct worker_volumes *volumes;
     pthread_mutex_t lock; /* guards all below; never held across I/O, since loops take it */
     pthread_cond_t quiet, written;
-    struct held *held; /* by file and session */
+    struct held *held; /* sorted by file and session */
     uint32_t count, capacity;
-    struct holder *holders; /* by session */
+    struct holder *holders; /* sorted by session */
     uint32_t holder_count, holder_capacity;
     struct list exporting; /* worker_exporter.link */
-    uint32_t releasing;    /* threads in free_files(); no new export begins meanwhile */
+    uint32_t releasing;    /* threads in free_files(); while there are any, no export begins */
 
     char dir[WORKER_PATH_MAX];
     uint64_t moves;     /* how often dir has changed */
     bool writing;       /* a thread writes the file, and has taken fd */
-    int fd;             /* otherwise -1 means that dir has no file yet */
-    uint64_t records;   /* in the file */
+    int fd;             /* the file `exports`; -1 without `writing`: dir has no such file yet */
+    uint64_t records;   /* the number of records in the file */
     struct buf changes; /* records to append */
     bool whole;         /* the file plus `changes` equals the table; else rewrite the file */
 
-    _Atomic uint64_t number; /* not guarded */
+    _Atomic uint64_t number; /* the counter of worker_exports_number(); needs no lock */
 };
 
 /* ---- the table; lock held ---- */
@@ -162,7 +163,7 @@ static void make_record(struct held h, bool added, uint8_t out[RECORD])
     put_le32(out + 20, crc32c(0, out, 20));
 }
 
-/* Lock held. */
+/* Queue the record of one change for the file. Lock held. */
 static void note(struct worker_exports *x, struct held h, bool added)
 {
     uint8_t out[RECORD];
@@ -170,7 +171,7 @@ static void note(struct worker_exports *x, struct held h, bool added)
     x->whole = x->whole && buf_append(&x->changes, out, RECORD) == 0;
 }
 
-/* Lock held. NULL: no memory. */
+/* Encode the whole table as records. Lock held. NULL: no memory. */
 static uint8_t *all_records(const struct worker_exports *x)
 {
     uint8_t *out = malloc((size_t)x->count * RECORD + 1);
@@ -179,7 +180,7 @@ static uint8_t *all_records(const struct worker_exports *x)
     return out;
 }
 
-/* Replaces *old_fd. */
+/* Write a new file of records, and replace *old_fd with its descriptor. */
 static int write_new(const char *dir, const uint8_t *records, uint32_t count, int *old_fd)
 {
     int dir_fd cleanup(closep) = -1, fd cleanup(closep) = -1;
@@ -208,7 +209,7 @@ static void close_aside(int fd)
         close_fd(fd);
 }
 
-/* Lock held, but released meanwhile. */
+/* Wait until no other thread writes the file. Lock held, but released during the wait. */
 static void wait_for_file(struct worker_exports *x)
 {
     while (x->writing)
@@ -267,7 +268,7 @@ static int save_anew(void *arg)
  * may have changed with this start. So the lists of all volumes count. An outdated list only keeps files charged until
  * their sessions end. */
 struct heritage {
-    char dirs[WORKER_VOLUMES_MAX + 1][WORKER_PATH_MAX]; /* the home first */
+    char dirs[WORKER_VOLUMES_MAX + 1][WORKER_PATH_MAX]; /* the home directory comes first */
     uint32_t count;
     bool found, damaged;
 };
@@ -322,7 +323,7 @@ static void read_old(struct worker_exports *x, struct heritage *h, const char *d
         log_warn(r, "read '%s'; writing it anew", path);
 }
 
-/* A store that has failed changes no file. */
+/* Keep a store's exported files from being punched until the next boot. A store that has failed changes no file. */
 static int protect_all(struct block_store *s, void *arg)
 {
     int n = block_export_all_until_boot(s);
@@ -334,7 +335,8 @@ static int protect_all(struct block_store *s, void *arg)
     return n < 0 && !block_store_failed(s) ? n : 0;
 }
 
-/* If a holder is not known, the release by another one must not let the store punch the file. */
+/* Take over the export lists of the last process. If a holder is not known, the release by another one must not let the
+ * store punch the file. */
 static int inherit(struct worker_exports *x)
 {
     char path[WORKER_PATH_MAX + 16];
@@ -438,7 +440,7 @@ static bool is_exporting(struct worker_exports *x)
     return false;
 }
 
-/* Lock held. */
+/* Returns whether a session holds the file, or is about to. Lock held. */
 static bool is_wanted(struct worker_exports *x, uint64_t file)
 {
     list_for_each (e, &x->exporting)
@@ -545,7 +547,7 @@ bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint
 struct batch {
     uint64_t files[BATCH];
     uint32_t n;
-    bool any; /* in this batch or an earlier one */
+    bool any; /* a file has left the table, in this batch or an earlier one */
 };
 
 static int take_back(struct worker_exports *x, uint32_t at, struct batch *b)
@@ -558,7 +560,7 @@ static int take_back(struct worker_exports *x, uint32_t at, struct batch *b)
     if (b->n < BATCH)
         return 0;
     b->n = 0;
-    return free_files(x, b->files, BATCH); /* the table may change meanwhile */
+    return free_files(x, b->files, BATCH); /* free_files() releases the lock, so the table may change */
 }
 
 static int compare_ids(const void *a, const void *b)
@@ -598,7 +600,7 @@ static int take_back_files(struct worker_exports *x, uint64_t session, const str
     return r;
 }
 
-/* Lock held, but released meanwhile. */
+/* Write the releases to the file. Lock held, but released during the write. */
 static void save_releases(struct worker_exports *x)
 {
     wait_for_file(x);
@@ -643,7 +645,8 @@ int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
     int last = b.n ? free_files(x, b.files, b.n) : 0;
     uint32_t i = holder_place(x, session);
     bool there = i < x->holder_count && x->holders[i].session == session;
-    for (uint32_t k = 0; there && k < x->count; k++) /* got a file meanwhile: the session is checked again */
+    /* The session has got a new file since, so it is checked again later. */
+    for (uint32_t k = 0; there && k < x->count; k++)
         there = x->held[k].session != session;
     if (there) {
         x->holder_count--;
@@ -653,7 +656,8 @@ int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
     return r < 0 ? r : last;
 }
 
-/* The old file may be on a disk that has failed, and its writer may never return. Lock held. */
+/* Move the list of exports to another directory. The old file may be on a disk that has failed, and its writer may
+ * never return. Lock held. */
 static void move_file(struct worker_exports *x, const char *dir)
 {
     snprintf(x->dir, sizeof(x->dir), "%s", dir);

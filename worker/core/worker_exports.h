@@ -60,10 +60,10 @@ bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint
 
 /* The content of a session's block_release. */
 struct worker_release {
-    uint64_t order;    /* calls up to this one have ended */
-    struct text files; /* closed: packed u64 */
+    uint64_t order;    /* the session's block_open calls up to this number have ended */
+    struct text files; /* ids of the closed files, as packed u64 */
     bool others;       /* all other files are closed too, except `held` */
-    struct text held;  /* packed u64 */
+    struct text held;  /* ids of the files that are still open, as packed u64 */
 };
 int worker_exports_release(struct worker_exports *x, uint64_t session,
                            const struct worker_release *what); /* BLOCKING */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of write fences: epochs whose writes the worker refuses, because the writer's session has ended. */
 #include "worker/core/worker_fences.h"
 
 #include <errno.h>
@@ -23,7 +24,7 @@ struct worker_fences {
     pthread_mutex_t lock;
     struct link_table by_inode;
     struct list by_age;
-    _Atomic uint32_t counts[4096]; /* by inode, so that most writes need no lock */
+    _Atomic uint32_t counts[4096]; /* fences per hash of the inode, so that most writes need no lock */
 };
 
 static _Atomic uint32_t *count_of(struct worker_fences *t, uint64_t inode)
@@ -65,7 +66,7 @@ struct worker_fences *worker_fences_free(struct worker_fences *t)
 
 int worker_fences_add(struct worker_fences *t, uint64_t inode, uint64_t from, uint64_t to)
 {
-    if (worker_fences_has(t, inode, to)) /* the master repeats it until we confirm */
+    if (worker_fences_has(t, inode, to)) /* the master repeats a fence until we confirm it */
         return 0;
     struct fence *f = malloc(sizeof(*f));
     if (!f)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A fixed-size table in memory that records why each block was last fetched, for cv why. */
 #include "worker/core/worker_history.h"
 
 #include <errno.h>
@@ -35,7 +36,7 @@ struct worker_history *worker_history_free(struct worker_history *h)
     return NULL;
 }
 
-/* The blocks of one file do not push out each other. */
+/* Returns the block's slot in the table. The blocks of one file do not displace each other. */
 static struct history_entry *place_of(struct worker_history *h, const struct block_key *key)
 {
     return &h->entries[(hash_u64(key->inode) + key->index) % h->count];

@@ -12,8 +12,8 @@
 
 struct history_entry {
     struct block_key key;
-    uint64_t at_ns; /* clock_ns() */
-    uint64_t peer;  /* the worker that it came from; 0: the under file system */
+    uint64_t at_ns; /* clock_ns() at the fetch */
+    uint64_t peer;  /* the worker that sent the block; 0: the under file system */
     uint8_t cause;  /* enum fetch_cause; 0: nothing is known */
     char client[HISTORY_CLIENT_MAX];
 };

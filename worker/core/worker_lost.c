@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the written blocks that this worker could not read, for heartbeats and for the repair. */
 #include "worker/core/worker_lost.h"
 
 #include <string.h>

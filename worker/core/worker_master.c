@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Besides removals, truncations and fences, the response to a heartbeat brings the version of the attachments, and may
- * say "register again".
+ * The worker's registration and heartbeats. Besides removals, truncations and fences, the response to a heartbeat
+ * brings the version of the attachments, and may say "register again".
  *
- * Every fourth heartbeat, the worker asks which sessions have ended. It asks which of its blocks belong to no file at
- * its start, 200 heartbeats after the last sweep, and when the master's queue of removals has overflowed. The leader sets
- * the pace (wire/sweep.h). While the worker is nearly full, it keeps asking which written blocks are uploaded.
+ * Every fourth heartbeat, the worker queries which sessions have ended. It queries which of its blocks belong to no
+ * file at its start, 200 heartbeats after the last sweep, and when the master's queue of removals has overflowed. The
+ * leader sets the pace (wire/sweep.h). While the worker is nearly full, it keeps querying which written blocks are
+ * uploaded.
  *
  * After a recovery, a worker may hold blocks that were granted in the lost part of the log. It must never serve those as an older version:
  * - Epochs and versions of the new incarnation begin 2^36 above the old ones.
@@ -30,12 +31,12 @@
 #define PAUSE_MAX_MS    1000
 #define REGISTER_MS     3000
 #define BEAT_DEFAULT_MS 3000
-#define DROPS_MAX       65536 /* taken from one answer; the others are told again */
+#define DROPS_MAX       65536 /* removals taken from one response; the master resends the others */
 
 enum state { SEEKING, KNOWN, STOPPING };
 
 struct drops {
-    uint64_t done; /* the sequence up to which they are done */
+    uint64_t done; /* removals up to this sequence number are done */
     uint32_t count;
     struct rec_worker_drop all[];
 };
@@ -47,10 +48,10 @@ struct worker_master {
     bool open;
     bool cloned, foreign, host_noted; /* see worker_clone.h */
     enum state state;
-    uint32_t pause_ms;       /* before the next attempt to register with who leads */
-    int last_error;          /* logged already */
+    uint32_t pause_ms;       /* pause before the next attempt to register with the leader */
+    int last_error;          /* the error that was logged last */
     struct loop_timer timer; /* the next attempt, or the next heartbeat */
-    struct rpc_call own;     /* registering or beating */
+    struct rpc_call own;     /* the running registration or heartbeat */
     uint32_t heartbeat_ms;
     uint64_t attachments_version, started_ns;
     struct rpc_leader_calls calls;
@@ -58,11 +59,11 @@ struct worker_master {
     struct reporter reporter;
     _Atomic uint32_t latest_incarnation; /* the incarnation to be noted; a file thread reads it */
 
-    /* Removals being carried out: one lot at a time. */
+    /* Carries out removals, one batch at a time. */
     struct io_op drop_op;
     struct drops *drops;
     uint64_t dropped;
-    uint32_t drop_lot, lot; /* lots of an earlier leader count for nothing */
+    uint32_t drop_lot, lot; /* number the batches of removals; an earlier leader's batches do not count */
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -87,7 +88,7 @@ static void complain(struct worker_master *m, int error, const char *address)
     log_warn(error, "%s: cannot register with a master, retrying", address);
 }
 
-/* Whom we registered with is not the leader any more, or gone. */
+/* Forget the registration, because that master is gone or no longer leads. */
 static void forget(struct worker_master *m, int error)
 {
     if (m->state == KNOWN)
@@ -136,8 +137,9 @@ static int save_incarnation(void *arg)
     return rpc_incarnation_write(home, &(struct rpc_incarnation){m->o.core->cluster, m->latest_incarnation});
 }
 
-/* Kept beside the data: a worker that starts anew, and meets the masters that were given up first, knows better.
- * It has to be on the disk before we register, so the loop waits; for a disk that hangs only until that leaves service. */
+/* Store the masters' incarnation beside the data, so that a restarted worker refuses the masters that a recovery has
+ * replaced. It has to be on the disk before we register, so the loop waits; for a disk that hangs only until that
+ * leaves service. */
 static void on_incarnation(const struct rpc_incarnation *latest, void *user)
 {
     struct worker_master *m = user;
@@ -154,7 +156,7 @@ struct dir_list {
     uint32_t count;
 };
 
-/* A leaving volume offers no free space. */
+/* Describe one volume for the leader. A leaving volume offers no free space. */
 static void add_dir(void *arg, const struct rec_volume *v)
 {
     struct dir_list *l = arg;
@@ -174,7 +176,7 @@ static void add_dir(void *arg, const struct rec_volume *v)
     l->count += rec_worker_dir_append(l->texts, &dir) == 0;
 }
 
-/* The list borrows from *texts, which is empty. */
+/* Returns the list of volumes for the leader. It borrows from *texts, which must be empty. */
 static struct wire_list describe_dirs(const struct worker_master *m, struct buf *texts)
 {
     struct dir_list l = {texts};
@@ -189,7 +191,8 @@ static void on_timer(struct loop_timer *timer)
     struct worker_master *m = container_of(timer, struct worker_master, timer);
     if (m->state == SEEKING)
         seek(m);
-    else if (m->state == KNOWN && worker_volumes_stalled(m->o.core->volumes)) /* so clients turn to other workers */
+    /* Silence sends clients to other workers. */
+    else if (m->state == KNOWN && worker_volumes_stalled(m->o.core->volumes))
         loop_timer_start(m->loop, timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
     else if (m->state == KNOWN)
         beat(m);
@@ -237,7 +240,7 @@ static void note_clone(struct worker_master *m)
     explain_refusal(m);
 }
 
-/* It leads no more: look for another. It leads, and does not want us: ask again later. */
+/* Handle a refusal. If the master no longer leads, search for the leader. If it leads, retry later. */
 static void refused(struct worker_master *m, int error)
 {
     if (error == -CV_NOT_LEADER || error == -CV_DEADLINE || error == -CV_STOPPING) {
@@ -257,7 +260,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     struct msg_worker_register_response a;
     if (m->state == STOPPING)
         return;
-    if (rpc_call_client(call) != leader(m)) { /* of a leader that was lost meanwhile */
+    if (rpc_call_client(call) != leader(m)) { /* the response is from a former leader */
         if (leader(m))
             seek(m);
         return;
@@ -274,7 +277,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
     m->pause_ms = PAUSE_MIN_MS;
     m->last_error = 0;
     m->heartbeat_ms = a.heartbeat_ms ? a.heartbeat_ms : BEAT_DEFAULT_MS;
-    m->dropped = 0; /* its own numbers */
+    m->dropped = 0; /* each leader has its own sequence numbers of removals */
     m->lot++;
     m->o.core->registered = 1;
     m->o.core->incarnation = a.incarnation;
@@ -287,7 +290,7 @@ static void on_registered(struct rpc_call *call, int result, const struct rpc_fr
         m->o.registered(m->o.arg, a.map_version);
 }
 
-/* Register with who leads; when it is not known, as soon as it is. */
+/* Register with the leader, as soon as one is known. */
 static void seek(struct worker_master *m)
 {
     if (rpc_call_busy(&m->own) || !leader(m))
@@ -318,7 +321,8 @@ static void seek(struct worker_master *m)
 
 /* ---- removals --------------------------------------------------------------------------------------------------- */
 
-/* In order; what is in use now is told again with the next heartbeat, and so is all after it. */
+/* Carry out the removals in order, up to one whose block is in use. The next heartbeat repeats that one and all after
+ * it. */
 static int drop_all(struct worker_volumes *v, void *arg)
 {
     struct drops *lot = arg;
@@ -339,7 +343,7 @@ static int drop_all(struct worker_volumes *v, void *arg)
     return r;
 }
 
-/* On a file thread. */
+/* Carries out a batch of removals, on a file thread. */
 static int drop_work(void *arg)
 {
     struct worker_master *m = arg;
@@ -389,7 +393,8 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
     struct msg_worker_heartbeat_response a;
     if (m->state == STOPPING)
         return;
-    if (m->state != KNOWN || rpc_call_client(call) != leader(m)) { /* lost meanwhile; another one may be known */
+    /* The leader was lost during the call; another one may be known. */
+    if (m->state != KNOWN || rpc_call_client(call) != leader(m)) {
         if (m->state == SEEKING)
             seek(m);
         return;
@@ -441,7 +446,8 @@ static void beat(struct worker_master *m)
         .misplaced_bytes = worker_volumes_misplaced_bytes(c->volumes),
         .fullest = worker_volumes_fullest(c->volumes),
         .report = worker_report_next(c, &s, &m->reporter),
-        .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost), /* the disk may come back */
+        /* A failed disk may come back. */
+        .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost),
     };
     if (m->o.describe)
         m->o.describe(m->o.arg, &h);
@@ -490,7 +496,7 @@ void worker_master_call(struct worker_master *m, struct worker_call *call, uint1
     *c = (struct rpc_leader_call){.type = type, .deadline_ns = deadline_ns};
     rpc_leader_call_init(c, &m->calls);
     if (wire_encode(desc, record, &c->body) < 0 || m->state == STOPPING) {
-        c->deadline_ns = 0; /* done runs later, never from in here */
+        c->deadline_ns = 0; /* done() runs later, never inside this call */
         rpc_leader_call_wait(c, &m->calls.waiting);
     } else {
         call_go(c);

@@ -18,13 +18,13 @@
 struct worker_master;
 
 struct worker_master_options {
-    struct worker_core *core; /* borrowed, like all below */
+    struct worker_core *core; /* all pointers in this struct are borrowed */
     const struct cluster_options *cluster;
     struct worker_metrics *metrics;
-    const char *advertise, *socket; /* the addresses that others get */
+    const char *advertise, *socket; /* the TCP address and the unix socket that the worker announces */
     /* Runs when the attachments have changed, or a leader was found. */
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
-    void (*registered)(void *arg, uint64_t map_version); /* with the leader */
+    void (*registered)(void *arg, uint64_t map_version); /* runs after each registration with the leader */
     void (*beaten)(void *arg, const struct msg_worker_heartbeat_response *a);
     void (*describe)(void *arg, struct msg_worker_heartbeat *h); /* adds the state of other parts */
     void *arg;
@@ -45,7 +45,7 @@ struct worker_call {
     /* Runs once, and never from inside worker_master_call(). As rpc_call.done; result also -CV_STOPPING. The call may
      * be reused or freed in it. */
     void (*done)(struct worker_call *call, int result, const struct rpc_frame *f);
-    bool patient;                /* it is also sent again when the leader is overloaded */
+    bool patient;                /* the call is also resent when the leader is overloaded */
     struct rpc_leader_call call; /* private */
 };
 void worker_master_call(struct worker_master *m, struct worker_call *call, uint16_t type, const struct wire_desc *desc,

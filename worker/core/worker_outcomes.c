@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the failed and slow requests of this worker to stores and to other workers, for its report to the leader. */
 #include "worker/core/worker_outcomes.h"
 
 #include <errno.h>
@@ -8,7 +9,7 @@
 #include "base/error.h"
 
 #define SLOW_NS     (3 * NS_PER_S)
-#define SOURCES_MAX 128u /* in one report */
+#define SOURCES_MAX 128u /* the most stores and peers in one report */
 
 struct source {
     enum row_kind kind;

@@ -9,7 +9,7 @@
 #include "base/list.h"
 #include "report/outcomes.h"
 
-/* All zero at first. */
+/* The outcomes since the last report. Initialize the struct with zeros. */
 struct worker_outcomes {
     struct buf sources; /* private */
     struct list gets;
@@ -18,14 +18,14 @@ struct worker_outcomes {
 /* One get from a store. The caller embeds it in its own state. */
 struct store_get {
     struct list link;
-    uint64_t sent_ns, waited_ns; /* for the first byte; 0: it has not come */
+    uint64_t sent_ns, waited_ns; /* when the request was sent, and how long its first byte took; 0: it has not come */
     uint32_t attachment;
     bool urgent;
 };
 
 void worker_outcomes_fini(struct worker_outcomes *o);
 
-/* urgent: a reader waits for it. Every get that has begun must end. */
+/* Start timing a GET. urgent: a reader waits for it. Every get that has begun must end. */
 void store_get_begin(struct worker_outcomes *o, struct store_get *g, uint32_t attachment, bool urgent);
 void store_get_receives(struct store_get *g);
 void store_get_end(struct worker_outcomes *o, struct store_get *g, int result);

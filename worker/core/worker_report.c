@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the report for cv top that a worker sends with each heartbeat. */
 #include "worker/core/worker_report.h"
 
 #include <stdio.h>

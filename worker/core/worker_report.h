@@ -5,5 +5,5 @@
 #include "report/reporter.h"
 #include "worker/core/worker_core.h"
 
-/* Valid until the next call with this reporter. */
+/* Build the next report. It is valid until the next call with this reporter. */
 struct text worker_report_next(const struct worker_core *c, const struct block_store_status *store, struct reporter *r);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reports the counts of this worker's requests to stores to the leader. */
 #include "worker/core/worker_usage.h"
 
 #include "base/clock.h"

@@ -6,7 +6,7 @@
 
 #include "worker/core/worker_master.h"
 
-/* All zero at first. */
+/* The state of the reports. Initialize it with zeros. */
 struct worker_usage {
     struct worker_call call;
     struct buf stores, directories; /* the report that has no response yet */
@@ -17,5 +17,5 @@ struct worker_usage {
 
 /* Call it every second. It sends nothing while no store gets requests. */
 void worker_usage_report(struct worker_usage *u, struct worker_master *master);
-/* After the link to the master has stopped. */
+/* Call it after the link to the master has stopped. */
 void worker_usage_fini(struct worker_usage *u);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads chunks of a cached block from another worker, with several requests in flight. */
 #include "worker/fill/block_pull.h"
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/rpc/client_read_response.h"
 
-/* On a store loop. */
+/* Verify and take a chunk from the peer's response. Runs on a store loop. */
 static int receive(struct peer_call *call, const struct rpc_frame *f)
 {
     struct pull_call *c = container_of(call, struct pull_call, call);
@@ -39,7 +40,7 @@ static void on_response(struct peer_call *call, int result, const struct rpc_fra
     p->open--;
     loop_at_iteration_end(p->loop, &p->step);
     if (result == -CV_BAD_CHECKSUM && !(c->message.flags & BLOCK_VERIFY) && p->result == 0) {
-        c->message.flags |= BLOCK_VERIFY; /* then the source drops what is damaged */
+        c->message.flags |= BLOCK_VERIFY; /* with this flag the source verifies its copy, and drops damaged chunks */
         return request_range(p, c);
     }
     if (result == 0 || result == -CV_STORE_WORKS) {

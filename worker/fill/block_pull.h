@@ -13,18 +13,18 @@ struct block_pull {
     struct block_source source;
     const struct rec_block *block;
     uint64_t left;        /* chunks that are not requested yet */
-    uint32_t bytes;       /* of the block */
+    uint32_t bytes;       /* the block's length */
     uint32_t flags;       /* extra flags for block_read */
-    uint64_t deadline_ns; /* it moves while the source's own fetch advances */
-    uint64_t progress_ns; /* output: when that fetch last advanced, or a chunk came; 0: never */
+    uint64_t deadline_ns; /* the deadline moves while the source's own fetch advances */
+    uint64_t progress_ns; /* output: when the source's fetch last advanced, or a chunk came; 0: never */
     /* Takes over the piece, which is the chunk at piece->at. missed: bytes that an under file system gave for it. */
     void (*arrived)(struct block_pull *p, struct ufs_piece *piece, uint64_t missed);
-    void (*ended)(struct block_pull *p, int result); /* the first error; may free p */
+    void (*ended)(struct block_pull *p, int result); /* result is the first error; the callback may free p */
 
     /* Private. */
     struct pull_call {
         struct peer_call call;
-        struct block_pull *pull; /* NULL: it is free */
+        struct block_pull *pull; /* NULL: this call slot is free */
         struct msg_block_read message;
         struct ufs_piece *piece;
         struct rpc_pinned_buffers pinned;
@@ -37,6 +37,6 @@ struct block_pull {
     struct loop_hook step;
 };
 
-/* After either call, ended() runs later. */
+/* After block_pull_start() or block_pull_cancel(), ended() runs later. */
 void block_pull_start(struct block_pull *p);
-void block_pull_cancel(struct block_pull *p); /* nothing more arrives */
+void block_pull_cancel(struct block_pull *p); /* arrived() does not run after this */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An owner that lacks a block asks the next BLOCK_PEERS_QUERIED workers that the hash ranks for it. If more new workers rank
- * before the old owner, the block comes from the store again. A worker learns of a new one with its next heartbeat.
- * Until then both may fetch the same data.
+ * Finds the workers from which a clean block can be fetched. An owner that lacks a block queries the next
+ * BLOCK_PEERS_QUERIED workers that the hash ranks for it. If more new workers rank before the old owner, the block
+ * comes from the store again. A worker learns of a new one with its next heartbeat. Until then both may fetch the same
+ * data.
  */
 #include "worker/fill/block_sources.h"
 
@@ -198,7 +199,8 @@ static void on_owner_response(struct peer_call *call, int result, const struct r
     notify_when_found(s);
 }
 
-/* The next in the order stands in for an owner that has failed, as it does for clients. */
+/* Query the block's owner. The next worker in the hash order replaces an owner that has failed, as it does for
+ * clients. */
 static void query_owner(struct block_sources *s)
 {
     const struct msg_block_feed m = {*s->block, s->core->worker};

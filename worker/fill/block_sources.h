@@ -35,7 +35,8 @@ static inline bool block_source_equal(struct block_source a, struct block_source
 /* Returns the block to request from the source: b, or b's twin. */
 struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b);
 
-/* Before its first use, set the first fields and zero the rest. */
+/* The search for the workers that can supply one block. Before its first use, set the first fields and zero the
+ * rest. */
 struct block_sources {
     const struct worker_core *core;
     const struct rec_block *block;
@@ -44,13 +45,14 @@ struct block_sources {
 
     enum { SOURCES_UNKNOWN, SOURCES_FINDING, SOURCES_FOUND } state;
 
-    enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search; /* of all workers. The owner sets WANTED */
-    bool is_unsure;                                                       /* a worker did not respond to the search */
-    bool has_skipped;                                                     /* slow workers were not queried */
-    bool store_failed; /* the skipped workers must be queried. The owner sets it */
+    /* State of the search of all workers; the caller sets SEARCH_WANTED. */
+    enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search;
+    bool is_unsure;    /* a worker did not respond to the search */
+    bool has_skipped;  /* slow workers were not queried */
+    bool store_failed; /* set by the caller: the skipped workers must be queried */
 
     /* Private. */
-    struct block_source list[SOURCES_MAX]; /* the best first */
+    struct block_source list[SOURCES_MAX]; /* the best source comes first */
     struct source_question {
         struct peer_call call;
         struct block_sources *all;
@@ -63,14 +65,16 @@ struct block_sources {
 
 /* Find the sources, in state SOURCES_UNKNOWN. If the state is not SOURCES_FOUND on return, found() runs later. */
 void block_sources_find(struct block_sources *s);
-/* The same from SOURCES_FOUND: add the holders of these twins, unless they were queried before. */
+/* In state SOURCES_FOUND, extend block_sources_find() to the holders of these twins (meta_twins.h), unless they were
+ * queried before. */
 void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count);
 
-/* The same from SOURCES_FOUND, if a search is wanted or skipped workers are needed. */
+/* In state SOURCES_FOUND, query more workers as block_sources_find() does, if a search is wanted or skipped workers are
+ * needed. */
 void block_sources_search(struct block_sources *s);
 
 struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk);
-uint64_t block_sources_chunks(const struct block_sources *s); /* that some worker can send */
+uint64_t block_sources_chunks(const struct block_sources *s); /* returns the chunks that some worker can send */
 
 /* Does the block come through a parent or an owner, which may wait for yet another worker? */
 bool block_sources_may_wait(const struct block_sources *s);

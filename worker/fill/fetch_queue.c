@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Schedules a worker's fetches by priority, within the limits of concurrency, space and bandwidth. */
 #include "worker/fill/fetch_queue.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 #include "ufs/ufs_line.h"
 
 #define PACE_MS     20 /* under fill_rate: how often waiting ranges are checked */
-#define SHARE_FIRST 2u /* the share of a store that is not open yet */
+#define SHARE_FIRST 2u /* the fetches that may start for a store that is not open yet */
 
 static void source_init(struct fetch_source *s, uint32_t attachment)
 {
@@ -77,15 +78,15 @@ void fetch_queue_end(struct fetch_queue *q, struct fetch *f)
 
 /* ---- choosing the next fetch ---- */
 
-/* Each fetch keeps a cache file open. */
+/* Returns how many fetches may run at once. Each fetch keeps a cache file open. */
 static uint32_t slots_of(const struct fetch_queue *q)
 {
     const uint32_t wanted = q->core->options->fill_parallel_total ?: host_defaults()->worker_fetches;
     return min(wanted, descriptors_share(DESCRIPTORS_CACHE_FILES));
 }
 
-/* The share is larger than the number of connections. So a free connection finds a request ready, and the ufs_line
- * notices that more would be used. */
+/* Returns whether the store may get another fetch that is not urgent. The share is larger than the number of
+ * connections. So a free connection finds a request ready, and the ufs_line notices that more would be used. */
 static bool is_within_share(const struct fetch_queue *q, const struct fetch_source *s)
 {
     const struct ufs *u = worker_attachments_peek(q->attachments, s->attachment);
@@ -99,7 +100,8 @@ bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment)
     return q->active + 2 <= slots_of(q) && (!s || list_empty(&s->waiting[UFS_AHEAD]));
 }
 
-/* The cache would refuse more (block_space.c). A reader is then served without it, but a load has to wait. */
+/* Returns the space that further loads may take. The cache would refuse more (block_space.c). A reader is then served
+ * without the cache, but a load has to wait. */
 static uint64_t space_for_loads(const struct fetch_queue *q)
 {
     struct block_store_status status;

@@ -18,7 +18,7 @@ struct fetch {
     enum ufs_priority priority;
     uint32_t attachment, bytes;
     bool from_peer;
-    uint32_t *of_block; /* counts the started fetches of its block; NULL: it is not cached */
+    uint32_t *of_block; /* counts the started fetches of the same block; NULL: the data is not cached */
 
     /* Private. */
     struct list link;
@@ -30,7 +30,7 @@ struct fetch {
 struct fetch_source {
     struct list link, waiting[UFS_PRIORITIES];
     uint32_t attachment;
-    uint32_t fetches; /* waiting or started */
+    uint32_t fetches; /* the fetches that are waiting or started */
     uint32_t share;   /* started fetches that were not urgent, and still need a connection */
 };
 
@@ -40,9 +40,9 @@ struct fetch_queue {
     struct worker_attachments *attachments;
     struct list stores;
     struct fetch_source peers;
-    uint32_t active, started; /* slots in use; fetches that have got one */
-    uint64_t active_bytes;    /* that will be cached */
-    struct rate rate;         /* a range counts when it starts */
+    uint32_t active, started; /* the slots in use, and the fetches that have got a slot so far */
+    uint64_t active_bytes;    /* bytes of the active fetches that will be cached */
+    struct rate rate;         /* the bandwidth limit; a range counts when it starts */
     struct loop_timer pace;
     bool starting, stopping;
 };

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The worker's map of the other workers and its connections to them. Slow and failed peers are avoided for a while. */
 #include "worker/fill/fill_peers.h"
 
 #include "base/clock.h"
@@ -16,22 +17,22 @@
 #define DOUBLINGS_MAX 6u
 #define ORDER_MAX     16
 
-#define SLOW_COPY_MS      100 /* a copy is slow after this time, plus the next for each byte */
+#define SLOW_COPY_MS      100 /* a copy is slow after this time, plus an allowance for each byte */
 #define SLOW_COPY_BYTE_NS 250
 #define SLOW_FOR_MS       5000
 #define DOUBT_MS          10000
 
 struct fill_peer {
-    struct link link; /* by id */
+    struct link link; /* link in the table of peers by id */
     struct list of_all;
     struct fill_peers *all;
     char *address;
     bool sick, leaving;
-    bool in, up, is_listed; /* listed: the newest map has it */
+    bool in, up, is_listed; /* is_listed: the newest map has the peer */
     uint32_t weight;
-    struct peer_link *links[LOOP_GROUP_MAX + 1]; /* by loop */
-    uint32_t failures;                           /* in a row */
-    uint32_t calls;                              /* under way */
+    struct peer_link *links[LOOP_GROUP_MAX + 1]; /* one connection for each loop */
+    uint32_t failures;                           /* consecutive failures */
+    uint32_t calls;                              /* calls in flight */
     uint64_t left_out_until_ns, slow_until_ns;
 };
 
@@ -40,10 +41,10 @@ struct fill_peers {
     const struct worker_core *core;
     struct worker_master *master;
     struct link_table by_id;
-    struct list peers; /* all that were ever in the map */
+    struct list peers; /* all peers that were ever in the map */
     struct place_member *members[PEERS_HOLDING + 1];
     unsigned member_count;
-    uint64_t doubted_until_ns[64]; /* by attachment; several may share one */
+    uint64_t doubted_until_ns[64]; /* until when a store counts as failing; attachments may share a slot */
     uint64_t map_version;
     char digests[WORKER_MAP_DIGEST_BYTES];
     bool has_digests;
@@ -266,14 +267,14 @@ bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w)
     return waits;
 }
 
-/* A slow owner still gets one call at a time. So we learn when it is fast again, and our reports show the leader while
- * it is slow. */
+/* Returns whether the peer is avoided as slow. A slow owner still gets one call at a time. So we learn when it is fast
+ * again, and our reports show the leader while it is slow. */
 static bool is_shunned(const struct fill_peer *owner)
 {
     return owner && !owner->leaving && (owner->sick || (owner->calls && clock_ns() < owner->slow_until_ns));
 }
 
-/* Readers of a shunned owner come to us. Few others have its blocks, so querying them would only delay the fetch. */
+/* Readers of a slow owner come to us. Few others have its blocks, so querying them would only delay the fetch. */
 unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
                           unsigned max, uint64_t *ret)
 {

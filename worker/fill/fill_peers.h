@@ -12,7 +12,7 @@ struct fill_peers;
 
 int fill_peers_new(struct loop *loop, const struct worker_core *core, struct worker_master *master,
                    struct fill_peers **ret); /* Errors: -ENOMEM */
-/* After worker_master_stop(). Calls end; then stopped() runs, perhaps from inside. */
+/* Call it after worker_master_stop(). All calls to peers end; then stopped() runs, perhaps from inside. */
 void fill_peers_stop(struct fill_peers *p, void (*stopped)(void *arg), void *arg);
 struct fill_peers *fill_peers_free(struct fill_peers *p);
 
@@ -42,12 +42,12 @@ void fill_peers_doubt_store(struct fill_peers *p, uint32_t attachment);
 
 /* Returns the worker at this place among those that are up; 0: there are no more. */
 uint64_t fill_peers_at(const struct fill_peers *p, unsigned place);
-unsigned fill_peers_count(const struct fill_peers *p); /* of the workers that are up, with this one */
+unsigned fill_peers_count(const struct fill_peers *p); /* counts the workers that are up, including this one */
 bool fill_peers_are_up(const struct fill_peers *p);    /* whether all workers that are `in` are up */
 
 /* Returns the fraction of all blocks in whose order this worker is first. 0: none, or there is no map yet. */
 double fill_peers_own_fraction(const struct fill_peers *p);
 
-/* Errors: -CV_NO_WORKER it is down, or left out; then done() does not run. */
+/* Send a request to another worker. Errors: -CV_NO_WORKER it is down, or left out; then done() does not run. */
 int fill_peers_call(struct fill_peers *p, uint64_t worker, struct peer_call *call, uint16_t type, const void *message,
                     uint64_t deadline_ns);

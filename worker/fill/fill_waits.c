@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ends the waits of fills: those of requests for chunks, and the wait for the stop. */
+/* Completes the requests that wait for fetched chunks, and completes the stop when all fetches have ended. */
 #include "base/slow.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/worker_flight.h"
@@ -55,7 +55,8 @@ void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t 
                                 .deadline_ns = w->deadline_ns,
                                 .home = f->fill->loop,
                                 .done = free_wait};
-    list_push_front(&f->waits, &ahead->link); /* so the chunks count for no other wait */
+    /* The read-ahead comes first, so that no other request is charged for the chunks. */
+    list_push_front(&f->waits, &ahead->link);
     w->missed += missed;
     fill_wait_end(w, result);
 }

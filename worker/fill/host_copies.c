@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which blocks of other workers this worker copies for its local readers, and limits the copies' space. */
 #include "worker/fill/host_copies.h"
 
 #include <pthread.h>
@@ -8,7 +9,7 @@
 #include "worker/fill/recent_blocks.h"
 
 #define IN_USE_MAX      64 /* an admission gives up after so many copies that are in use */
-#define TRIM_IN_USE_MAX 2  /* the same for a trim, which each fetch repeats */
+#define TRIM_IN_USE_MAX 2  /* a trim gives up after so many copies in use; each fetch repeats the trim */
 #define FULL_PERCENT    90 /* copies beyond their share fill the cache up to here, which is below the start of eviction */
 
 struct copy {
@@ -26,11 +27,11 @@ struct visit {
 
 struct host_copies {
     const struct worker_core *core;
-    _Atomic uint64_t share; /* as last computed */
+    _Atomic uint64_t share; /* the bytes that copies may take, as last computed */
     pthread_mutex_t lock;   /* guards all changes below */
     struct recent_blocks copies, visits;
-    _Atomic uint64_t bytes; /* of the copies */
-    uint64_t travelled;     /* bytes of all visits so far */
+    _Atomic uint64_t bytes; /* the total size of the copies */
+    uint64_t travelled;     /* bytes read from other hosts so far */
 };
 
 static struct block_key key_of(const struct rec_block *b)
@@ -39,8 +40,8 @@ static struct block_key key_of(const struct rec_block *b)
 }
 
 struct limits {
-    uint64_t share; /* worker.host_copy_percent */
-    uint64_t most;  /* that, or the space that no other data needs */
+    uint64_t share; /* worker.host_copy_percent of the cache, in bytes */
+    uint64_t most;  /* the share, or the space that no other data needs if that is more */
 };
 
 static struct limits limits_of(struct host_copies *c)
@@ -121,7 +122,8 @@ void host_copies_forget(struct host_copies *c, const struct block_key *key)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Returns whether it is gone. A file that clients have open could only go as a whole, with the blocks that this worker owns. */
+/* Drop a host copy, and return whether it is gone. A file that clients have open could only go as a whole, with the
+ * blocks that this worker owns. */
 static bool drop(struct host_copies *c, const struct block_key *key)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
@@ -139,7 +141,7 @@ static bool drop(struct host_copies *c, const struct block_key *key)
     return !use.exported && block_store_drop_clean(store, key->inode, key->index) == 0;
 }
 
-/* Errors: -EAGAIN drop *ret_oldest first; -CV_NO_SPACE. Lock held. */
+/* Charge the chunks to the copies' share. Errors: -EAGAIN drop *ret_oldest first; -CV_NO_SPACE. Lock held. */
 static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chunks, uint64_t share,
                   struct block_key *ret_oldest)
 {
@@ -151,7 +153,8 @@ static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chu
         if (!oldest || oldest == copy)
             return -CV_NO_SPACE;
         *ret_oldest = oldest->block.key;
-        (void)recent_blocks_find(&c->copies, ret_oldest); /* other threads take the next one */
+        /* This lookup makes the entry the newest, so other threads drop the next one. */
+        (void)recent_blocks_find(&c->copies, ret_oldest);
         return -EAGAIN;
     }
     copy = copy ?: recent_blocks_add(&c->copies, &key, sizeof(*copy));
@@ -194,7 +197,8 @@ void host_copies_trim(struct host_copies *c)
         const struct copy *oldest = most && c->bytes > most ? recent_blocks_oldest(&c->copies) : NULL;
         const struct block_key key = oldest ? oldest->block.key : (struct block_key){0};
         if (oldest)
-            (void)recent_blocks_find(&c->copies, &key); /* other threads take the next one */
+            /* This lookup makes the entry the newest, so other threads drop the next one. */
+            (void)recent_blocks_find(&c->copies, &key);
         pthread_mutex_unlock(&c->lock);
         if (!oldest)
             return;

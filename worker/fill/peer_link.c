@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* One connection to another worker, which is closed when that worker stops responding to pings. */
 #include "worker/fill/peer_link.h"
 
 #include "base/clock.h"
@@ -47,7 +48,8 @@ static void pinged(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }
 
-/* A worker that waits for its bucket still responds to pings. */
+/* Ping a silent peer, and close the link if it stays silent. A worker that waits for its bucket still responds to
+ * pings. */
 static void watch(struct loop_timer *timer)
 {
     struct peer_link *l = container_of(timer, struct peer_link, watch);

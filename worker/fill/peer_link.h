@@ -7,7 +7,7 @@
 
 struct peer_link;
 
-/* All zero before its first use. */
+/* One request to another worker. Zero it before its first use. */
 struct peer_call {
     void (*done)(struct peer_call *call, int result, const struct rpc_frame *f); /* as rpc_call.done */
     /* Set it if the response has data. It runs on a store loop, and done() then gets its result and no frame. The
@@ -30,11 +30,11 @@ struct peer_call {
     int result;
 };
 
-/* NULL: no memory. */
+/* Returns NULL if there is no memory. */
 struct peer_link *peer_link_new(const struct worker_core *core, struct loop *loop, uint64_t worker,
                                 const char *address);
 /* End the link's calls. Then the link is freed, and closed() runs. */
 void peer_link_close(struct peer_link *l, void (*closed)(void *arg), void *arg);
 
-/* call->ended() runs later. */
+/* Send the request. call->ended() runs later, never inside this call. */
 void peer_link_call(struct peer_link *l, struct peer_call *call);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects blocks that many hosts read at once, and arranges their workers in a distribution tree. */
 #include "worker/fill/reader_trees.h"
 
 #include <errno.h>
@@ -10,7 +11,7 @@
 #include "worker/fill/recent_blocks.h"
 
 #define AT_ONCE_NS   (10 * NS_PER_S)
-#define IDLE_NS      (60 * NS_PER_S)   /* then the members of a tree may have evicted the block */
+#define IDLE_NS      (60 * NS_PER_S)   /* after this idle time, a tree's members may have evicted the block */
 #define LENGTH_MIN   BLOCK_CHUNK_BYTES /* a smaller block costs its owner less than the tree's requests would */
 #define DIRECT_HOSTS 2
 #define CHILDREN     2
@@ -18,10 +19,10 @@
 
 struct tree {
     struct recent_block block;
-    uint16_t readers[CHUNKS][DIRECT_HOSTS]; /* hashes of their workers, never 0 */
+    uint16_t readers[CHUNKS][DIRECT_HOSTS]; /* for each chunk: hashes of the reading hosts' workers, never 0 */
     uint64_t counted_ns;                    /* when the counting of readers began */
     uint64_t crowded_until_ns, joined_ns;
-    struct buf members; /* u64 */
+    struct buf members; /* the ids (u64) of the workers in the tree */
 };
 
 struct reader_trees {
@@ -47,7 +48,7 @@ static struct tree *tree_of(struct reader_trees *t, const struct rec_block *b)
     return found ?: recent_blocks_add(&t->blocks, &key, sizeof(*found));
 }
 
-/* Returns whether the host is one too many. */
+/* Count a host as a reader of the chunk. Returns whether the host is one too many. */
 static bool add_reader(uint16_t readers[DIRECT_HOSTS], uint16_t host)
 {
     for (unsigned i = 0; i < DIRECT_HOSTS; i++)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A hash table of blocks in least-recently-used order. */
 #include "worker/fill/recent_blocks.h"
 
 #include "base/hash.h"

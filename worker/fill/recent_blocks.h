@@ -17,7 +17,7 @@ struct recent_block {
 
 struct recent_blocks {
     struct link_table table;
-    struct list order; /* the oldest first */
+    struct list order; /* the oldest entry comes first */
 };
 
 int recent_blocks_init(struct recent_blocks *t);  /* Errors: -ENOMEM */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Small files that arrive together share one disk task, which packs them into a segment. In a stream of them, files wait PACK_NS for each
- * other, and readers get copies at once.
+ * Stores fetched small files in groups. Files that arrive together share one disk task, which packs them into a
+ * segment. In a stream of them, files wait PACK_NS for each other, and readers get copies at once.
  *
  * They also share one write of the index. A reader of a whole file gets its bytes from memory, before they are stored.
  * cv load always waits until they are stored.
@@ -18,7 +18,7 @@
 
 /* ---- in a disk queue ---- */
 
-/* Eviction has to know of a read that did not reach the store. */
+/* Report a read that was served from memory to the block store, since eviction has to know of it. */
 static void count_read(const struct run *r)
 {
     const struct block_key key = run_key(r);
@@ -27,7 +27,7 @@ static void count_read(const struct run *r)
         block_read_end(worker_route_store(r->route), &read);
 }
 
-/* The result applies to the runs that this has not stored. */
+/* Store a group of small files on a disk thread. The result applies to the files that were not stored. */
 static int pack_work(struct disk_task *task)
 {
     struct run *first = container_of(task, struct run, task);
@@ -63,7 +63,7 @@ static void packed(struct disk_task *task, int result)
     }
 }
 
-/* One task for each volume. */
+/* Start one disk task for each volume that has small files waiting. */
 static void pack_all(struct loop_timer *timer)
 {
     struct packing *p = container_of(timer, struct packing, timer);
@@ -82,7 +82,8 @@ static void pack_all(struct loop_timer *timer)
     }
 }
 
-/* The run keeps its slot and its flight, so the reader's next file needs others. */
+/* Give the reader a copy of the small file before it is stored. The fetch keeps its slot and its flight
+ * (worker_flight.h), so the reader's next file needs others. */
 static bool give_copy(struct run *r, struct fill_wait *w)
 {
     if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
@@ -93,7 +94,8 @@ static bool give_copy(struct run *r, struct fill_wait *w)
     return r->was_read = true;
 }
 
-/* Returns whether the run may wait for others: no reader will wait for the disk, and more files are likely to come. */
+/* Returns whether the fetched file may wait for others: no reader will wait for the disk, and more files are likely to
+ * come. */
 static bool try_to_linger(struct run *r)
 {
     const struct list *waits = &r->flight->waits;

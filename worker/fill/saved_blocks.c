@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Remembers which workers hold recently uploaded blocks, and turns those replicas into cached data. */
 #include "worker/fill/saved_blocks.h"
 
 #include <errno.h>

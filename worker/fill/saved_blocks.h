@@ -15,13 +15,13 @@ struct saved_blocks;
 int saved_blocks_new(const struct worker_core *core, struct saved_blocks **ret); /* Errors: -ENOMEM */
 struct saved_blocks *saved_blocks_free(struct saved_blocks *s);
 
-/* Returns whether this worker is one of the holders. */
+/* Remember the holders of an uploaded block. Returns whether this worker is one of the holders. */
 bool saved_blocks_note(struct saved_blocks *s, const struct rec_saved_block *b);
 
-/* key: of the clean block. Returns their number. */
+/* Get the workers that hold the uploaded block with this clean key. Returns their number. */
 unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *key, uint64_t ret[REPLICAS_MAX]);
 
-/* block_write_rebase(), after which the block needs no adoption. BLOCKING. */
+/* Call block_write_rebase(), so that a reader needs no saved_blocks_adopt() for the block. BLOCKING. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b);
 
 /* A reader may come before saved_blocks_rebase(). If this worker holds the clean block `key` under its written version,

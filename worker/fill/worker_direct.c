@@ -29,21 +29,21 @@ struct direct {
     struct fill_wait *wait;
     struct origin_wait origin_wait;
     struct attachment_wait attachment_wait;
-    struct origin origin; /* key is ours */
+    struct origin origin; /* this struct owns origin.key */
     struct ufs_op op;
     struct ufs_watch watch;
     struct store_get get;
     struct origin_notice notice;
     struct block_sources holders;
     struct block_pull pull;
-    uint32_t first, got;         /* this part covers fetch.bytes of the wait's range from `first` on */
-    uint32_t pulled;             /* the first so many bytes came from peers */
+    uint32_t first, got;         /* this part covers fetch.bytes of the requested range, from `first` on */
+    uint32_t pulled;             /* this many leading bytes came from peers */
     struct list pieces, copying; /* a file thread owns `copying` */
     struct io_op copy;
     bool ended;
-    bool is_trial; /* peers were skipped for the store */
+    bool is_trial; /* slow peers were skipped, so the store must progress within STORE_TRIAL_MS */
     int result;
-    bool may_read; /* the first half of a check has passed */
+    bool may_read; /* the first half of a permission check, which tests reading, has passed */
 };
 
 static void part_end(struct fill_wait *w, int result)
@@ -158,7 +158,7 @@ static void pull_next(struct block_sources *holders)
     if (d->got == d->fetch.bytes)
         return direct_end(d, 0);
     const uint32_t chunk = (d->wait->offset + d->first + d->got) / BLOCK_CHUNK_BYTES;
-    const bool store_is_next = holders->search == SEARCH_NONE; /* then half of the time is left for the store */
+    const bool store_is_next = holders->search == SEARCH_NONE; /* if so, half of the time is left for the store */
     d->pull = (struct block_pull){.loop = d->fill->loop,
                                   .peers = holders->core->peers,
                                   .source = block_sources_of(holders, chunk),
@@ -178,7 +178,7 @@ static void pull_next(struct block_sources *holders)
     end_as_changed(d);
 }
 
-/* Search all workers for the block. A random reader instead retries with a flight, which caches the block. */
+/* Search all workers for the block. A random reader instead retries with a normal fetch, which caches the block. */
 static void search_workers(struct direct *d)
 {
     if (d->wait->random)
@@ -190,7 +190,8 @@ static void search_workers(struct direct *d)
         pull_next(&d->holders);
 }
 
-/* The store has failed its trial. The reader retries, and then no peer is skipped. */
+/* Fail the fetch, because the store has made no progress within STORE_TRIAL_MS. The reader retries, and then no peer is
+ * skipped. */
 static void end_trial(struct direct *d)
 {
     fill_peers_doubt_store(d->fill->o.core->peers, d->wait->block.attachment);
@@ -308,7 +309,7 @@ static int add_part(struct worker_fill *f, struct fill_wait *w, uint32_t first, 
     return r;
 }
 
-/* A reader that waits gets several slow connections at once. */
+/* Start an uncached fetch into the request's memory. A reader that waits gets several slow connections at once. */
 void direct_add(struct worker_fill *f, struct fill_wait *w)
 {
     const struct ufs *u = w->random && w->n ? worker_attachments_peek(f->o.attachments, w->block.attachment) : NULL;

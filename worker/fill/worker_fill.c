@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Handles cache misses: merges the requests for a block, and splits its missing chunks into parallel range fetches.
+ * worker_flight.h defines flight, run and wait.
+ */
 #include "worker/fill/worker_fill.h"
 
 #include <errno.h>
@@ -14,9 +18,9 @@
 #include "worker/fill/worker_flight.h"
 
 #define GET_MS_MIN 1000   /* a range gets at least this long, even if the request's deadline is nearer */
-#define GET_MS_MAX 120000 /* and at most */
-#define POLL_MS    100    /* between checks of a patient wait's progress */
-#define PASSED_MAX 16     /* readers that may bypass one run: a crowd shares its range */
+#define GET_MS_MAX 120000 /* a range gets at most this long */
+#define POLL_MS    100    /* interval between checks of a fetch's progress, for BLOCK_PATIENT */
+#define PASSED_MAX 16     /* readers that may bypass one range fetch; further readers wait for it */
 
 /* ---- flights ---------------------------------------------------------------------------------------------------- */
 
@@ -47,7 +51,8 @@ static void flight_free_when_idle(struct flight *f)
 
 static void run_left(struct flight *f);
 
-/* Make runs of the wanted chunks that have none. Neighbours with one source share a run, up to a range's size. */
+/* Start range fetches (runs) for the wanted chunks that have none. Adjacent chunks with the same source share a run, up
+ * to a range's size. */
 static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, uint32_t range_chunks,
                       uint64_t deadline_ns)
 {
@@ -72,7 +77,7 @@ static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, u
     return true;
 }
 
-/* A run is as urgent as the most urgent request that waits for it. */
+/* Raise the priority of each range fetch to that of the most urgent request that waits for it. */
 static void hurry(struct flight *f, const struct fill_wait *w)
 {
     const enum ufs_priority priority = run_priority((struct run_kind){.ahead = w->ahead, .load = w->load});
@@ -108,10 +113,10 @@ static bool may_pass(struct flight *f, const struct fill_wait *w)
 
 struct scattered {
     struct recent_block recent;
-    uint32_t bytes[64]; /* by chunk */
+    uint32_t bytes[64]; /* the bytes that random readers have fetched from each chunk */
 };
 
-/* NULL: the attachment may prefetch. */
+/* Returns the counts of a block's random reads, or NULL if the attachment may prefetch. */
 static struct scattered *scattered_of(struct worker_fill *f, const struct rec_block *b)
 {
     const struct ufs *u = worker_attachments_peek(f->o.attachments, b->attachment);
@@ -129,7 +134,8 @@ static bool costs_too_much(struct flight *f, const struct fill_wait *w)
     return s && s->bytes[__builtin_ctzll(unrequested)] <= BLOCK_CHUNK_BYTES / 3;
 }
 
-/* Let random readers bypass the flight. Their chunks are still cached, as read-ahead, unless that costs too much. */
+/* Let random readers fetch only their own bytes, beside the fetch of whole chunks. Their chunks are still cached, as
+ * read-ahead, unless that costs too much. */
 static void let_readers_pass(struct flight *f)
 {
     list_for_each_safe (e, &f->waits) {
@@ -147,7 +153,8 @@ static void let_readers_pass(struct flight *f)
 
 /* ---- the steps of a flight ---- */
 
-/* Request the origin only if the peers lack a wanted chunk. So copies are also made while no master responds. */
+/* Request the object's location from the master only if the peers lack a wanted chunk. So copies are also made while no
+ * master responds. */
 static void request_origin(struct flight *f)
 {
     uint64_t wanted = 0, deadline_ns = 0;
@@ -164,8 +171,8 @@ static void request_origin(struct flight *f)
     f->holds--;
 }
 
-/* Advance the flight: find its sources, then make runs. The needed chunks of all waits form ranges together. A
- * read-ahead keeps its own ranges. */
+/* Advance the fetch of a block: find its sources, then start range fetches. The chunks that requests wait for are
+ * merged into common ranges. Read-ahead keeps its own ranges. */
 static void flight_advance(struct flight *f)
 {
     uint64_t needed = 0, deadline_ns = 0;
@@ -220,7 +227,7 @@ static void advance_posted(struct loop_job *job)
     flight_free_when_idle(f);
 }
 
-/* Advance the flight in the next iteration of the loop, so that the requests of one iteration share ranges. */
+/* Call flight_advance() in the next iteration of the loop, so that the requests of one iteration share ranges. */
 static void flight_advance_soon(struct flight *f)
 {
     if (f->going)
@@ -233,7 +240,7 @@ static void flight_advance_soon(struct flight *f)
 static void run_left(struct flight *f)
 {
     if (!list_empty(&f->waits))
-        flight_advance(f); /* waits came while the run ended, or it left chunks */
+        flight_advance(f); /* requests came while the range fetch ended, or it left chunks unfetched */
     flight_free_when_idle(f);
 }
 
@@ -272,7 +279,7 @@ static void with_sources(struct block_sources *s)
     flight_free_when_idle(f);
 }
 
-/* Returns when the flight of this version of the block last advanced; 0: never, or there is no flight. */
+/* Returns when the fetch of this version of the block last advanced; 0: never, or there is no fetch. */
 static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uint64_t version)
 {
     block.version = version;
@@ -285,8 +292,8 @@ static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uin
     return progress_ns;
 }
 
-/* The store's trial time is over. The GET continues while the peers are queried, so a slow store gets no second
- * request. Read-ahead and loads may only be queued. */
+/* Query the skipped peers, because the store has made no progress within STORE_TRIAL_MS. The GET continues while the
+ * peers are queried, so a slow store gets no second request. Read-ahead and loads may only be queued. */
 static void on_trial_timeout(struct loop_timer *timer)
 {
     struct flight *f = container_of(timer, struct flight, trial);
@@ -322,7 +329,8 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     return n;
 }
 
-/* The deadline counts from the last progress, but only the requester can move it. The runs continue meanwhile. */
+/* Respond to a patient request whose fetch advances. Its deadline counts from the last progress, but only the requester
+ * can move it. The fetches continue. */
 static void check_progress(struct loop_timer *timer)
 {
     struct fill_wait *w = container_of(timer, struct fill_wait, poll_timer);

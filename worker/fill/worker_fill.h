@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Fetches missing content from other workers or the under file system: each chunk once, however many wait for it, in parallel ranges.
- * Each waiting request continues as soon as its chunks are readable. worker/fill/worker_flight.h draws the course.
+ * Each waiting request continues as soon as its chunks are readable. worker/fill/worker_flight.h shows the steps.
  *
  * Owner: the background loop; worker_fill_want() from any thread.
  */
@@ -13,31 +13,31 @@
 
 struct worker_fill;
 
-/* A request's wait for chunks. All zero before its first use. */
+/* A request that waits for chunks to be fetched (a wait). Zero it before its first use. */
 struct fill_wait {
     struct rec_block block;
-    uint64_t chunks;       /* wanted: bit c stands for chunk c */
-    bool ahead;            /* nobody needs them yet: fetched after those that are needed */
-    bool guess;            /* nobody has requested the file: the wait ends at once if the block is being fetched */
-    bool random;           /* BLOCK_RANDOM */
+    uint64_t chunks; /* the wanted chunks: bit c stands for chunk c */
+    bool ahead;      /* read-ahead: the chunks are fetched after those that readers need */
+    bool guess;      /* a prefetch of a file that nobody has requested; it ends at once if the block is being fetched */
+    bool random;     /* the request has the flag BLOCK_RANDOM */
     uint32_t range_chunks; /* with ahead: at most so many chunks in a range; 0: no limit */
-    bool pin;              /* keep them */
-    bool load;             /* for a job: it waits while other fetches take half of the cache */
-    bool host_copy;        /* BLOCK_HOST_COPY */
+    bool pin;              /* pin the fetched chunks */
+    bool load;             /* a job's fetch, which waits while other fetches take half of the cache */
+    bool host_copy;        /* the request has the flag BLOCK_HOST_COPY */
     bool as_owner;         /* another worker takes this one for the block's owner */
-    bool check_only;       /* BLOCK_CHECK_ONLY */
-    bool patient;          /* BLOCK_PATIENT */
-    bool takes_copy;       /* it reads all of a clean block, and may get `copy` */
+    bool check_only;       /* the request has the flag BLOCK_CHECK_ONLY */
+    bool patient;          /* the request has the flag BLOCK_PATIENT */
+    bool takes_copy;       /* the request reads all of a clean block, and accepts `copy` */
     uint32_t purpose;      /* BLOCK_LOAD, BLOCK_PIN: passed on to a peer, only for cv why */
     uint8_t tiers;         /* the set of tiers that a load wants */
-    uint64_t deadline_ns;  /* of the request */
+    uint64_t deadline_ns;  /* the request's deadline */
     uint64_t since_ns;     /* not 0: only check whether a fetch of the block has advanced since then */
     /* With `into`, nothing is cached: only n bytes of the block from offset are fetched, into this memory. */
     uint8_t *into;
     uint32_t offset, n;
     bool is_silent;     /* with into: do not notify the master if the object has changed */
     bool check;         /* only check that we may list and read block.attachment's store; into gets the reason */
-    bool check_writing; /* also check that we may write there */
+    bool check_writing; /* with `check`: also check that we may write to the store */
     bool or_peers;      /* with into: other workers may give the bytes. After -EAGAIN, begin again without random */
 
     struct loop *home;
@@ -47,19 +47,19 @@ struct fill_wait {
      * -CV_STALE_EPOCH the layout is out of date; errors of the under file system or the master. */
     void (*done)(struct fill_wait *w);
     int result;
-    struct hops *hops; /* of the request that waits; may be NULL */
-    uint64_t fetched;  /* bytes that the under file system gave this worker for it */
-    uint64_t missed;   /* bytes that it gave any worker, and that count for no other wait */
-    uint64_t peer;     /* a worker that gave some; 0: none */
+    struct hops *hops; /* timings of the waiting request; may be NULL */
+    uint64_t fetched;  /* bytes that this worker fetched from the under file system for the request */
+    uint64_t missed;   /* bytes that any worker fetched from the under file system, and that no other request counts */
+    uint64_t peer;     /* a worker that supplied some chunks; 0: none */
     uint8_t *copy;     /* not NULL: the block, which is not readable yet. The caller frees it with rpc_buffer_free() */
 
     /* Private. */
     struct loop_job job;
     struct worker_fill *fill;
     struct list link;
-    struct loop_timer poll_timer; /* patient: polls for progress in the second half of its time */
+    struct loop_timer poll_timer; /* with `patient`: polls for progress in the second half of the request's time */
     uint64_t left, began_ns;
-    uint32_t parts; /* with into: directs that have not ended */
+    uint32_t parts; /* with `into`: the uncached fetches that are still running */
 };
 
 struct worker_fill_options {
@@ -72,11 +72,11 @@ struct worker_fill_options {
 /* Errors: -ENOMEM. */
 int worker_fill_new(struct loop *loop, const struct worker_fill_options *o, struct worker_fill **ret);
 
-/* All waits end with -CV_STOPPING, and stopped() runs when nothing is under way. Running gets end when the under file
- * systems are closed (worker_attachments_stop). Do not call worker_fill_want() any more. */
+/* All waiting requests end with -CV_STOPPING, and stopped() runs when nothing is under way. Running gets end when the
+ * under file systems are closed (worker_attachments_stop). Do not call worker_fill_want() any more. */
 void worker_fill_stop(struct worker_fill *f, void (*stopped)(void *arg), void *arg);
 struct worker_fill *worker_fill_free(struct worker_fill *f);
 
-/* Any thread. */
+/* Fetch the chunks that w names, then call w->done(). Any thread may call this. */
 void worker_fill_want(struct worker_fill *f, struct fill_wait *w);
 struct fill_prefetch *worker_fill_prefetch(const struct worker_fill *f);

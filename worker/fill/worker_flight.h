@@ -35,30 +35,30 @@ struct flight {
     struct flight *hash_next;
     struct worker_fill *fill;
     struct rec_block block;
-    struct list waits;      /* fill_wait.link */
-    struct list runs;       /* run.of_flight */
-    uint64_t taken;         /* the chunks of those runs */
-    uint64_t progress_ns;   /* of runs that have left */
-    uint32_t active;        /* runs that have started */
-    bool requesting, known; /* the origin is being requested; is known */
+    struct list waits;      /* the requests that wait for chunks (fill_wait.link) */
+    struct list runs;       /* the block's range fetches (run.of_flight) */
+    uint64_t taken;         /* the chunks that the range fetches cover */
+    uint64_t progress_ns;   /* the last progress of the range fetches that have ended */
+    uint32_t active;        /* the number of range fetches that have started */
+    bool requesting, known; /* whether the object's location (origin) is being requested, and is known */
     bool going;             /* the job `go` is posted */
-    uint32_t holds;         /* callers that still use the flight */
+    uint32_t holds;         /* callers that still use this struct */
     struct block_sources sources;
-    struct loop_timer trial; /* of the store, while peers are skipped */
+    struct loop_timer trial; /* limits the wait for the store while slow peers are skipped */
     struct loop_job go;
     bool early; /* a get of a changed object fails before its first byte, so chunks may be checksummed as they come */
     struct origin_wait origin_wait;
-    struct origin origin; /* key is ours */
+    struct origin origin; /* this struct owns origin.key */
 };
 
 struct run_kind {
     bool ahead, pin, load; /* load: only jobs wait for it */
-    bool host_copy;        /* its chunks count as a host copy */
+    bool host_copy;        /* the fetched chunks count as a host copy (host_copies.h) */
     uint8_t tiers;
     uint32_t purpose; /* as in struct fill_wait */
 };
 
-/* The priority orders the wait for a slot, and then for a connection. */
+/* Returns the priority with which a range fetch waits for a slot, and then for a connection. */
 static inline enum ufs_priority run_priority(struct run_kind kind)
 {
     return kind.load ? UFS_BULK : kind.ahead ? UFS_AHEAD : UFS_URGENT;
@@ -68,27 +68,27 @@ struct run {
     struct fetch fetch;
     struct list of_flight;
     struct worker_fill *all;
-    struct flight *flight;          /* NULL: the run has left it, and waits only for its disk */
-    void (*left)(struct flight *f); /* runs when the run's chunks may be taken again */
+    struct flight *flight;          /* NULL: the fetch is detached from its block, and waits only for its disk */
+    void (*left)(struct flight *f); /* called when other fetches may take these chunks again */
     struct rec_block block;
     uint32_t first, count;
     struct run_kind kind;
-    bool grown; /* its object begins with the content of older versions */
+    bool grown; /* the object begins with the content of its older versions */
     struct block_source source;
     uint64_t deadline_ns;
-    uint32_t passed; /* readers that have fetched their bytes beside it */
+    uint32_t passed; /* readers that have bypassed this fetch and fetched their own bytes */
     int result;
 
-    /* The source. */
-    bool getting; /* also while the master is notified of a changed object */
+    /* The state of the transfer from the store or peer. */
+    bool getting; /* a GET is running, or the master is being notified of a changed object */
     bool source_failed;
-    bool is_trial;             /* peers were skipped before this run began */
-    bool follows_search;       /* all workers were searched for the block before this run began */
-    uint64_t requested_ns;     /* 0: not yet */
-    uint32_t at, until;        /* of the get under way */
-    uint64_t got, checksummed; /* chunks of which all bytes have come; that are readable */
-    uint64_t missed;           /* as the peer reports, since chunks last became readable */
-    struct list pieces;        /* that wait for the disk */
+    bool is_trial;             /* slow peers were skipped before this fetch began */
+    bool follows_search;       /* all workers were searched for the block before this fetch began */
+    uint64_t requested_ns;     /* when the data was requested; 0: not yet */
+    uint32_t at, until;        /* the position and the end of the running GET */
+    uint64_t got, checksummed; /* the chunks that have fully arrived, and those that are readable */
+    uint64_t missed;           /* bytes that the peer reports as cache misses, since chunks last became readable */
+    struct list pieces;        /* received data that waits for the disk */
     struct block_pull pull;
     struct attachment_wait attachment_wait;
     struct ufs_op op;
@@ -96,17 +96,17 @@ struct run {
     struct store_get get;
     struct origin_notice notice;
 
-    /* The disk. While it works, the task owns the fields after it. */
+    /* The state of the disk task. While it works, the task owns the fields that follow. */
     bool working, lost_volume;
     struct disk_task task;
     struct worker_route *route;
     struct block_fill *fill; /* NULL: not begun, or ended */
-    uint64_t mine;           /* chunks to be fetched; fixed once it has begun */
-    uint32_t bytes;          /* of the block that the source has to give; likewise */
-    struct list writing;     /* pieces */
-    uint64_t checksumming;   /* chunks */
+    uint64_t mine;           /* the chunks to fetch; fixed once the fill has begun */
+    uint32_t bytes;          /* the block's length at the source; fixed once the fill has begun */
+    struct list writing;     /* the pieces that the disk task is writing */
+    uint64_t checksumming;   /* the chunks that the disk task is checksumming */
     struct run *packed_next; /* small files share the task of the first one */
-    bool was_read;           /* its reader has got a copy */
+    bool was_read;           /* the reader has got a copy from memory */
 };
 
 /* Maps an error of the block store to -CV_NO_SPACE, so that the data is served without the cache. A disk may fail with
@@ -129,7 +129,7 @@ struct worker_fill {
     struct worker_origins *origins;
     struct fill_prefetch *prefetch;
     struct flight *flights[FLIGHT_BUCKETS];
-    uint32_t flight_count, fetch_count; /* the second: runs and directs */
+    uint32_t flight_count, fetch_count; /* fetch_count counts both cached (run) and uncached (direct) fetches */
     struct fetch_queue queue;
     struct recent_blocks scattered; /* blocks of which random readers have fetched bytes */
     struct packing {                /* small files that have arrived, and wait for each other */
@@ -148,9 +148,10 @@ struct worker_fill {
 /* --- worker_run.c, worker_direct.c. Errors: -ENOMEM --- */
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,
             void (*left)(struct flight *f));
-/* Returns when the run's bytes last came, or the queue before it last moved; 0: never. */
+/* Returns when the range fetch's bytes last came, or the queue before it last moved; 0: never. */
 uint64_t run_progress_ns(const struct run *r);
-/* End the run soon if its store is on trial and a peer has its next chunk. The flight then makes new runs. */
+/* End the range fetch soon if slow peers were skipped for its store and a peer has its next chunk. New fetches then
+ * take over. */
 void run_yield(struct run *r);
 /* Maps the error of a GET for the waiting clients. After -CV_DEADLINE they retry, until their own deadline. They would
  * take the store's -CV_UNREACHABLE for a fault of this worker. */
@@ -168,9 +169,9 @@ struct fill_cost {
     uint64_t fetched, missed, peer; /* as in struct fill_wait */
 };
 void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
-/* End a wait, and keep fetching its chunks as read-ahead. Without memory the wait continues. */
+/* Complete a waiting request, and keep fetching its chunks as read-ahead. Without memory the request keeps waiting. */
 void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t missed);
-/* End all waits for any of these chunks with the error. */
+/* Fail all requests that wait for any of these chunks with the error. */
 void flight_fail(struct flight *f, uint64_t chunks, int error);
 void fill_wait_end(struct fill_wait *w, int result);
 void fill_stopped_when_quiet(struct worker_fill *f);

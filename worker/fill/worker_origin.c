@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Requests from the master which object has an inode's content, caches the responses, and reports changed objects.
+ *
  * Nobody may read a mix of two objects. S3 refuses a range of another object before its first byte. A directory tells
  * only at the end which file was read, so its chunks become readable when the range is complete. If the object has
  * changed, the master gets origin_changed and looks the name up again. Only then does the reader get
@@ -33,7 +35,7 @@ struct worker_origins {
     struct worker_master *master;
     struct worker_metrics *metrics;
     struct entry *buckets[BUCKETS];
-    struct list lru; /* oldest first */
+    struct list lru; /* the oldest entry comes first */
     uint32_t count;
 };
 
@@ -107,10 +109,10 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     for (struct list *l; (l = list_pop_front(&waiting));) {
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         int r = result == 0 && w->version != e->origin.version ? -CV_STALE_EPOCH : result;
-        w->done(w, r, &e->origin); /* may request again, which only queues in e->waiting */
+        w->done(w, r, &e->origin); /* done() may request again, which only queues in e->waiting */
     }
     e->requesting = false;
-    for (struct list *l; (l = list_pop_front(&e->waiting));) { /* the waits that done() has added */
+    for (struct list *l; (l = list_pop_front(&e->waiting));) { /* these requests were added by done() */
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         w->done(w, -CV_BUSY, NULL);
     }

@@ -46,7 +46,7 @@ struct origin_notice {
     /* For the reader: -CV_STALE_IDENTITY; -CV_BUSY write-back has only moved the content; -CV_STALE_EPOCH the file was
      * truncated and uploaded after the reader got its layout. */
     int result;
-    uint64_t end; /* of the requested bytes; the caller sets it */
+    uint64_t end; /* the end of the requested bytes; the caller sets it */
     /* Private. */
     struct worker_call call;
     struct worker_origins *all;

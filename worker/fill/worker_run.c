@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One run, a stretch of a block that is fetched: begin (disk thread), GETs of what the store does not have or a pull from a peer, writing and
- * checksumming of chunks (disk thread, beside the GET), end (disk thread). A store that tells only after the last byte
- * which object it was (file://) has its chunks checksummed only then, so nobody reads a mix of two objects.
+ * Fetches one range of a block (a run, see worker_flight.h): begin (disk thread), GETs of what the store does not have
+ * or a pull from a peer, writing and checksumming of chunks (disk thread, beside the GET), end (disk thread). A store
+ * that reports only after the last byte which object it was (file://) has its chunks checksummed only then, so nobody
+ * reads a mix of two objects.
  *
  * For a small file, the changes of thread cost more than its bytes. So it begins on the loop if the store knows that it is absent, and
  * run_pack.c writes it.
@@ -24,7 +25,7 @@
 /* A range that is sent late, behind others, still gets this long for its response. Otherwise its reader would retry,
  * and a slow store would start over each time. This is half of the time that a reader has. */
 #define RESPONSE_MS 15000
-#define PULL_MS     2000 /* at least */
+#define PULL_MS     2000 /* a fetch from a peer gets at least this long */
 
 static void run_advance(struct run *r);
 
@@ -40,7 +41,8 @@ uint64_t run_progress_ns(const struct run *r)
     return u ? ufs_last_contact_ns(u) : max((uint64_t)r->watch.progress_ns, r->pull.progress_ns);
 }
 
-/* A range that has come in part is resumed, even after its deadline. A new one would begin its chunk again. */
+/* Returns whether the fetch makes progress. A range that has come in part is resumed, even after its deadline. A new
+ * one would begin its chunk again. */
 static bool advances(struct ufs_watch *watch)
 {
     return watch->progress_ns && clock_ns() < watch->progress_ns + RESPONSE_MS * NS_PER_MS * 2;
@@ -60,7 +62,7 @@ static bool is_host_copy(const struct run *r)
     return r->kind.host_copy && !r->block.epoch;
 }
 
-/* In the shared queue: these calls may reach any volume. */
+/* Choose the volume for the fetch. This runs in the shared queue, since its calls may reach any volume. */
 static int find_place(struct run *r)
 {
     const struct worker_core *core = r->all->o.core;
@@ -133,8 +135,8 @@ static int write_work(struct disk_task *task)
 
 /* ---- the end ---- */
 
-/* Free the run's slot and its chunks for others. If its volume has failed, the waits stay, and the flight makes new
- * runs in another volume. */
+/* Release the fetch's slot and its chunks. If its volume has failed, the requests keep waiting, and new fetches start
+ * in another volume. */
 static void leave_flight(struct run *r)
 {
     struct flight *f = take(r->flight);
@@ -167,7 +169,7 @@ static void run_free(struct run *r)
 
 /* ---- the disk ---- */
 
-/* Fail the run. Nothing more is written or checksummed. */
+/* Fail the range fetch. Nothing more is written or checksummed. */
 static void abandon(struct run *r, int error)
 {
     run_fail(r, error);
@@ -240,8 +242,8 @@ static void write_some(struct run *r)
 
 /* ---- getting ---- */
 
-/* The store has accepted the object's identity. That is all that the open which began this flight needs, so end its
- * wait: its reader may want the footer. */
+/* Complete the open that began this fetch, once the store has accepted the object's identity. The open needs no more,
+ * and its reader may want the footer. */
 static void release_open(struct run *r)
 {
     struct flight *f = r->flight;
@@ -272,7 +274,8 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     const uint32_t whole = r->at == r->until ? r->at + BLOCK_CHUNK_BYTES - 1 : r->at;
     for (uint64_t c = piece->at / BLOCK_CHUNK_BYTES; r->flight->early && c < whole / BLOCK_CHUNK_BYTES; c++)
         r->got |= 1ull << c;
-    if ((r->flight->early && r->bytes > BLOCK_PACKED_MAX) || r->at < r->until) /* else one task does the rest */
+    /* Otherwise a single disk task writes the rest. */
+    if ((r->flight->early && r->bytes > BLOCK_PACKED_MAX) || r->at < r->until)
         run_advance(r);
     return 0;
 }
@@ -285,7 +288,7 @@ static void on_change_reported(struct origin_notice *t)
     run_advance(r);
 }
 
-/* The store has lost the bytes. Returns whether the flight continues, to search all workers for a frozen block. */
+/* The store has lost the bytes. Returns whether the fetch continues, to search all workers for a frozen block. */
 static bool searches_elsewhere(struct run *r)
 {
     struct flight *f = r->flight;
@@ -298,7 +301,7 @@ static bool searches_elsewhere(struct run *r)
     return r->source_failed = !r->follows_search;
 }
 
-/* The store has failed. Returns whether the flight continues, to query the peers that it has skipped. */
+/* The store has failed. Returns whether the fetch continues, to query the peers that it has skipped. */
 static bool falls_back_to_peers(struct run *r)
 {
     if (r->result < 0 || r->all->stopping)
@@ -434,7 +437,8 @@ static void pulled(struct block_pull *p, int result)
     run_advance(r);
 }
 
-/* A source gets half of the time, so that the next one has the rest. Only the owner gets all of it. */
+/* Fetch the range from another worker. A source gets half of the time, so that the next one has the rest. Only the
+ * owner gets all of it. */
 static void pull(struct run *r, uint64_t left)
 {
     uint64_t now = clock_ns(), time_ns = r->deadline_ns - min(now, r->deadline_ns);
@@ -488,7 +492,7 @@ static void begun(struct disk_task *task, int result)
     case -CV_BUSY:
     case -CV_STOPPING:
     case -ENOMEM:
-    case -EIO: run_fail(r, -CV_NO_SPACE); break; /* served without being cached */
+    case -EIO: run_fail(r, -CV_NO_SPACE); break; /* the data is then served without being cached */
     case -ESTALE: run_fail(r, -CV_STALE_EPOCH); break;
     default: run_fail(r, result);
     }
@@ -501,7 +505,8 @@ static bool begin_on_loop(struct run *r)
     const struct block_shape place = shape_of(r);
     if (!r->route || r->block.epoch || r->first || !worker_route_admits_all(r->route))
         return false;
-    if (r->kind.ahead && place.file_bytes <= BLOCK_PACKED_MAX) /* no request has prepared the block of a guess */
+    /* No request has loaded the block of a prefetched file. */
+    if (r->kind.ahead && place.file_bytes <= BLOCK_PACKED_MAX)
         (void)block_prepare_absent(worker_route_store(r->route), key.inode, key.index);
     r->fill = block_fill_begin_absent(worker_route_store(r->route), &key, &place, flags_of(r));
     r->mine = r->fill != NULL;
@@ -516,7 +521,8 @@ static void start(struct fetch *fetch)
         run_fail(r, -CV_STOPPING);
         return run_free(r);
     }
-    if (!is_host_copy(r) && !host_copies_exceed_share(r->all->o.core->host_copies)) /* else find_place() has work */
+    /* Otherwise find_place() must admit or trim host copies. */
+    if (!is_host_copy(r) && !host_copies_exceed_share(r->all->o.core->host_copies))
         (void)worker_route_take_in(r->all->o.core->volumes, &r->block, ROUTE_READ, r->kind.tiers, false, &r->route);
     if (begin_on_loop(r))
         run_advance(r);
@@ -556,7 +562,7 @@ int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind ki
         free(r);
         return -ENOMEM;
     }
-    assert(!(f->taken & run_chunks(r))); /* each is fetched once, however many wait for it */
+    assert(!(f->taken & run_chunks(r))); /* each chunk is fetched once, however many requests wait for it */
     f->taken |= run_chunks(r);
     f->fill->fetch_count++;
     list_push_back(&f->runs, &r->of_flight);

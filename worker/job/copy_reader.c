@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the source file or object of a copy job in pieces, with read-ahead and within the bandwidth limit. */
 #include "worker/job/copy_reader.h"
 
 #include <assert.h>
@@ -84,7 +85,7 @@ static void reading_start(struct loop_timer *timer)
     } else {
         free(g);
         read->cancel = NULL;
-        r->watch.watch.progress_ns = clock_ns(); /* the limit may have held it back */
+        r->watch.watch.progress_ns = clock_ns(); /* the bandwidth limit may have delayed the read */
         read->watch = &r->watch.watch;
         ufs_object_read(r->end->ufs, text_of(r->task->name), &r->entry.identity, read);
     }

@@ -25,7 +25,7 @@ struct copy_reader {
         sem_t ended;
         int result;
     } pieces[COPY_PIECES];
-    uint64_t requested, taken; /* pieces */
+    uint64_t requested, taken; /* the number of pieces requested, and taken by the caller */
 };
 
 /* *r must be all zero. Call copy_reader_close() even after an error. */

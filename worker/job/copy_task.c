@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Copies, compares or deletes one file of a copy job. */
 #include "worker/job/copy_task.h"
 
 #include <assert.h>
@@ -33,7 +34,8 @@ uint64_t copy_task_memory(const struct copy_task *t)
 
 /* ---- checksums ---------------------------------------------------------------------------------------------------------------------- */
 
-/* NULL where the source's etag cannot be its MD5. The other md5_*() then do nothing. */
+/* Start an MD5 of the source. Returns NULL where the source's etag cannot be its MD5. The other md5_*() then do
+ * nothing. */
 static EVP_MD_CTX *md5_new(const struct copy_task *t)
 {
     const char *etag = t->from.identity.etag;
@@ -83,7 +85,7 @@ static int md5_check(struct copy_task *t, EVP_MD_CTX *md5)
                : fail(t, -CV_BAD_CHECKSUM, "the source gave other bytes than its checksum says");
 }
 
-/* Read both ends. Errors: -CV_COPY_DIFFERS. */
+/* Read source and destination, and compare their bytes. Errors: -CV_COPY_DIFFERS. */
 static int compare(struct copy_task *t)
 {
     struct copy_reader from cleanup(copy_reader_close) = {0}, to cleanup(copy_reader_close) = {0};
@@ -152,7 +154,7 @@ static bool is_between_buckets(const struct copy_task *t)
 /* The source's metadata besides mode, owners and time. The destination keeps it, or reports that it cannot. */
 struct extras {
     struct buf description, list;
-    struct buf xattrs; /* struct ufs_xattr, which borrow from list */
+    struct buf xattrs; /* an array of struct ufs_xattr, which borrow from `list` */
 };
 
 static void extras_fini(struct extras *x)
@@ -180,7 +182,7 @@ static int extras_fetch(struct copy_task *t, struct extras *x)
     return min(r, 0);
 }
 
-/* source NULL: the store copies by itself. */
+/* Write the destination object. source NULL: the store copies by itself. */
 static int upload(struct copy_task *t, struct ufs_source *source)
 {
     assert(t->ends->to.ufs && !(t->flags & JOB_DRY_RUN) && (source || t->ends->server_side));
@@ -277,7 +279,7 @@ static int write_content(struct copy_task *t, struct curvine_file *file)
     return r ? r : curvine_fsync(file);
 }
 
-/* By inode: this fails if a successor has replaced our temporary file meanwhile. */
+/* Set the copy's attributes by inode, so that this fails if a successor has replaced our temporary file meanwhile. */
 static int set_attributes(struct copy_task *t, uint64_t inode)
 {
     const struct job_entry *e = &t->from;
@@ -318,7 +320,7 @@ static int to_namespace(struct copy_task *t)
     client_thread.give_up = t->out_of_time;
     if (curvine_resolve(cv, temporary, 0, &there, NULL) == 0 && (!inode || there == inode))
         (void)curvine_unlink(cv, temporary);
-    (void)copy_file_close(t, file); /* only now, or a bucket would get the fragment */
+    (void)copy_file_close(t, file); /* close only now, or the partial file would be uploaded to the bucket */
     if (!t->why[0])
         job_why(t->why, r, "copy to :%.300s", path);
     return r;
@@ -351,7 +353,7 @@ static int compare_closely(struct copy_task *t)
     return fail(t, 0, "");
 }
 
-/* A listing of a bucket has no modes, owners or original times. */
+/* Read the source object's metadata. A listing of a bucket has no modes, owners or original times. */
 static int fetch_attributes(struct copy_task *t)
 {
     struct job_entry now;

@@ -15,7 +15,7 @@
 #include "job/job_end.h"
 
 #define COPY_PIECE_BYTES (8u << 20)
-#define COPY_PIECES      4 /* that are read ahead */
+#define COPY_PIECES      4 /* pieces of a file that are read ahead */
 
 struct copy_task {
     const struct job_ends *ends;
@@ -25,14 +25,15 @@ struct copy_task {
     struct job_entry from;
     uint64_t tag;
 
-    /* Any thread. The counters are those of copy_task and its response. */
+    /* Any thread may access the following fields. The counters match those of the message copy_task and its
+     * response. */
     _Atomic bool cancelled;
     const _Atomic bool *out_of_time; /* the worker stops, and has no time left even to clean up */
     _Atomic uint64_t allowed, wanted, bytes, moved_bytes, server_bytes;
     pthread_mutex_t *mutex; /* guards upload */
     char upload[UFS_UPLOAD_ID_MAX];
 
-    /* Results. */
+    /* The task's results follow. */
     bool unchanged;
     char dropped[sizeof(((struct ufs_op *)0)->message)];
     char why[JOB_WHY_SIZE]; /* after a success: what the destination could not hold */

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Of files that were used at about the same time, the younger is deleted first. Directories, open files and files of the last second stay. */
+/*
+ * Finds and deletes the least recently used files of a directory tree. Of files that were used at about the same time,
+ * the younger is deleted first. Directories, open files and files of the last second stay.
+ */
 #include "worker/job/eviction_victims.h"
 
 #include <errno.h>
@@ -48,7 +51,7 @@ bool victims_are_left(const struct victims *v)
     return v->next < count_of(v);
 }
 
-/* Programs may set atime to anything. Writing moves ctime. */
+/* Returns when the file was last used. Programs may set atime to anything. Writing moves ctime. */
 static int64_t used_ns_of(const struct curvine_attr *a)
 {
     const int64_t atime_ns = (int64_t)a->atime_ns, ctime_ns = (int64_t)a->ctime_ns;
@@ -93,7 +96,7 @@ struct walk {
     struct curvine *cv;
     const struct cluster_map *map;
     const struct thread *thread;
-    struct buf directories; /* inodes, still to be listed */
+    struct buf directories; /* inodes of the directories that are still to be listed */
 };
 
 static int check_block(const struct block_place *b, void *arg)

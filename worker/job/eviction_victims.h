@@ -18,7 +18,7 @@ struct victim {
     char *name;
 };
 
-/* All zero: none. */
+/* The list of files to evict. A zeroed struct is an empty list. */
 struct victims {
     struct buf all; /* struct victim */
     size_t next;

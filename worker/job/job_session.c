@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the client session through which a worker runs jobs in its own cluster. */
 #include "worker/job/job_session.h"
 
 #include "base/cleanup.h"
@@ -7,7 +8,7 @@
 #include "client/rpc/client_thread.h"
 #include "worker/core/worker_core.h"
 
-#define OPEN_MS 3000 /* short, because a worker that stops waits for it */
+#define OPEN_MS 3000 /* timeout of opening a session; short, because a stopping worker waits for it */
 #define CALL_MS 30000
 
 static int open_with(const char *masters, const char *key, struct curvine **ret)

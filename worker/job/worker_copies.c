@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the copy tasks that the drivers of jobs send to this worker, and reports their progress. */
 #include "worker/job/worker_copies.h"
 
 #include <assert.h>
@@ -17,8 +18,8 @@
 #define TICK_MS     50
 #define RESPONSE_MS 400                /* a driver gets a task's progress this often */
 #define ORPHAN_MS   (4 * JOB_LEASE_MS) /* a task that no driver has polled for so long is cancelled */
-#define TIDY_MS     2000               /* then a worker that stops leaves its temporary files to the next worker */
-#define IDLE_MS     5000               /* then the ends of a job without tasks are closed */
+#define TIDY_MS     2000 /* after this time, a stopping worker leaves its temporary files to the next worker */
+#define IDLE_MS     5000 /* a job without tasks closes its source and destination after this time */
 
 struct worker_copies {
     const char *masters;
@@ -39,8 +40,8 @@ struct copy_job {
     struct copy_use {
         uint64_t slots, bytes;
     } use;
-    struct thread_pool pool; /* with a thread for each slot */
-    /* Set before opened. */
+    struct thread_pool pool; /* has a thread for each task slot */
+    /* The following fields are set before `opened`. */
     int error;
     char why[JOB_WHY_SIZE];
     struct curvine *cv;
@@ -143,7 +144,7 @@ static int slot_work(struct slot *s)
     return r;
 }
 
-/* Holds the mutex, except while the task runs. */
+/* Run the slot's task. The thread holds the mutex, except while the task runs. */
 static void slot_run(struct slot *s)
 {
     assert(!s->ended);
@@ -219,7 +220,7 @@ static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct sl
     return 0;
 }
 
-/* Each name has at most one task. A task for other content has to end first. */
+/* Find or create the slot of a task. Each name has at most one task. A task for other content has to end first. */
 static int slot_get(struct copy_job *j, const struct msg_copy_task *m, struct slot **ret)
 {
     list_for_each (e, &j->slots) {
@@ -238,7 +239,7 @@ static int slot_get(struct copy_job *j, const struct msg_copy_task *m, struct sl
 
 /* ---- jobs ------------------------------------------------------------------------------------------------------------------------------- */
 
-/* The ends and the user come from the master's record, never from the message. */
+/* Open the job. Its source, its destination and the user come from the master's record, never from the message. */
 static int job_open(struct copy_job *j)
 {
     struct job_record record cleanup(job_record_fini) = {0};
@@ -340,7 +341,7 @@ void worker_copies_submit(struct worker_copies *c, const struct msg_copy_task *m
     const int r = j ? slot_get(j, m, &s) : c->stopping ? -CV_STOPPING : -CV_BUSY;
     if (s) {
         if (!s->ended)
-            slot_respond(s); /* to an earlier driver */
+            slot_respond(s); /* an earlier driver may still wait for a response */
         assert(!s->requester.respond);
         s->requester = requester;
         s->requested_ms = clock_ms();

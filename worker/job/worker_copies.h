@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Runs the tasks of copy jobs on this worker. A task lives as long as some driver polls it, so it outlasts a change of
- * the driver. Each job has a thread that opens its two ends and watches its tasks. Any thread.
+ * the driver. Each job has a thread that opens its source and destination and watches its tasks. Any thread.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 struct worker_copies;
 struct worker_options;
 
-/* Both are borrowed. NULL: no memory. */
+/* Both arguments are borrowed. Returns NULL if there is no memory. */
 struct worker_copies *worker_copies_new(const char *masters, const struct worker_options *options);
 
 /* Refuse new tasks, cancel the others, and wait for them. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that deletes least recently used and damaged files from scratch attachments that evict. */
 #include "worker/job/worker_eviction.h"
 
 #include <errno.h>
@@ -17,26 +18,26 @@
 #include "worker/job/eviction_victims.h"
 #include "worker/job/job_session.h"
 
-#define BUSY_NS    (20 * NS_PER_MS) /* between rounds, while files are being added */
+#define BUSY_NS    (20 * NS_PER_MS) /* pause between rounds while files are being added */
 #define IDLE_NS    (500 * NS_PER_MS)
-#define LOSSES_NS  NS_PER_S /* between checks for lost data */
+#define LOSSES_NS  NS_PER_S /* interval between checks for lost data */
 #define REST_TIMES 4        /* after a walk that freed nothing, rest so many times its duration */
-#define CALL_MS    3000     /* short, because a worker that stops waits for it */
+#define CALL_MS    3000     /* timeout of a request; short, because a stopping worker waits for it */
 
 struct space {
     struct list link;
     uint32_t attachment;
     uint64_t inode;
-    _Atomic uint64_t limit; /* 0: it is gone, or evicts no more. The thread then frees it */
+    _Atomic uint64_t limit; /* 0: the attachment is gone or no longer evicts, and the thread frees this struct */
     /* Owned by the thread. */
     struct victims victims;
     bool freed;                /* deleting these victims has freed space */
-    uint64_t walk_ns, rest_ns; /* how long the walk for them took; no other begins before this time */
-    bool requested;            /* the next two are known */
-    uint64_t used, wanted;     /* of the last response */
+    uint64_t walk_ns, rest_ns; /* how long the last walk for victims took; no walk begins before rest_ns */
+    bool requested;            /* `used` and `wanted` are known */
+    uint64_t used, wanted;     /* bytes, from the leader's last response */
     uint64_t owed;             /* bytes that writers still wait for */
     uint64_t oversized_ns;     /* when the files that are too large to stay will be deleted; 0: none is known */
-    uint64_t swept, sweep_ns;  /* the signature of the workers at the last whole sweep; none begins before this time */
+    uint64_t swept, sweep_ns;  /* signature_of() at the last complete sweep; no sweep begins before sweep_ns */
     char path[];
 };
 
@@ -44,7 +45,7 @@ struct worker_eviction {
     const struct worker_core *core;
     const char *masters;
     _Atomic uint64_t files;
-    struct thread thread; /* starts with the first space, under the lock */
+    struct thread thread; /* starts under the lock, with the first attachment that evicts */
     pthread_mutex_t lock; /* guards the list. Only the thread removes from it */
     struct list spaces;
     /* Owned by the thread. */
@@ -60,7 +61,7 @@ static int delete_some(struct worker_eviction *e, struct space *s, struct victim
     return r;
 }
 
-/* Returns 1 if some are open, and stay for now. */
+/* Delete all victims. Returns 1 if some are open, and stay for now. */
 static int delete_all(struct worker_eviction *e, struct space *s, struct victims *v)
 {
     uint32_t kept = 0;
@@ -111,7 +112,7 @@ static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t
     return r < 0 ? r : found;
 }
 
-/* Returns whether files are being added or deleted. */
+/* Run one round of eviction in an attachment. Returns whether files are being added or deleted. */
 static int make_space(struct worker_eviction *e, struct space *s)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -171,7 +172,8 @@ static int sweep(struct worker_eviction *e, struct space *s, const struct cluste
     return min(r, 0);
 }
 
-/* The leader has a record of each file in which a worker has missed data, as after a reboot that emptied its memory. */
+/* Delete the files that have lost data. The leader has a record of each file in which a worker has missed data, as
+ * after a reboot that emptied its memory. */
 static int delete_damaged(struct worker_eviction *e, struct space *s)
 {
     struct victims lost cleanup(victims_fini) = {0};
@@ -270,7 +272,7 @@ static uint64_t limit_of(const struct rec_attachment *a)
     return a->mode == ATTACHMENT_SCRATCH ? attachment_cache_of(&a->params).evict_bytes : 0;
 }
 
-/* Lock held. */
+/* Start tracking an attachment that evicts. Lock held. */
 static int add_space(struct worker_eviction *e, const struct rec_attachment *a)
 {
     list_for_each (link, &e->spaces)

@@ -12,7 +12,7 @@
 
 struct worker_eviction;
 
-/* Both are borrowed. Its thread starts with the first attachment that evicts. Errors: -ENOMEM. */
+/* Both arguments are borrowed. Its thread starts with the first attachment that evicts. Errors: -ENOMEM. */
 int worker_eviction_new(const struct worker_core *core, const char *masters, struct worker_eviction **ret);
 struct worker_eviction *worker_eviction_free(struct worker_eviction *e); /* after stop; NULL is fine */
 void worker_eviction_stop(struct worker_eviction *e);
@@ -20,4 +20,4 @@ void worker_eviction_stop(struct worker_eviction *e);
 /* Pass the list of all attachments (REC attachment). */
 void worker_eviction_set(struct worker_eviction *e, const struct wire_list *attachments);
 
-uint64_t worker_eviction_files(const struct worker_eviction *e); /* deleted since the start */
+uint64_t worker_eviction_files(const struct worker_eviction *e); /* counts the files deleted since the start */

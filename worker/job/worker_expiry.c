@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that walks scratch attachments and deletes the files and directories that are older than their TTL. */
 #include "worker/job/worker_expiry.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@
 #define STACK_BYTES   (64u << 20)
 #define LAG_NS        (10 * (int64_t)NS_PER_S) /* a heartbeat's date may be so old */
 
-/* All zero: none. */
+/* A range of dates. A zeroed struct is empty. */
 struct dates {
     int64_t first_ns, last_ns;
 };
@@ -47,11 +48,12 @@ struct worker_expiry {
     struct worker_eviction *eviction;
     struct worker_forgetting *forgetting;
     _Atomic uint64_t files;
-    _Atomic uint32_t changes; /* of the targets: a change ends a walk, since its TTL may be longer now */
-    struct thread thread;     /* starts with the first target, under the lock */
-    pthread_mutex_t lock;     /* guards all below */
-    struct buf targets;       /* struct target */
-    struct buf roots;         /* inodes of all attachments: a walk does not enter another one */
+    /* Counts changes of the targets; a change ends a walk, since the TTL may be longer now. */
+    _Atomic uint32_t changes;
+    struct thread thread; /* starts with the first target, under the lock */
+    pthread_mutex_t lock; /* guards all below */
+    struct buf targets;   /* struct target */
+    struct buf roots;     /* inodes of all attachments: a walk does not enter another one */
 };
 
 /* ---- dates ---- */
@@ -73,7 +75,7 @@ struct walk {
     struct worker_expiry *e;
     struct curvine *cv;
     struct target *target;
-    struct dates *future; /* what this walk has found */
+    struct dates *future; /* the dates in the future that this walk has found */
     uint32_t changes;
     uint64_t parent;
     unsigned depth;
@@ -91,10 +93,9 @@ static bool is_root(struct worker_expiry *e, uint64_t inode)
     return found;
 }
 
-/*
- * ctime counts too: a file that was unpacked or moved here keeps an old mtime. After a jump of the time that is in doubt, a file is old
- * only if it was old without the jump, until the TTL has elapsed. A file from the future is old one TTL after a walk has found it.
- */
+/* Returns whether the entry has expired. ctime counts too: a file that was unpacked or moved here keeps an old mtime.
+ * After a jump of the time that is in doubt, a file is old only if it was old without the jump, until the TTL has
+ * elapsed. A file from the future is old one TTL after a walk has found it. */
 static bool is_old(const struct walk *w, const struct curvine_attr *a)
 {
     const struct worker_core *c = w->e->core;
@@ -166,7 +167,7 @@ static int walk(struct worker_expiry *e, struct target *t, uint32_t changes)
 
 /* ---- the thread ---- */
 
-/* attachment 0: any that is due. Lock held. */
+/* Returns the target of this attachment; with attachment 0, any target that is due. Lock held. */
 static struct target *find(struct worker_expiry *e, uint32_t attachment)
 {
     struct target *all = (void *)e->targets.p;
@@ -176,7 +177,7 @@ static struct target *find(struct worker_expiry *e, uint32_t attachment)
     return NULL;
 }
 
-/* Lock held, but not during the walk. */
+/* Walk one attachment that is due. Lock held, but not during the walk. */
 static void walk_due(struct worker_expiry *e, struct target due)
 {
     uint32_t changes = e->changes;

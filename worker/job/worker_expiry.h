@@ -12,7 +12,7 @@
 
 struct worker_expiry;
 
-/* Both are borrowed. Its thread starts with the first attachment that has a TTL. */
+/* Both arguments are borrowed. Its thread starts with the first attachment that has a TTL. */
 int worker_expiry_new(const struct worker_core *core, const struct cluster_options *cluster,
                       struct worker_expiry **ret);
 struct worker_expiry *worker_expiry_free(struct worker_expiry *e); /* after stop; NULL is fine */
@@ -21,5 +21,6 @@ void worker_expiry_stop(struct worker_expiry *e);
 /* Pass the list of all attachments (REC attachment). */
 void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments);
 
-uint64_t worker_expiry_files(const struct worker_expiry *e);   /* deleted since the start */
-uint64_t worker_expiry_evicted(const struct worker_expiry *e); /* the same, by eviction */
+uint64_t worker_expiry_files(const struct worker_expiry *e); /* counts the files that have expired since the start */
+/* Counts the files that were evicted since the start. */
+uint64_t worker_expiry_evicted(const struct worker_expiry *e);

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Finds the imported files that no worker caches, so that the leader can forget their names.
+ *
  * A *pass* goes once through the leader's names, in *rounds*. A round takes the files that the leader offers, leaves out the cached
  * ones, and has the leader forget the others.
  *
@@ -29,9 +31,9 @@
 #include "wire/meta_flags.h"
 #include "worker/job/job_session.h"
 
-#define CALL_MS      5000 /* short, because a worker that stops waits for it */
+#define CALL_MS      5000 /* timeout of a request; short, because a stopping worker waits for it */
 #define POLL_NS      (500 * NS_PER_MS)
-#define ROUND_PAGES  1024u /* that a round scans at most, also if they offer nothing */
+#define ROUND_PAGES  1024u /* the most pages that a round scans, even if they offer no file */
 #define RECALL_TRIES 30    /* a recall lasts for one lease */
 #define REST_TIMES   20    /* after a pass that forgot nothing, rest so many times its duration */
 #define REST_MIN_NS  NS_PER_S
@@ -39,7 +41,7 @@
 
 /* Where a pass is: see MSG forget_scan. */
 struct position {
-    uint64_t directory; /* 0: it has not begun */
+    uint64_t directory; /* 0: the scan has not begun */
     uint32_t after_n;
     char after[UINT8_MAX];
 };
@@ -64,9 +66,9 @@ struct file {
 struct round {
     struct worker_forgetting *f;
     struct position at;
-    uint64_t period;    /* of its first page */
+    uint64_t period;    /* the leader's period at the round's first page */
     struct buf offered; /* rec_file_name */
-    struct buf files;   /* struct file: the same, by inode */
+    struct buf files;   /* struct file: the offered files, sorted by inode */
     uint32_t count;
     unsigned pages;
 };
@@ -105,7 +107,7 @@ static int take_page(struct round *n, const struct msg_forget_scan_response *a)
     return 0;
 }
 
-/* Errors: -EALREADY the leader has few enough names. */
+/* Request the next page of files that the leader could forget. Errors: -EALREADY the leader has few enough names. */
 static int scan(struct round *n)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -161,7 +163,8 @@ static int mark_cached_at(struct round *n, uint64_t worker)
     return 0;
 }
 
-/* A worker that is down may come back with its blocks. Errors: -CV_NO_WORKER one is down, and not yet out. */
+/* Mark the offered files that some worker has blocks of. A worker that is down may come back with its blocks. Errors:
+ * -CV_NO_WORKER one is down, and not yet out. */
 static int mark_cached(struct round *n)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
@@ -249,7 +252,7 @@ static int run_round(struct round *n)
 
 /* ---- the thread ---- */
 
-/* Returns how long to rest. */
+/* Run one round of forgetting. Returns how long to rest afterwards. */
 static uint64_t next_round(struct worker_forgetting *f, int *last_error)
 {
     struct round n cleanup(round_fini) = {f, f->at};

@@ -10,7 +10,7 @@
 
 struct worker_forgetting;
 
-/* Both are borrowed. Its thread starts with the first attachment in mode cache. */
+/* Both arguments are borrowed. Its thread starts with the first attachment in mode cache. */
 int worker_forgetting_new(const struct worker_core *core, const char *masters, struct worker_forgetting **ret);
 struct worker_forgetting *worker_forgetting_free(struct worker_forgetting *f); /* after stop; NULL is fine */
 void worker_forgetting_stop(struct worker_forgetting *f);

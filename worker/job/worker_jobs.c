@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A worker drives at most 8 jobs, and shares those places evenly among keys and users. After a takeover, only the counts files, bytes and
- * failed stay exact. Without workers, a detached job waits.
+ * Claims jobs, and drives each on a thread. A worker drives at most 8 jobs, and shares those places evenly among keys
+ * and users. After a takeover, only the counts files, bytes and failed stay exact. Without workers, a detached job
+ * waits.
  */
 #include "worker/job/worker_jobs.h"
 
@@ -19,14 +20,14 @@
 
 #define LIST_MS     2000
 #define YIELD_MS    1000 /* a job waits so long for a worker with a free place */
-#define HANDOVER_MS 2000 /* then a worker that stops no longer waits for the masters */
+#define HANDOVER_MS 2000 /* a stopping worker waits at most this long for the masters */
 
 struct driven {
     struct list link;
     struct worker_jobs *all;
     uint64_t id, version, owner;
     pthread_t thread;
-    _Atomic bool ended, yields; /* yields: it gives its place to another owner's job */
+    _Atomic bool ended, yields; /* yields: the job gives its place to another owner's job */
 };
 
 /* Since when this worker has seen a job at this version. */
@@ -177,7 +178,8 @@ static void reap(struct worker_jobs *j)
     }
 }
 
-/* Uses our own clock, so that the clocks of two hosts are never compared. */
+/* Returns since when this worker has known the job at its present version. Uses our own clock, so that the clocks of
+ * two hosts are never compared. */
 static struct sighting sighting_of(const struct worker_jobs *j, const struct rec_job *job)
 {
     const struct sighting *before = (const struct sighting *)j->sightings.p;
@@ -214,7 +216,8 @@ static void fill_places(struct worker_jobs *j, const struct wire_list *jobs)
         make_place(j, owner_of(&next));
 }
 
-/* After a failure the sightings begin anew: a driver could not reach the masters either. */
+/* Handle the list of active jobs. After a failure the timeouts of silent drivers restart, since a driver could not
+ * reach the masters either. */
 static void on_listed(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_jobs *j = container_of(call, struct worker_jobs, call);

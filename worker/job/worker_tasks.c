@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Handles the requests that jobs send to a worker: queries of the cache's state, verification, and copy tasks. */
 #include "worker/job/worker_tasks.h"
 
 #include "base/error.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Repairs one written block: compares its replicas by checksum, overwrites bad chunks, and creates a new replica. */
 #include "worker/repair/copy_block.h"
 
 #include <assert.h>
@@ -19,10 +20,10 @@
 /* One worker's part in the copy. */
 struct part {
     uint64_t worker;
-    struct rec_block block; /* as our requests name it */
+    struct rec_block block; /* the block as the requests to this worker name it */
     bool ok, missing;
     bool written;
-    uint64_t boot; /* at the first write: the sync fails if its host has restarted since */
+    uint64_t boot; /* the worker's boot id at the first write: the sync fails if it has changed */
     struct rec_lineage lineage;
     uint64_t sums[CHUNKS_MAX];
 };
@@ -33,8 +34,9 @@ struct copy {
     struct copy_outcome *outcome;
     struct part parts[COPY_WORKERS_MAX], *target; /* the sources come first */
     uint32_t sources, count, chunks;
-    bool broken, whole;         /* a source has failed half way; each chunk has a source */
-    struct rec_lineage lineage; /* that all sources share */
+    bool broken, whole; /* a source has failed half way; each chunk has a source */
+    /* The earlier versions with the same content (block_lineage.h) that all sources share. */
+    struct rec_lineage lineage;
     struct buf response, data;
 };
 
@@ -69,13 +71,13 @@ static void request_sums(struct copy *c, struct part *p)
     p->missing = a.missing;
     if (r < 0 || (p->missing && p != c->target))
         fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED);
-    if (r == 0 && !p->missing && p == c->target) /* as in change() */
+    if (r == 0 && !p->missing && p == c->target) /* later requests name the acknowledged length, as in change() */
         p->block.min_epoch = p->block.version;
     for (uint32_t k = 0; r == 0 && !p->missing && k < c->chunks; k++)
         p->sums[k] = get_le64(a.sums.p + 8ul * k);
 }
 
-/* A source of an earlier release has no lineage. */
+/* Compute the lineage (block_lineage.h) that all sources have in common. A source of an earlier release has none. */
 static void share_lineage(struct copy *c)
 {
     for (const struct part *p = c->parts; p < c->parts + c->sources; p++) {
@@ -126,8 +128,9 @@ static int read_piece(struct copy *c, uint32_t at, uint32_t n)
     return r < 0 || c->data.n != n ? fail(c, p, r < 0 ? r : -CV_DATA_DAMAGED) : 0;
 }
 
-/* block_write and block_space have the same response. Later requests name what is acknowledged, up to end: a worker
- * whose volume fails then refuses them, and does not begin the block anew in another. */
+/* Send a write or an allocation to a replica. block_write and block_space have the same response. Later requests name
+ * what is acknowledged, up to end: a worker whose volume fails then refuses them, and does not begin the block anew in
+ * another. */
 static int change(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n,
                   uint32_t end)
 {
@@ -158,7 +161,8 @@ static int write_piece(struct copy *c, struct part *p, uint32_t at)
     return change(c, p, MSG_block_write, &write, c->data.p, n, at + n);
 }
 
-/* Errors: -CV_DATA_DAMAGED no source has it; others: the source has failed. */
+/* Overwrite a differing or damaged chunk from an intact replica. Errors: -CV_DATA_DAMAGED no source has it; others: the
+ * source has failed. */
 static int mend_chunk(struct copy *c, uint32_t chunk)
 {
     const struct part *source = source_of(c, chunk);
@@ -194,7 +198,8 @@ static int copy_data(struct copy *c, uint32_t at, uint32_t end)
     return r;
 }
 
-/* In a block without holes, what is not data was reserved by fallocate(2). The last byte gives the copy its length. */
+/* Copy a range that has no data. In a block without holes, what is not data was reserved by fallocate(2). The last byte
+ * gives the copy its length. */
 static int copy_gap(struct copy *c, const struct part *source, uint32_t at, uint32_t end)
 {
     assert(at < end && source != c->target);
@@ -221,7 +226,8 @@ static int find_data(struct copy *c, struct part *source, uint32_t at, struct ms
     return r < 0 ? fail(c, source, r) : 0;
 }
 
-/* The sources are equal by now. With length 0, the first write truncates away whatever the target had of the block. */
+/* Copy all of the block to the target. The sources are equal by now. With length 0, the first write truncates away
+ * whatever the target had of the block. */
 static void copy_whole(struct copy *c)
 {
     assert(c->whole && !c->broken && c->target->missing && !c->target->written);

@@ -17,14 +17,14 @@
 #define COPY_WORKERS_MAX 9 /* the replicas of a row, and a target */
 
 struct copy_peers {
-    /* As client_query_worker(). */
+    /* Sends a request to a worker and waits, as client_query_worker() does. */
     int (*call)(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
                 struct buf *response);
     void *arg;
 };
 
 struct copy_outcome {
-    uint8_t equal[8 * COPY_WORKERS_MAX]; /* packed: for copy_end */
+    uint8_t equal[8 * COPY_WORKERS_MAX]; /* packed ids of the workers whose replicas are equal, for copy_end */
     uint32_t equal_bytes;                /* 0: the copy has failed */
     uint64_t copied_bytes;
     int error;       /* the first error; other replicas may still be equal */
@@ -32,8 +32,10 @@ struct copy_outcome {
     bool lost;       /* no replica has all of the block */
 };
 
-/* Steps 1 and 2. The arguments are borrowed until copy_block_sync(). NULL: it has failed, as *ret says. */
+/* Compare and write the replicas (steps 1 and 2 above). The arguments are borrowed until copy_block_sync(). NULL: it
+ * has failed, as *ret says. */
 struct copy *copy_block_write(const struct copy_peers *peers, const struct rec_copy_plan *plan,
                               struct copy_outcome *ret);
-/* Step 3, separate so that many blocks share their syncs. It completes the outcome, and frees c. NULL is fine. */
+/* Sync the replicas (step 3 above). This is separate so that many blocks share their syncs. It completes the outcome,
+ * and frees c. NULL is fine. */
 void copy_block_sync(struct copy *c);

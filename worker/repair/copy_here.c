@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Serves a block repair's requests to this same worker by direct calls, without the network. */
 #include "worker/repair/copy_here.h"
 
 #include "worker/block/store/block_lineage.h"

@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Handles the requests by which a block repair reads a replica's checksums (block_sums) and records which earlier
+ * versions had the same content (block_lineage).
+ */
 #include "worker/repair/copy_sums.h"
 
 #include <errno.h>
@@ -65,7 +69,8 @@ static int sum_chunks(struct worker_request *q)
     return r;
 }
 
-/* Call it before the block takes the new version. A target gets its lineage when it is complete. */
+/* Add the block's present version to its lineage (block_lineage.h). Call it before the block takes the new version. A
+ * target gets its lineage when it is complete. */
 static int extend_lineage(struct worker_request *q)
 {
     const struct block_key key = worker_block_key(&q->block);
@@ -78,7 +83,7 @@ static int put_lineage(struct worker_request *q)
     return q->lineage.since ? block_lineage_put(q->store, &key, q->lineage) : 0;
 }
 
-/* Errors: -ENOENT there is no such replica here. */
+/* Compute the response to block_sums on a disk thread. Errors: -ENOENT there is no such replica here. */
 static int sums_work(struct worker_request *q)
 {
     int r = q->flags ? has_old_replica(q->store, &q->block) : 1;

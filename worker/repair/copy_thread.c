@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Blocking helpers for the worker's repair threads: calls to the leader, and rate limiting. */
 #include "worker/repair/copy_thread.h"
 
 #include <semaphore.h>
@@ -35,7 +36,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
     struct question *q = container_of(call, struct question, call);
     q->result = result == 0 && q->response && f->header.body_len ? buf_append(q->response, f->body, f->header.body_len)
                                                                  : result;
-    sem_post(&q->ended); /* q may be gone from here on */
+    sem_post(&q->ended); /* the waiting thread may free q from here on */
 }
 
 static void on_question(struct loop_job *job)

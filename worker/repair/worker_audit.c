@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that reports this worker's interrupted, damaged and missing replicas to the leader. */
 #include "worker/repair/worker_audit.h"
 
 #include "base/clock.h"

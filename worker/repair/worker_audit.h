@@ -21,5 +21,5 @@ int worker_audit_start(struct worker_audit *a);
 struct copy_thread *worker_audit_thread(struct worker_audit *a);
 struct worker_audit *worker_audit_free(struct worker_audit *a);
 
-/* Any thread. */
+/* Request an audit. Any thread may call this. */
 void worker_audit_request(struct worker_audit *a);

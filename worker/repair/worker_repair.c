@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that takes batches of block repairs from the leader, runs them, and reports their results. */
 #include "worker/repair/worker_repair.h"
 
 #include <assert.h>
@@ -17,13 +18,14 @@
 #include "worker/repair/copy_block.h"
 #include "worker/repair/copy_here.h"
 
-#define THREADS              64u /* of one batch */
+#define THREADS              64u /* the most threads that copy the blocks of one batch */
 #define SYNC_THREADS         8u
-#define WRITE_LEASE_WAIT_NS  (3 * NS_PER_S) /* for the writers of an open file to yield */
+#define WRITE_LEASE_WAIT_NS  (3 * NS_PER_S) /* how long to wait for the writers of an open file to yield */
 #define WRITE_LEASE_RETRY_NS (20 * NS_PER_MS)
-#define LINGER_NS            (5 * NS_PER_S)   /* the session stays open so long without work */
-#define FOLLOW_NS            (50 * NS_PER_MS) /* between retries, since the leader may be searching for more work */
-#define FOLLOWS              4
+#define LINGER_NS            (5 * NS_PER_S) /* the session stays open so long without work */
+/* Pause between retries, since the leader may be searching for more work. */
+#define FOLLOW_NS (50 * NS_PER_MS)
+#define FOLLOWS   4
 
 struct worker_repair {
     struct copy_thread thread;
@@ -86,7 +88,7 @@ static void run_threads(struct batch *b, void *(*run)(void *), uint32_t threads)
     thread_run_parallel("repair", min(b->count, threads), run, b);
 }
 
-/* Small files share a bundle, so the first sync serves them all. */
+/* Copy all blocks of the batch, then sync them. Small files share a bundle, so the first sync serves them all. */
 static void copy_all(struct batch *b)
 {
     b->peers = (struct copy_peers){call_worker, b};
@@ -140,8 +142,9 @@ static int is_current(struct worker_repair *r, const struct rec_block *block)
     return 0;
 }
 
-/* A worker cannot tell a lost block from one that was removed, truncated, uploaded or written since the plan. The row changes before
- * any worker acts on those, so damage counts only if the row is still the same. Call this before copy_end, which changes it too. */
+/* Check with the leader that a block is really lost. A worker cannot distinguish a lost block from one that was
+ * removed, truncated, uploaded or written since the plan. The row changes before any worker acts on those, so damage
+ * counts only if the row is still the same. Call this before copy_end, which changes it too. */
 static void confirm_damage(struct batch *b)
 {
     int current = 0;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The scrub thread, which verifies all stored chunks against their checksums at a limited rate. */
 #include "worker/repair/worker_scrub.h"
 
 #include <inttypes.h>
@@ -39,7 +40,8 @@ static const char *path_of(const struct worker_scrub *s, const char *name, char 
     return out;
 }
 
-/* Without the file, or with another format, the interval counts from the making of the directory. */
+/* Load the scrub's saved position. Without the file, or with another format, the interval counts from the making of the
+ * directory. */
 static void load(struct worker_scrub *s)
 {
     enum { FIELDS = 8 };
@@ -55,7 +57,7 @@ static void load(struct worker_scrub *s)
         v[i] = strtoull(at, &at, 10);
     if (!has_line || v[0] != FORMAT || *at != '\n')
         return;
-    if (max(v[2], v[5]) > clock_wall_ns()) { /* no pass would begin until then */
+    if (max(v[2], v[5]) > clock_wall_ns()) { /* with a saved time in the future, no pass would begin until then */
         log_warn(0, "ignoring '%s': it has a time in the future", path);
         return;
     }
@@ -64,7 +66,7 @@ static void load(struct worker_scrub *s)
     s->since_ns = max(s->since_ns, s->state.finished_ns);
 }
 
-/* If the save fails, some data is only checked twice. */
+/* Save the scrub's position. If that fails, some data is only checked twice. */
 static void save(struct worker_scrub *s)
 {
     char line[256];
@@ -119,7 +121,7 @@ static void check_block(struct worker_scrub *s, const struct block_info *b)
         pthread_mutex_unlock(&s->lock);
         s->core->scrubbed_bytes += bytes;
         copy_thread_pace(&s->thread, began_ns, bytes ? max(bytes, (uint64_t)BLOCK_UNIT_BYTES) : 0, rate,
-                         s); /* a seek costs, too */
+                         s); /* a seek counts against the rate too */
     }
     if (lost)
         worker_lost_note(&s->core->lost, (struct rec_lost_block){b->inode, b->index, b->version});

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Authorizes clients' requests at a worker, and caches the rights that the leader has confirmed. */
 #include "worker/request/worker_auth_cache.h"
 
 #include <assert.h>
@@ -18,7 +19,7 @@
 
 #define REQUEST_MS      1000
 #define GRACE_MS        10000           /* known rights stay valid so long after a request without response */
-#define PERIOD_NS       (10 * NS_PER_S) /* of bound(worker_new_sessions) */
+#define PERIOD_NS       (10 * NS_PER_S) /* the period to which bound(worker_new_sessions) applies */
 #define GROUPS_MAX      1024
 #define MESSAGE_MAX     512 /* bytes of a decoded message */
 #define WARN_NS         (600 * NS_PER_S)
@@ -27,7 +28,7 @@
 #define ID_BYTES        ((uint32_t)sizeof(uint64_t))
 
 struct capability {
-    uint64_t id, until_ns; /* an inode, or a job */
+    uint64_t id, until_ns; /* id is an inode or a job */
     uint8_t rights;
 };
 
@@ -39,7 +40,7 @@ struct span {
 /* Detects a table that is too small. It follows one entry that was displaced while it was valid. */
 struct crowding {
     uint64_t id, until_ns;
-    uint32_t displaced; /* since then */
+    uint32_t displaced; /* entries displaced since the watched one */
 };
 
 /* The leader's response about a key or a user as a whole. */
@@ -58,10 +59,10 @@ struct reader {
     pthread_mutex_t lock; /* guards the rest */
     struct role role;
     uint64_t period_ends_ns, last_session; /* for counting the sessions that check their key themselves */
-    uint32_t sessions;                     /* how many did so in this period */
+    uint32_t sessions;                     /* the sessions that checked their key themselves in this period */
     uint32_t span_count;
     struct crowding crowding;
-    struct span **spans; /* by number; all made at the first use */
+    struct span **spans; /* rights to ranges of inodes, by span number; allocated at the first use */
 };
 
 static struct {
@@ -78,7 +79,7 @@ struct worker_auth_cache {
     struct buf groups;
     struct reader *reader;
     bool known, every_file, ended;
-    bool shares_role; /* it may take the reader's role without a request */
+    bool shares_role; /* the connection may take the reader's role without a request */
     uint64_t until_ns, grace_until_ns;
     struct capability job, *files; /* files: by hash; made at the first use */
     uint32_t file_count;
@@ -89,7 +90,8 @@ struct worker_auth_cache {
 struct question {
     struct list link;
     struct worker_auth_cache *auth_cache;
-    struct list waiters; /* requests. Each has in `user` how many bytes of its inodes have passed */
+    /* The waiting requests; `user` of each counts the bytes of its inode list that have passed. */
+    struct list waiters;
     struct loop_job hop;
     struct worker_call call;
     int result;
@@ -117,7 +119,7 @@ static bool has_identity(const struct reader *r, const struct buf *identity)
     return r->identity.n == identity->n && memcmp(r->identity.p, identity->p, identity->n) == 0;
 }
 
-/* Takes the identity if the reader is new. NULL: no memory. */
+/* Find or create the shared state of a key or user. Takes over the identity if the reader is new. NULL: no memory. */
 static struct reader *reader_get(struct buf *identity, uint32_t span_count)
 {
     struct reader *r = NULL;
@@ -203,7 +205,7 @@ static void warn_of_bound(uint64_t count, const char *what)
              count, what);
 }
 
-/* With the reader's lock, like the next. */
+/* Cache the rights to a span of inodes. The caller holds the reader's lock. */
 static void remember_span(struct reader *r, uint64_t number, struct text readable)
 {
     if (!r->spans && !(r->spans = calloc(r->span_count, sizeof(struct span *))))
@@ -258,7 +260,7 @@ static void share(struct worker_auth_cache *g, const struct question *q)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* The leader has refused the key. */
+/* Drop the cached role, because the leader has refused the key. */
 static void forget_role(struct worker_auth_cache *g)
 {
     g->known = false;
@@ -267,7 +269,7 @@ static void forget_role(struct worker_auth_cache *g)
     pthread_mutex_unlock(&g->reader->lock);
 }
 
-/* Another connection may have a newer response. */
+/* Take over the shared role, since another connection may have a newer response. */
 static void update_role(struct worker_auth_cache *g)
 {
     const uint64_t now_ns = loop_now(g->o.loop);
@@ -352,7 +354,7 @@ static void process_response(struct loop_job *job)
     free_when_quiet(g);
 }
 
-/* On the background loop, like the next one. They read only fields of the cache that never change. */
+/* This function and the next run on the background loop. They read only fields of the cache that never change. */
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct question *q = container_of(call, struct question, call);
@@ -395,7 +397,8 @@ static bool is_worth_a_span(struct text inodes, const struct question *fresh)
     return neighbours >= SPAN_NEIGHBOURS;
 }
 
-/* The request waits for the response. Requests that need the same capabilities share one call, and keep their order. */
+/* Query the leader for a request's rights. The request waits for the response. Requests that need the same capabilities
+ * share one call, and keep their order. */
 static void request_capability(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
                                const struct question *fresh)
 {

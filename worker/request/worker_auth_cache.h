@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Caches what a client may do at this worker. Daemons and the cluster key pass. For a client key, and for a plain user
- * of this host, the worker asks the leader for capabilities: the role, and the rights to each file, for some seconds.
- * They come from the leader directly, so the client has nothing to forge or to pass on, and older clients need not know
- * of them.
+ * of this host, the worker queries the leader for capabilities: the role, and the rights to each file, for some
+ * seconds. They come from the leader directly, so the client has nothing to forge or to pass on, and older clients need
+ * not know of them.
  *
  *      request --> known, and still valid? -- yes --> served, or refused
  *                        | no                              ^
@@ -35,7 +35,8 @@ int worker_auth_cache_admit(struct auth_principal *p, void *user);
 /* At HELLO. *ret is NULL when this peer needs no checks. Errors: -ENOMEM. */
 int worker_auth_cache_new(const struct worker_auth_cache_options *o, struct rpc_peer *peer,
                           const struct msg_hello *hello, struct worker_auth_cache **ret);
-/* The connection is gone. The cache frees itself when its requests to the leader have ended. NULL is fine. */
+/* Call it when the connection is gone. The cache frees itself when its requests to the leader have ended. NULL is
+ * fine. */
 void worker_auth_cache_end(struct worker_auth_cache *g);
 
 /* Calls serve(), now or later, or responds with a refusal. */

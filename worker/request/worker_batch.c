@@ -16,7 +16,7 @@ static int work_on_all(struct disk_task *task)
     struct worker_batch *b = container_of(task, struct worker_batch, task);
     for (unsigned i = 0; i < b->count; i++) {
         b->results[i] = -EAGAIN;
-        (void)worker_request_route(b->requests[i], true); /* without a store it runs unbatched */
+        (void)worker_request_route(b->requests[i], true); /* a request without a store runs unbatched */
     }
     for (unsigned first = 0, end; first < b->count; first = end) {
         struct block_store *store = b->requests[first]->store;

@@ -52,19 +52,20 @@ struct block_grant worker_block_grant(const struct rec_block *b)
     };
 }
 
-/* Only an upload gives a base a version above 1. So data that was written before that version is now only cached. */
+/* Mark a written block as clean if the request shows that it was uploaded. Only an upload gives a base a version above
+ * 1. So data that was written before that version is now only cached. */
 static int note_upload(struct block_store *s, const struct rec_block *b)
 {
     return b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
 }
 
-/* Errors: -ENODATA nothing of the block is here. */
+/* Get the store's state of the block. Errors: -ENODATA nothing of the block is here. */
 static int find_held(struct block_store *s, const struct rec_block *b, struct worker_held *ret)
 {
     struct block_presence p = {0};
     int r = block_prepare(s, b->inode, b->index);
     while (r == 0 && (r = block_presence(s, b->inode, b->index, &p)) == -CV_NOT_PREPARED)
-        r = block_prepare(s, b->inode, b->index); /* unloaded meanwhile */
+        r = block_prepare(s, b->inode, b->index); /* the block was unloaded from memory since the last call */
     if (r == 0)
         *ret = (struct worker_held){p.version, p.epoch, p.length, p.dirty};
     return r;
@@ -98,13 +99,14 @@ int worker_block_resolve(struct worker_request *q, uint32_t needed)
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p)
 {
     uint64_t readable = p->readable & (p->checked | p->open | ~p->checksummed);
-    bool lacks_end = q->block.epoch && p->length < q->content; /* in the file that would look like a hole */
+    bool lacks_end = q->block.epoch && p->length < q->content; /* in the file, a missing end would look like a hole */
     return lacks_end ? readable & bits_run(0, p->length / BLOCK_CHUNK_BYTES) : readable;
 }
 
 /* ---- writers ---- */
 
-/* A block that is too short passes: the contact tears its end. Errors: -ENODATA nothing of it is here, or only an older copy. */
+/* Check that the block's written data is here. A block that is too short passes: the first contact marks its end as
+ * lost. Errors: -ENODATA nothing of it is here, or only an older copy. */
 static int check_written(struct block_store *s, const struct rec_block *b)
 {
     struct worker_held held = {0};
@@ -117,7 +119,8 @@ static int check_written(struct block_store *s, const struct rec_block *b)
     return verdict == HELD_NEWER ? -CV_STALE_EPOCH : 0;
 }
 
-/* A lost block is being written anew. It begins empty, so the contact with its length finds all of it torn. */
+/* A lost block is being written anew. It begins empty, so the first contact with its full length marks all of it as
+ * lost. */
 static int begin_empty(struct block_store *s, const struct rec_block *b)
 {
     struct block_grant g = worker_block_grant(b);
@@ -161,7 +164,7 @@ int worker_block_missing(struct block_store *s, const struct rec_block *b, uint6
         return r == -ENODATA ? -CV_STALE_EPOCH : r;
     if (p.version > b->version || (p.version != b->version && p.dirty))
         return -CV_STALE_EPOCH;
-    if (p.version != b->version || (b->epoch == 0 && p.length < content)) { /* a fill replaces it */
+    if (p.version != b->version || (b->epoch == 0 && p.length < content)) { /* a fill replaces the stored version */
         *ret = chunks & based;
         return 0;
     }

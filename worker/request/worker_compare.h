@@ -12,7 +12,7 @@
 struct worker_held {
     uint64_t version, epoch;
     uint32_t length;
-    bool written; /* and not uploaded */
+    bool written; /* the block has written data that is not uploaded */
 };
 
 enum worker_verdict {
@@ -29,7 +29,7 @@ static inline bool worker_was_written(const struct rec_block *b)
     return b->valid_length > b->base_length || (b->min_epoch && b->valid_length);
 }
 
-/* b has an epoch, and its first `needed` bytes matter. */
+/* Compare the held block with the requested one. b has an epoch, and only its first `needed` bytes matter. */
 static inline enum worker_verdict worker_compare(const struct worker_held *h, const struct rec_block *b,
                                                  uint32_t needed)
 {

@@ -7,8 +7,8 @@
 #include "worker/block/store/block_curve.h"
 #include "worker/request/worker_request.h"
 
-#define INODES_MAX 4096 /* of one request */
-#define PAGE_MAX   512  /* blocks in one answer */
+#define INODES_MAX 4096 /* the most inodes in one request */
+#define PAGE_MAX   512  /* the most blocks in one response */
 
 static uint64_t bytes_of(uint64_t chunks, uint32_t length)
 {
@@ -20,8 +20,8 @@ static uint64_t bytes_of(uint64_t chunks, uint32_t length)
     return bytes;
 }
 
-/* The next block of the cursor's file, and its state. Returns 1, 0 at the end, or an error.
- * exact: look at the file too. That is too slow for sums over whole trees. */
+/* The next block of the cursor's file, and its state. Returns 1, 0 at the end, or an error. exact: check the file too.
+ * That is too slow for sums over whole trees. */
 static int next_block(struct worker_volumes *v, struct block_cursor *cursor, bool exact, struct block_info *info,
                       struct block_presence *p, enum tier *ret_tier)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and reference-counts the shared memory through which a local client passes the data of its writes. */
 #include "worker/request/worker_memory.h"
 
 #include <errno.h>

@@ -10,8 +10,8 @@
 
 #include "base/cleanup.h"
 
-#define WORKER_MEMORY_MIN (1u << 20)  /* bytes */
-#define WORKER_MEMORY_MAX (64u << 20) /* of one connection */
+#define WORKER_MEMORY_MIN (1u << 20)  /* the least shared memory of one connection, in bytes */
+#define WORKER_MEMORY_MAX (64u << 20) /* the most shared memory of one connection */
 
 struct worker_memory {
     _Atomic uint32_t refs;

@@ -65,7 +65,7 @@ static int hold_file(struct worker_request *q)
         if (r == 0 && q->read.block)
             return 0;
         if (r == 0)
-            return -ENODATA; /* nothing but zeros after the end */
+            return -ENODATA; /* the block has only zeros after the end */
         if (r == -CV_NOT_PREPARED)
             r = block_read_prepare(q->store, &key, at, 1, BLOCK_READ_UNCHECKED);
         if (r < 0 && r != -ENODATA)
@@ -85,7 +85,7 @@ static int export_file(struct worker_request *q)
     if (r == 0)
         r = check_presence(q);
     if (r == 0 && q->presence.file_id != file)
-        r = -CV_BUSY; /* replaced meanwhile: retry */
+        r = -CV_BUSY; /* the file was replaced during the export: retry */
     int e = worker_exports_end(c->exports, &who, q->session, q->order, file, r == 0);
     return r < 0 ? r : e;
 }
@@ -223,7 +223,7 @@ void worker_open_begin(struct worker_request *q)
         r = worker_open_allowed(q);
     if (r < 0)
         return worker_request_end(q, r, NULL, NULL);
-    if (is_open_already(q)) { /* nothing to send and nothing to record: on the loop */
+    if (is_open_already(q)) { /* nothing is to be sent or recorded, so respond on the loop */
         struct msg_block_open_response a;
         count_use(q);
         describe(q, q->have, natural_offset(q), false, &a);

@@ -74,7 +74,7 @@ static uint32_t at_hand(const struct worker_request *q)
     return q->wait.done ? 0 : BLOCK_AT_HAND;
 }
 
-/* q->buffer has all of the data. */
+/* Send the response from q->buffer, which has all of the data. */
 static void respond_from_buffer(struct worker_request *q)
 {
     struct msg_block_read_response a = {
@@ -345,7 +345,8 @@ static bool copy_from_units(struct worker_request *q, uint32_t start)
     return true;
 }
 
-/* For such a read, the response's checksum is the one in the index, so one pass reads and verifies it. */
+/* Returns whether the request reads all of a small block. Then the response's checksum is the one in the index, so one
+ * pass reads and verifies it. */
 static bool is_whole_small_block(const struct worker_request *q)
 {
     return q->length == q->content && q->length < BLOCK_UNIT_BYTES;
@@ -359,7 +360,7 @@ static bool begin_unchecked(struct worker_request *q, const struct block_key *ke
     return begun;
 }
 
-/* On the loop. Returns false if the block needs the disk, or is damaged. */
+/* Serve a small block from the page cache, on the loop. Returns false if the block needs the disk, or is damaged. */
 static bool respond_with_small_block(struct worker_request *q, const struct block_key *key)
 {
     uint8_t crc[4];
@@ -419,7 +420,7 @@ static int find_work(struct worker_request *q)
     if (q->flags & BLOCK_VERIFY)
         for (uint64_t left = chunks; r == 0 && left; left &= left - 1) {
             r = block_read_verify(q->store, &key, (uint32_t)__builtin_ctzll(left));
-            r = r == -ENODATA ? 0 : r; /* not checksummed, or dropped and so missing */
+            r = r == -ENODATA ? 0 : r; /* the chunk has no checksums, or was dropped and is now missing */
         }
     q->flags &= ~(uint32_t)BLOCK_VERIFY;
     if (r == 0)

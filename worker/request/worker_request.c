@@ -14,7 +14,7 @@
 #define AGAIN_MS     5 /* pause when something was busy, longer each time */
 #define AGAIN_MAX_MS 50
 #define BUSY_MAX_MS  30000 /* a fill in the way of a write takes as long as its store does */
-#define PROGRESS_MS  5000  /* then such a write hears whether that fill advances */
+#define PROGRESS_MS  5000  /* after this time, a blocked write learns whether the fill in its way advances */
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
@@ -35,7 +35,7 @@ static enum route_use use_of(const struct worker_request *q)
 {
     if (q->op == WORKER_OP_block_write || q->op == WORKER_OP_block_space)
         return ROUTE_WRITE;
-    if (q->op == WORKER_OP_block_sums && q->flags) /* of a target */
+    if (q->op == WORKER_OP_block_sums && q->flags) /* the request is for the target of a repair */
         return ROUTE_COPY;
     return q->op == WORKER_OP_block_inspect || q->op == WORKER_OP_block_keep ? ROUTE_LOOKUP : ROUTE_READ;
 }
@@ -133,7 +133,8 @@ bool worker_request_dead(const struct worker_request *q)
 
 /* ---- disk threads ----------------------------------------------------------------------------------------------- */
 
-/* A client that gets no descriptor reads by messages, which is better than waiting for one. */
+/* Returns whether the client can do without this request. A client that gets no descriptor reads by messages, which is
+ * better than waiting for one. */
 static bool has_fallback(const struct worker_request *q)
 {
     return q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_open_whole;
@@ -173,7 +174,8 @@ static void work_again(struct loop_timer *timer)
     submit(container_of(timer, struct worker_request, again));
 }
 
-/* A write has no flags. Its response means no more than "ask again" to an older client. */
+/* Returns whether the client accepts a response that only reports progress. A write has no flags, and an older client
+ * takes that response as "retry". */
 static bool is_patient(const struct worker_request *q)
 {
     if (q->op == WORKER_OP_block_fill || q->op == WORKER_OP_block_read)
@@ -232,7 +234,7 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
 
 /* ---- the background loop ---------------------------------------------------------------------------------------------- */
 
-/* Other requests have other flags. */
+/* Returns the flags that say why the data is fetched. Other kinds of request use those bits differently. */
 static uint32_t purpose_of(const struct worker_request *q)
 {
     return q->op == WORKER_OP_block_fill || q->op == WORKER_OP_block_read ? q->flags & (BLOCK_LOAD | BLOCK_PIN) : 0;
@@ -268,7 +270,7 @@ uint64_t worker_request_missed(const struct worker_request *q)
 
 void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(struct worker_request *, int))
 {
-    if (q->tries++ >= WORKER_TRIES_MAX) { /* evicted again and again before it could be used */
+    if (q->tries++ >= WORKER_TRIES_MAX) { /* the data was evicted again and again before it could be used */
         back(q, -CV_BUSY);
         return;
     }

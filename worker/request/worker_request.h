@@ -27,7 +27,7 @@
 
 #define WORKER_READ_MAX  FRAME_DATA_MAX
 #define WORKER_SMALL_MAX BLOCK_UNIT_BYTES /* up to this, content is copied into the response */
-#define WORKER_TRIES_MAX 64               /* rounds of a request that keeps losing what it fetched */
+#define WORKER_TRIES_MAX 64               /* attempts of a request whose fetched data keeps being evicted */
 
 #define WORKER_BATCH_MAX BLOCK_WHOLES_MAX
 
@@ -40,10 +40,10 @@ typedef void worker_batch_work(struct worker_request *const *requests, unsigned 
 struct worker_batch {
     struct loop *loop;
     worker_batch_work *work;
-    struct list waiting; /* requests */
+    struct list waiting; /* the requests that form the next batch */
     struct loop_hook start;
     struct disk_task task;
-    struct worker_request *requests[WORKER_BATCH_MAX]; /* on a disk thread */
+    struct worker_request *requests[WORKER_BATCH_MAX]; /* the batch that is on a disk thread */
     int results[WORKER_BATCH_MAX];
     unsigned count;
 };
@@ -65,10 +65,10 @@ struct worker_net {
 
 /* The state of a connection: rpc_peer_user(). */
 struct worker_peer {
-    uint64_t session;                     /* that the connection belongs to */
-    struct worker_auth_cache *auth_cache; /* NULL: it may do everything */
-    struct worker_memory *memory;         /* NULL: it has none */
-    char client[HISTORY_CLIENT_MAX];      /* who it is, for people */
+    uint64_t session;                     /* the session that the connection belongs to */
+    struct worker_auth_cache *auth_cache; /* NULL: the client may do everything */
+    struct worker_memory *memory;         /* NULL: the connection has no shared memory */
+    char client[HISTORY_CLIENT_MAX];      /* a description of the client, for people */
     char program[SLOW_PROGRAM_SIZE];
 };
 
@@ -76,43 +76,43 @@ struct worker_request {
     struct rpc_request *rpc;
     struct worker_net *net;
     enum worker_op op;
-    bool confined;    /* its sender may not read every file */
-    uint64_t subtree; /* of its sender's key, or 0 */
+    bool confined;    /* the sender may not read every file */
+    uint64_t subtree; /* the subtree of the sender's key, or 0 */
     uint64_t started_ns;
     struct hops hops;
-    char program[SLOW_PROGRAM_SIZE]; /* of its sender */
+    char program[SLOW_PROGRAM_SIZE]; /* the name of the sending program */
     struct list link;                /* in the spare list, or waiting for its batch */
 
-    /* On a disk thread, then back on the loop. */
+    /* The task runs on a disk thread, and then returns to the loop. */
     struct disk_task task;
     int (*work)(struct worker_request *q);
     void (*back)(struct worker_request *q, int result);
-    int (*change)(struct worker_request *q); /* of worker_change() */
+    int (*change)(struct worker_request *q); /* the work that worker_change() runs */
     void (*changed)(struct worker_request *q, int result);
-    struct loop_timer again; /* something was busy */
+    struct loop_timer again; /* retries the request after -CV_BUSY */
     uint32_t tries, pauses;
 
-    /* From the message. */
+    /* The following fields come from the message. */
     struct rec_block requested;
-    struct rec_block block; /* the same, or after worker_block_resolve() the version that is read for it */
+    struct rec_block block; /* `requested`, or after worker_block_resolve() the version that is read for it */
     uint32_t content;       /* bytes of the block that are content */
     uint32_t offset, length, flags;
-    uint32_t first, count;  /* fill */
-    uint64_t session;       /* of the connection */
-    uint64_t have, gone;    /* open */
-    uint64_t order;         /* open, release: worker_exports.h */
-    uint64_t boot, expires; /* write */
-    uint32_t crc;           /* write */
-    const uint8_t *data;    /* write: after the message, or in shared memory */
+    uint32_t first, count;  /* the chunks of a block_fill */
+    uint64_t session;       /* the connection's session */
+    uint64_t have, gone;    /* fields of block_open */
+    uint64_t order;         /* the call's number in block_open and block_release (worker_exports.h) */
+    uint64_t boot, expires; /* fields of block_write */
+    uint32_t crc;           /* the checksum of a block_write's data */
+    const uint8_t *data;    /* a write's data: after the message, or in shared memory */
     struct worker_memory *memory;
 
     /* Where the block is: worker_request_route(). */
     struct worker_route *route;
     struct block_store *store;
-    bool lacked_disk; /* a disk was awaited at that time, so missing data may not be lost */
+    bool lacked_disk; /* a disk was out of service when the route was taken, so missing data may not be lost */
 
-    /* What was found. */
-    uint64_t missing; /* chunks to be fetched before it can continue */
+    /* The following fields hold what the handler has found. */
+    uint64_t missing; /* chunks to be fetched before the request can continue */
     struct block_read read;
     struct block_export export;
     struct block_presence presence;
@@ -120,14 +120,14 @@ struct worker_request {
     struct rec_lineage lineage;
     struct fill_wait wait;
     uint64_t fetched, missed;
-    uint8_t *buffer; /* of rpc_buffer_new() */
+    uint8_t *buffer; /* allocated by rpc_buffer_new() */
     uint32_t buffer_n, buffer_crc;
-    bool plain;    /* read: no checksums of units */
-    bool doubtful; /* read: the disk failed, or the file ended early; the chunks were verified since */
-    bool verified; /* read: for this request */
-    bool counted;  /* read: the store has counted it as a use */
+    bool plain;    /* a read responds without checksums of units */
+    bool doubtful; /* a read met a disk error or a short file, and has verified the chunks since */
+    bool verified; /* the chunks were verified for this read */
+    bool counted;  /* the store has counted this read as a use */
     bool whole;
-    bool direct; /* open_whole: as in the message */
+    bool direct; /* the field `direct` of block_open_whole */
     int direct_fd;
     struct rpc_release release;
     struct buf out; /* a response encoded on a disk thread */
@@ -157,14 +157,14 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
 
 /* Fetch q->missing, then run back() on the loop with the result. */
 void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(struct worker_request *, int));
-/* Returns the bytes that came from the under file system for q, or for a guess that q is the first to read. Call it
+/* Returns the bytes that came from the under file system for q, or for a prefetch that q is the first to read. Call it
  * once, for the response. */
 uint64_t worker_request_missed(const struct worker_request *q);
 
 /* Respond, count the request, and release q. With desc NULL or error < 0, the response has no body. */
 void worker_request_end(struct worker_request *q, int error, const struct wire_desc *desc, const void *record);
 
-/* The same with the body in q->out. */
+/* worker_request_end() with the body in q->out. */
 void worker_request_respond_out(struct worker_request *q, int r);
 
 /* Count the request and release q, after another function of rpc_server.h has responded. q->rpc is gone by then. */
@@ -196,12 +196,12 @@ uint64_t worker_block_readable(const struct worker_request *q, const struct bloc
  * -CV_BUSY; -CV_NO_SPACE. */
 int worker_block_contact(struct block_store *s, const struct rec_block *b);
 int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b,
-                                  uint32_t first_bytes); /* as in the grant */
+                                  uint32_t first_bytes); /* first_bytes: as in struct block_grant */
 
 /* Find which of the chunks are missing and can be fetched. Fast. Errors: -CV_NOT_PREPARED call block_prepare();
  * -CV_DATA_DAMAGED; -CV_STALE_EPOCH a newer version is here. */
 int worker_block_missing(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
-/* The same, but it may block: it reads the block's row when it has to. */
+/* As worker_block_missing(), but it may block: it reads the block's row when it has to. */
 int worker_block_missing_prepared(struct block_store *s, const struct rec_block *b, uint64_t chunks, uint64_t *ret);
 
 /* Chunks that have content in the under file system, and keep some of it when [offset, offset + n) is replaced. */

@@ -43,7 +43,7 @@ void worker_feed_begin(struct worker_request *q)
     worker_request_end(q, r, msg_block_feed_response_desc(), &a);
 }
 
-/* q->out has the clean keys of the blocks that this worker holds. */
+/* Turn the uploaded blocks that this worker holds into cached data. q->out has their clean keys. */
 static int adopt_work(struct worker_request *q)
 {
     const struct block_key *key = (const void *)q->out.p;

@@ -42,7 +42,8 @@ static bool is_whole(struct worker_request *q)
     return true;
 }
 
-/* Limits the space of such files. It cannot be recalled, so writers would otherwise run out of space. */
+/* Returns whether another file fits into the limit for passthrough. Such a file's space cannot be recalled, so writers
+ * would otherwise run out of space. */
 static bool has_space(struct worker_request *q)
 {
     return worker_exports_count_whole(q->net->core->exports, q->session, q->export.file_id, q->block.file_bytes,

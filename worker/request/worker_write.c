@@ -31,8 +31,8 @@ static void end(struct worker_request *q, int r)
 
 static void change_again(struct worker_request *q, int r);
 
-/* Clean data is evicted for written data, but not always at once: it may be being read, or local clients may still have
- * it open. */
+/* Turn -CV_BUSY into -CV_NO_SPACE once a write has waited long enough for space. Clean data is not always evicted at
+ * once: it may be being read, or local clients may still have it open. */
 static int space_soon(const struct worker_request *q, int r)
 {
     bool waited = clock_ns() >= q->started_ns + SPACE_MS * NS_PER_MS;
@@ -50,8 +50,8 @@ static int spill(struct worker_request *q, int r, uint32_t bytes)
     return r ?: -CV_BUSY;
 }
 
-/* For requests that name no boot. More bytes may have been acknowledged since they were sent. If a failed volume has
- * lost those, they must become torn. */
+/* Get the block's length at a volume's failure, for requests that name no boot. More bytes may have been acknowledged
+ * since they were sent. If a failed volume has lost those, they must become torn. */
 static void learn_length(struct worker_request *q)
 {
     uint32_t length = worker_volumes_length_at_failure(q->net->core->volumes, &q->block);
@@ -195,7 +195,7 @@ static void bundle_work(struct worker_request *const *requests, unsigned count, 
     struct block_whole files[WORKER_BATCH_MAX];
     for (unsigned i = 0; i < count; i++)
         if (worker_route_admit_write(requests[i]->route, requests[i]->block.attachment, requests[i]->length) < 0)
-            return; /* all run unbatched, where they can wait */
+            return; /* all requests then run unbatched, where they can wait */
     for (unsigned i = 0; i < count; i++)
         files[i] =
             (struct block_whole){worker_block_grant(&requests[i]->block), requests[i]->data, requests[i]->length};
@@ -206,7 +206,7 @@ static void bundle_work(struct worker_request *const *requests, unsigned count, 
 
 static void bundled(struct worker_request *q, int r)
 {
-    if (r < 0 && q->route && worker_route_failed(q->route)) { /* another volume may take it */
+    if (r < 0 && q->route && worker_route_failed(q->route)) { /* another volume may take the write */
         worker_request_release_route(q);
         r = -EAGAIN;
     }
@@ -395,7 +395,8 @@ static void respond_with_progress(struct worker_request *q, int r)
     worker_request_done(q, 0);
 }
 
-/* What was just fetched is verified, so only pins, tiers and written blocks need a disk thread again. */
+/* Returns whether the request is complete after the fetch. What was just fetched is verified, so only pins, tiers and
+ * written blocks need a disk thread again. */
 static bool is_filled(struct worker_request *q)
 {
     struct block_presence p;

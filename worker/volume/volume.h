@@ -43,10 +43,10 @@
 #define VOLUME_COPY_COUNTS  1024
 
 /* Levels of a volume, in per cent of its capacity. Its store evicts from 96 on. */
-#define VOLUME_FILL_LEVEL 80 /* fetched data goes to a slower tier from here */
-#define VOLUME_LOW_LEVEL  85 /* cold data moves down until here... */
+#define VOLUME_FILL_LEVEL 80 /* above this level, fetched data goes to a slower tier */
+#define VOLUME_LOW_LEVEL  85 /* cold data moves to a slower tier until the volume is at this level */
 #define VOLUME_HIGH_LEVEL                                                                                              \
-    90 /* ...once it is above this. No promotion passes it, and no new written block begins above it */
+    90 /* above this, cold data moves to a slower tier; no block moves in, and no written block begins */
 
 enum volume_state { VOLUME_UNUSED, VOLUME_SERVING, VOLUME_LEAVING, VOLUME_FAILED };
 
@@ -59,68 +59,68 @@ struct volume_walk {
 struct volume {
     struct worker_volumes *all;
     _Atomic enum volume_state state;
-    _Atomic uint32_t users;    /* volume_hold(): the store stays open */
+    _Atomic uint32_t users;    /* callers of volume_hold(), for which the store stays open */
     _Atomic uint32_t routes;   /* routes that are taken; each is a user */
     struct block_store *store; /* NULL: closed */
 
-    /* Set while it is closed, and under the lock. */
+    /* The following fields are set while the volume is closed, and under the lock. */
     char path[WORKER_PATH_MAX];
-    uint32_t id;      /* of the directory; 0: not formatted yet */
-    bool has_served;  /* so it may have written data */
-    char reason[200]; /* why it has failed, or cannot leave */
+    uint32_t id;      /* the directory's id; 0: not formatted yet */
+    bool has_served;  /* the volume has been in service, so it may have written data */
+    char reason[200]; /* why the volume has failed, or cannot leave */
 
     _Atomic enum tier tier;
-    _Atomic uint64_t size;          /* as worker.dirs says */
-    _Atomic uint64_t full_until_ns; /* a write has found no space */
-    _Atomic bool abandoned;         /* leaving, and its clean data no longer counts */
-    _Atomic bool closing;           /* leaving and empty: it takes no written data, whatever the others are */
-    _Atomic bool erasing;           /* unused, but a disk thread still closes and erases it */
+    _Atomic uint64_t size;          /* the size that worker.dirs gives */
+    _Atomic uint64_t full_until_ns; /* a write has found no space, so new blocks go elsewhere until this time */
+    _Atomic bool abandoned;         /* the volume is leaving, and its clean data no longer counts */
+    _Atomic bool closing;           /* the volume is leaving and empty, so it takes no written data in any case */
+    _Atomic bool erasing;           /* the volume is unused, but a disk thread still closes and erases it */
 
-    /* volume_maintenance.c */
+    /* The following fields belong to volume_maintenance.c. */
     struct volume_maintenance *maintenance;
     _Atomic uint64_t dirty_bytes;
     _Atomic uint64_t unsaved_bytes; /* the dirty bytes that no scratch attachment evicts */
     _Atomic uint64_t fullest_bytes; /* the most unsaved bytes that one attachment has */
     _Atomic uint32_t fullest;
     _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
-    _Atomic uint64_t unevictable_offset; /* plus taken_bytes: about what cannot be evicted */
-    _Atomic bool counted;                /* the figures above are known */
+    _Atomic uint64_t unevictable_offset; /* this plus taken_bytes estimates the bytes that cannot be evicted */
+    _Atomic bool counted;                /* the maintenance has computed the byte counts above */
 
-    /* volume_balance.c */
+    /* The following fields belong to volume_balance.c. */
     _Atomic uint64_t misplaced_bytes; /* written data in memory that belongs on a disk, by the last walk */
-    pthread_mutex_t down_lock;        /* guards the walk `down`, which promotions from slower volumes run too */
+    pthread_mutex_t down_lock; /* guards the walk `down`, which moves from slower volumes into this one also run */
 
-    /* volume_probe.c */
+    /* The following fields belong to volume_probe.c. */
     struct volume_probe *probe;
     _Atomic uint64_t probe_began_ns, probe_took_ns; /* when the running probe began, or 0; how long the last one took */
     _Atomic uint64_t probe_steps;                   /* odd while a probe waits for the disk */
 
-    /* volume_queue.c, volume_work.c */
+    /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue queue;
     _Atomic int stuck; /* calls of volume_work() that were given up and have not ended */
 
-    /* volume_scratch.c, under the lock of all */
+    /* Belongs to volume_scratch.c, and is guarded by worker_volumes.lock. */
     struct buf excesses;
 
-    /* volume_trim.c */
-    pthread_mutex_t trim_lock; /* guards the next two */
+    /* The following fields belong to volume_trim.c. */
+    pthread_mutex_t trim_lock; /* guards the next two fields */
     struct volume_walk trim;
     uint32_t trim_in_vain; /* attachment for which not_before_ns holds */
 
     /* Owned by the service thread. */
-    struct worker_dir dir;     /* as worker.dirs last named it */
-    bool named;                /* in worker.dirs */
-    uint64_t boot;             /* of its store, as the inventory has it; 0: it is known to be away */
-    _Atomic uint64_t retry_ns; /* tests clear it */
+    struct worker_dir dir;     /* the volume's last entry in worker.dirs */
+    bool named;                /* worker.dirs names the volume */
+    uint64_t boot;             /* the store's boot id, as the inventory has it; 0: the volume is known to be away */
+    _Atomic uint64_t retry_ns; /* when a failed volume is next reopened; tests clear it */
     uint64_t pause_ms, opened_ns;
     struct volume_walk down, out, expiry, rescue;
-    uint64_t rescue_bytes; /* misplaced, in this walk so far */
+    uint64_t rescue_bytes; /* written data in memory that belongs on a disk, counted so far in this walk */
     uint64_t cooled_ns;
-    bool demoted;       /* this walk down has found something */
-    bool unused;        /* no route led here when this walk out began */
-    bool cools;         /* this walk down cools what is warm */
-    uint64_t left_over; /* blocks that this walk out has found and must move */
-    int leave_error;    /* why one of them could not move */
+    bool demoted;       /* the current walk for cold blocks has found some to move */
+    bool unused;        /* no route led to the volume when the walk that empties it began */
+    bool cools;         /* the current walk for cold blocks also ages warm ones */
+    uint64_t left_over; /* blocks that the walk which empties the volume has found, and must move */
+    int leave_error;    /* why a block could not move off the leaving volume */
 };
 
 /* A written block that was in the memory of a volume when it failed. */
@@ -133,36 +133,36 @@ struct route_shard {
     pthread_mutex_t lock; /* guards the shard and its routes; the lock of a store may be taken under it */
     pthread_cond_t changed;
     struct link_table routes;
-    struct list idle; /* oldest first */
+    struct list idle; /* unused routes, the oldest first */
     uint32_t idle_count, idle_max;
 };
 
 struct worker_volumes {
     struct worker_volumes_options o;
-    struct block_identity_options identity; /* cluster and worker */
+    struct block_identity_options identity; /* the ids of the cluster and the worker */
     struct block_generations *generations;
     struct block_curve *curve;
     uint64_t boot; /* the boot that writers get, except for inodes with losses */
 
     struct volume volumes[WORKER_VOLUMES_MAX];
     _Atomic uint32_t count;        /* slots that have ever been used */
-    _Atomic(struct volume *) lone; /* the only one in service; NULL: there are more */
+    _Atomic(struct volume *) lone; /* the only volume in service; NULL: there are several */
     _Atomic bool plain;            /* `lone` is the only volume of all, and no block in it has a role */
     _Atomic uint32_t missing;      /* failed volumes that may have written data */
-    _Atomic uint32_t tiers;        /* in service */
+    _Atomic uint32_t tiers;        /* the set of tiers in service */
     _Atomic uint32_t generation;   /* rises when the set changes: remembered routes are void */
-    _Atomic uint32_t failures;     /* since the start */
+    _Atomic uint32_t failures;     /* failures of volumes since the start */
     _Atomic bool had_disk;         /* some volume is or was a disk */
     _Atomic bool has_shares;       /* some policy has a cache share */
-    _Atomic uint32_t probe_ms;     /* between two probes of a volume */
+    _Atomic uint32_t probe_ms;     /* interval between two probes of a volume */
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
-    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* volume_copies_of() */
+    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* counters for volume_copies_of() */
 
-    /* volume_queue.c, volume_work.c */
+    /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue shared_queue;
-    _Atomic bool has_queues; /* between start and stop */
+    _Atomic bool has_queues; /* the disk queues run: true between start and stop */
     _Atomic bool is_stalled;
     _Atomic int stuck; /* all work that was given up and has not ended */
 
@@ -176,7 +176,7 @@ struct worker_volumes {
     uint32_t requested_attachment;
     uint64_t requested_ns;
     struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */
-    struct block_store_status closed; /* counters of stores that were closed */
+    struct block_store_status closed; /* the summed counters of the stores that were closed */
     struct buf gathers;               /* struct rec_block: the next block of each file to be gathered */
     bool woken;
     _Atomic bool running;
@@ -184,7 +184,7 @@ struct worker_volumes {
     /* Owned by the service thread. */
     pthread_t thread;
     uint32_t next_id, saved_failures, seen_generation;
-    uint64_t sequence, next_boot; /* of the inventory */
+    uint64_t sequence, next_boot; /* fields of the inventory file (volume_format.h) */
     bool has_inventory;
 };
 
@@ -232,7 +232,7 @@ void volume_members_tune(struct worker_volumes *v);
 #define VOLUME_PROBE_MS 1000
 
 int volume_probe_start(struct volume *vol);
-void volume_probe_stop(struct volume *vol); /* fine if it does not run */
+void volume_probe_stop(struct volume *vol); /* does nothing if the probe is not running */
 
 /* Returns whether the volume has failed, and a call on its disk has not returned. Any thread. */
 bool volume_hangs(const struct volume *vol);
@@ -261,7 +261,7 @@ struct volume_move {
     uint64_t inode;
     uint32_t index;
     struct volume *to; /* held by the caller */
-    bool urgent;       /* it waits longer for users, and a written block moves also if its file is exported */
+    bool urgent;       /* the move waits longer for users, and a written block moves even if its file is exported */
     int result;        /* -ENODATA it is not in that volume; -CV_BUSY; -CV_NO_SPACE; -CV_DATA_DAMAGED */
 };
 
@@ -294,7 +294,7 @@ struct worker_route {
 enum route_access {
     ROUTE_ACCESS_OPEN,
     ROUTE_ACCESS_NO_WRITERS, /* a written block is being copied */
-    ROUTE_ACCESS_CLOSED,     /* it is changing its volume */
+    ROUTE_ACCESS_CLOSED,     /* the block is changing its volume */
     ROUTE_ACCESS_DRAINING,   /* the block needs another volume: closed until the last user has gone */
 };
 
@@ -307,9 +307,9 @@ struct route {
     uint32_t index, generation, users, writers;
     enum route_access access_mode;
     bool finding, moving;
-    bool listed;                    /* in the table */
-    bool written;                   /* the volume has written data of it */
-    struct worker_route handles[2]; /* of readers, of writers */
+    bool listed;                    /* the route is in the table */
+    bool written;                   /* the volume has written data of the block */
+    struct worker_route handles[2]; /* one handle for readers, and one for writers */
 };
 
 int volume_routes_init(struct worker_volumes *v); /* Errors: -ENOMEM */
@@ -331,7 +331,7 @@ struct volume_wish {
     uint64_t inode;
     uint32_t index;
     struct volume_policy policy;
-    uint8_t tiers; /* of a load */
+    uint8_t tiers; /* the set of tiers that a load wants */
     bool written;
     uint64_t bytes;              /* the space that the block needs at least */
     const struct volume *except; /* NULL, or a volume that must not be chosen */
@@ -340,7 +340,7 @@ struct volume_wish {
 /* Bytes that can be written there, or pinned, if clean data is evicted. Held. */
 uint64_t volume_free_space(struct volume *vol);
 
-uint64_t volume_capacity(struct volume *vol); /* held */
+uint64_t volume_capacity(struct volume *vol); /* the caller holds vol */
 
 /* Returns the bytes until the volume is `percent` full; negative if it is fuller. Held. */
 int64_t volume_below(struct volume *vol, unsigned percent);
@@ -388,7 +388,8 @@ bool volume_work_is_given_up(void);
 /* ---- volume_queue.c ---- */
 
 void volume_queues_start(struct worker_volumes *v);
-void volume_queues_stop(struct worker_volumes *v); /* waits for tasks that are stuck; fine if they were not started */
+/* Waits for stuck tasks; does nothing if the queues were not started. */
+void volume_queues_stop(struct worker_volumes *v);
 void volume_queue_push(struct disk_task *t, struct worker_volumes *v, struct volume *vol);
 void volume_queues_review(struct worker_volumes *v); /* finds stuck tasks; each probe calls it */
 
@@ -428,5 +429,5 @@ bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment);
 /* ---- volume_maintenance.c ---- */
 
 int volume_maintenance_start(struct volume *vol);
-void volume_maintenance_stop(struct volume *vol);         /* fine if it does not run */
-void volume_maintenance_warn_unsaved(struct volume *vol); /* after the maintenance has stopped */
+void volume_maintenance_stop(struct volume *vol);         /* does nothing if the maintenance is not running */
+void volume_maintenance_warn_unsaved(struct volume *vol); /* call it after the maintenance has stopped */

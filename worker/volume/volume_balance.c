@@ -16,7 +16,7 @@
 #define PAGE        64
 #define STEP_PAGES  64              /* pages that one step checks */
 #define STEP_BYTES  (256ull << 20)  /* moved in one step */
-#define BATCH_BYTES (32ull << 20)   /* these moves share their syncs, and their writers wait together */
+#define BATCH_BYTES (32ull << 20)   /* the moves of one batch share their syncs, and their writers wait together */
 #define COOL_NS     (60 * NS_PER_S) /* a warm block that was not read for about twice this gives way to a hot one */
 
 struct batch {
@@ -33,7 +33,7 @@ struct seen {
     struct block_info info;
     struct block_usage use;
     bool has_use; /* `use` was looked up, and found */
-    bool left;    /* it has moved away */
+    bool left;    /* the block has moved to another volume */
 };
 
 struct page {
@@ -71,7 +71,7 @@ static int list_blocks(struct volume *vol, struct block_cursor after, int max, s
     return volume_work(vol, list_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
 }
 
-/* Takes its own holds, since it may outlive the caller's. */
+/* Move a batch of blocks. The work takes its own holds of the volumes, since it may outlive the caller's. */
 static int move_work(struct worker_volumes *v, void *arg)
 {
     struct batch *b = arg;
@@ -102,7 +102,7 @@ static void flush(struct batch *b)
     b->bytes = 0;
 }
 
-/* Takes over the hold of `to`. */
+/* Add a move to the batch, which takes over the hold of `to`. */
 static void add(struct batch *b, uint64_t inode, uint32_t index, uint64_t bytes, struct volume *to, bool urgent)
 {
     b->moves[b->count++] = (struct volume_move){inode, index, to, urgent, .result = -CV_BUSY};
@@ -238,7 +238,8 @@ static void consider_rescue(struct batch *batch, const struct seen *seen)
         add(batch, b->inode, b->index, seen->use.bytes, to, true);
 }
 
-/* Written data is misplaced if the worker had no disk, or if its scratch space no longer names MEM. Returns whether any has moved. */
+/* Move misplaced written data from memory to a disk. Written data is misplaced if the worker had no disk, or if its
+ * scratch space no longer names MEM. Returns whether any has moved. */
 static bool rescue(struct volume *vol)
 {
     struct batch batch = {.from = vol};
@@ -273,7 +274,7 @@ bool volume_balance(struct volume *vol)
 
 /* ---- out ---- */
 
-/* Clean data moves too, if another volume has free space for it. */
+/* Decide whether a block of a leaving volume moves. Clean data moves too, if another volume has free space for it. */
 static void consider_out(struct batch *batch, const struct seen *seen)
 {
     struct volume *vol = batch->from;

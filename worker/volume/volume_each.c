@@ -39,10 +39,10 @@ static int call_one(struct block_store *s, const struct call *c)
     return -EINVAL;
 }
 
-/* The first error counts; -ESTALE only if every volume says so.
- * A block that moves can escape a change: that passes the target before the copy is there, and the source after the move has checked it.
- * So a change goes round again if a copy has ended meanwhile. Then it finds both.
- * Work that was given up stops: another run has made its changes, and the volumes may have newer blocks by now. */
+/* Apply a change of an inode to every volume. The first error counts; -ESTALE only if every volume says so. A block
+ * that moves can escape a change: that passes the target before the copy is there, and the source after the move has
+ * checked it. So a change goes round again if a copy has ended meanwhile. Then it finds both. Work that was given up
+ * stops: another run has made its changes, and the volumes may have newer blocks by now. */
 static int call_all(struct worker_volumes *v, const struct call *c)
 {
     bool changes = c->what != CALL_SYNC && c->what != CALL_SYNC_INDEX, done = false;
@@ -286,7 +286,7 @@ void volume_add_counters(struct block_store_status *sum, const struct block_stor
     sum->file_syncs += s->file_syncs;
 }
 
-/* Under the lock no store is closed, and counters never fall. */
+/* Sums the status of all volumes. Under the lock no store is closed, and counters never fall. */
 void worker_volumes_status(struct worker_volumes *v, struct block_store_status *ret)
 {
     bool works = false;
@@ -300,7 +300,7 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
         volume_add_counters(ret, &s);
         if (!volume_in_service(vol))
             continue;
-        ret->capacity_bytes += s.usable_bytes; /* a prefetch beyond it would evict earlier prefetches */
+        ret->capacity_bytes += s.usable_bytes; /* a prefetch beyond the usable space would evict earlier prefetches */
         ret->used_bytes += s.used_bytes;
         ret->reserved_bytes += s.reserved_bytes;
         ret->left_bytes += s.left_bytes;
@@ -334,7 +334,7 @@ bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
     bool known = true;
     *ret = 0;
     volume_for_each (vol, v) {
-        known &= vol->counted || !volume_in_service(vol); /* before the figure */
+        known &= vol->counted || !volume_in_service(vol); /* read the flag before the figure that it validates */
         *ret += vol->state == VOLUME_UNUSED ? 0 : min((uint64_t)vol->dirty_bytes, (uint64_t)vol->unsaved_bytes);
     }
     return known;

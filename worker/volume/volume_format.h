@@ -18,16 +18,16 @@ struct volume_inventory_head {
     uint32_t count;
     uint64_t sequence;
     uint64_t boot;       /* the boot that writers get after the next start, if no volume's boot has changed */
-    uint32_t next_id;    /* of a directory */
+    uint32_t next_id;    /* the id for the next new directory */
     uint32_t home;       /* id of the volume with the worker's own files */
     uint8_t all_allowed; /* 1: written data may lie in any of them. Only 0.6 and earlier read it */
-    uint8_t had_disk;    /* so memory takes no written data, even when it is all that is left */
+    uint8_t had_disk;    /* the worker has had a disk, so memory takes no written data, even when only memory is left */
     uint8_t zero[6];
 } __attribute__((packed));
 static_assert(sizeof(struct volume_inventory_head) == 48, "disk format");
 
 struct volume_inventory_entry {
-    uint64_t boot; /* block_store_boot(); 0: it was away already */
+    uint64_t boot; /* block_store_boot(); 0: the volume was away already */
     uint32_t id;
     uint16_t path_bytes;
     uint8_t tier;

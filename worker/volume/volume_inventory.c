@@ -145,7 +145,7 @@ static int encode(struct worker_volumes *v, struct buf *out)
 }
 
 struct small_file {
-    const char *name; /* a literal */
+    const char *name; /* a string literal, so it outlives the work */
     size_t n;
     char bytes[];
 };
@@ -218,7 +218,8 @@ int volume_inventory_save(struct worker_volumes *v, const struct volume *probe)
     v->saved_failures = failures;
     if (!v->has_inventory)
         return 0;
-    v->sequence = max(v->sequence + 1, clock_wall_ns()); /* also above that of a volume that is away */
+    /* The wall clock also exceeds the sequence of a volume that is away. */
+    v->sequence = max(v->sequence + 1, clock_wall_ns());
     int r = encode(v, &inventory);
     if (r == 0 && probe)
         r = replace(probe, VOLUME_INVENTORY_NAME, inventory.p, inventory.n);

@@ -16,7 +16,7 @@
 #include "base/thread.h"
 #include "worker/volume/volume.h"
 
-#define COUNT_PAGES 16 /* of 256 blocks, a second */
+#define COUNT_PAGES 16 /* pages of 256 blocks that are counted each second */
 
 struct share {
     uint32_t attachment;
@@ -28,7 +28,7 @@ struct volume_maintenance {
     struct block_cursor cursor; /* how far this pass has got */
     struct block_unevictable unevictable;
     struct buf counting, counted;  /* struct share: of this pass, and of the last whole one */
-    uint64_t changes, taken_bytes; /* of the store and the volume, when the last pass began */
+    uint64_t changes, taken_bytes; /* the store's changes and the volume's taken_bytes when the last pass began */
     struct thread thread, flow;
 };
 
@@ -50,7 +50,8 @@ static int add_to_share(struct block_unevictable *sum, uint32_t attachment, uint
     return buf_append(shares, &(struct share){attachment, bytes}, sizeof(*all));
 }
 
-/* Attachments may change, or become known, while the store stays as it is. */
+/* Publish the sums of written data by attachment. Attachments may change, or become known, while the store stays as it
+ * is. */
 static void publish_shares(struct volume_maintenance *k)
 {
     const struct share *all = (void *)k->counted.p;

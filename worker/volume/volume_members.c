@@ -16,10 +16,10 @@
 #include "worker/block/disk/block_io.h"
 #include "worker/volume/volume.h"
 
-#define PAUSE_MIN_MS  5000ull /* before a failed volume is tried again; it doubles */
+#define PAUSE_MIN_MS  5000ull /* the first pause before a failed volume is retried; it doubles each time */
 #define PAUSE_MAX_MS  600000ull
 #define STABLE_NS     (3600 * NS_PER_S) /* after so long in service, the pause starts at its minimum again */
-#define USERS_WAIT_MS 1000              /* for the last users of an empty volume */
+#define USERS_WAIT_MS 1000              /* how long to wait for the last users of an empty volume */
 #define OWN_FILE_MAX  (1u << 20)
 #define REPLACE_HINT  "to replace it, take it out of worker.dirs, reload, and put it back"
 #define DAMAGED_HINT                                                                                                   \
@@ -214,7 +214,8 @@ static void close_store(struct volume *vol)
     block_store_free(store);
 }
 
-/* Another thread replaces worker.dirs at a reload, so this one must not read it. */
+/* Count the directories of worker.dirs. Another thread replaces that option at a reload, so this one must not read
+ * it. */
 static uint32_t count_named(struct worker_volumes *v)
 {
     uint32_t count = 0;
@@ -273,7 +274,7 @@ static void pause_before_retry(struct volume *vol)
     vol->retry_ns = clock_ns() + vol->pause_ms * NS_PER_MS;
 }
 
-/* The volume is in the inventory, also on its own disk, before it takes data. */
+/* Open a volume. It is in the inventory, also on its own disk, before it takes data. */
 static int try_open(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
@@ -282,7 +283,7 @@ static int try_open(struct volume *vol)
     r = r ?: open_store(vol);
     r = r ?: volume_inventory_save(v, vol);
     if ((r == -ENOSPC || r == -EDQUOT) && vol->store &&
-        vol->has_served) /* others have filled the disk; it can still be read */
+        vol->has_served) /* other programs have filled the disk, which can still be read */
         r = 0;
     if (r == 0 && v->running)
         r = volume_maintenance_start(vol) ?: volume_probe_start(vol);
@@ -294,7 +295,7 @@ static int try_open(struct volume *vol)
         return 0;
     }
     close_store(vol);
-    if (vol->boot) /* its unsynced writes must count as lost */
+    if (vol->boot) /* the volume's unsynced writes must count as lost */
         v->next_boot = random_u64() | 1;
     vol->boot = 0;
     why = why ?: cv_error_text(r);
@@ -338,7 +339,8 @@ static unsigned rank_as_home(const struct volume *vol)
     return vol->state == VOLUME_SERVING ? 2u + (vol->tier != TIER_MEM) : volume_in_service(vol);
 }
 
-/* The home stays where it is, unless another volume is better. */
+/* Choose the volume for the worker's own files (the home). The home stays where it is, unless another volume is
+ * better. */
 static void choose_home(struct worker_volumes *v)
 {
     struct volume *old = v->home, *best = old;
@@ -420,7 +422,8 @@ static struct volume *find_path(struct worker_volumes *v, const char *path)
     return NULL;
 }
 
-/* A volume is known by its id, so its directory may have moved. Its path counts only if the id is unreadable. */
+/* Match the directories of worker.dirs to volumes. A volume is known by its id, so its directory may have moved. Its
+ * path counts only if the id is unreadable. */
 static void name_all(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
 {
     bool done[WORKER_VOLUMES_MAX] = {0};
@@ -563,7 +566,7 @@ static int close_work(struct volume *vol, void *arg)
 void volume_members_tend(struct worker_volumes *v)
 {
     volume_for_each (vol, v) {
-        if (volume_hold(vol)) /* holding notices a failure */
+        if (volume_hold(vol)) /* volume_hold() takes a volume with a failed store out of service */
             volume_unhold(vol);
         if (vol->state != VOLUME_FAILED || vol->users || !vol->store) /* check users first: a user may be closing it */
             continue;
@@ -591,7 +594,7 @@ static int find_written(struct volume *vol, void *arg)
     return n;
 }
 
-/* Also true if that is not known. */
+/* Returns whether the volume has written data, and also true if that is not known. */
 static bool has_written(struct volume *vol)
 {
     return volume_work(vol, find_written, NULL, 0) != 0;
@@ -612,7 +615,7 @@ static bool leave_service(struct volume *vol)
 {
     vol->closing = true;
     if (await_users(vol) && !has_written(vol))
-        volume_set_state(vol, VOLUME_UNUSED, NULL); /* not if it has failed */
+        volume_set_state(vol, VOLUME_UNUSED, NULL); /* a volume that has failed keeps its state */
     if (vol->state == VOLUME_UNUSED && !await_users(vol))
         volume_set_state(vol, VOLUME_LEAVING, NULL);
     vol->closing = false;

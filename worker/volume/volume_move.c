@@ -23,10 +23,10 @@
 #include "worker/block/store/block_lineage.h"
 #include "worker/volume/volume.h"
 
-#define WAIT_MS        100 /* for the users of a block */
+#define WAIT_MS        100 /* how long a move waits for the users of a block */
 #define URGENT_WAIT_MS 2000
 #define LEFT_GRACE_S   60
-#define FULL_NS        NS_PER_S /* until the next count of what a volume cannot evict */
+#define FULL_NS        NS_PER_S /* time until the next count of what a volume cannot evict */
 #define SPILL_MARGIN   (2ull * BLOCK_CHUNK_BYTES)
 #define PAGE           64
 
@@ -92,7 +92,8 @@ static int copy(struct volume *from, struct step *s)
     if (r < 0)
         return r;
     s->written = block_copy_is_written(&s->plan);
-    if (block_interrupted_has(from->store, m->inode)) /* its writing row does not move along */
+    /* The block's writing row, which records the power cut, would not move along. */
+    if (block_interrupted_has(from->store, m->inode))
         return -CV_BUSY;
     r = check_not_exported(from, s) ?: clear_target(s);
     if (r < 0)
@@ -145,7 +146,8 @@ static void finish(struct volume *from, struct step *s)
 
 static void drop_source(struct volume *from, struct step *s)
 {
-    if (route_begin_move(s->route->route) == 0) { /* so that the block does not move back meanwhile */
+    /* Exclude other moves, so that the block does not move back during the drop. */
+    if (route_begin_move(s->route->route) == 0) {
         if (s->route->route->volume != from)
             (void)block_move_drop(from->store, s->move->inode, s->move->index, false);
         route_end_move(s->route->route, NULL);
@@ -172,7 +174,8 @@ void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
         r = r ?: sync_target(steps, count, to);
     for (struct step *s = steps; s < end; s++) {
         int e = s->route ? r ?: release_source(from, s) : 0;
-        s->touched &= !s->written || !block_store_failed(from->store); /* else nobody knows whether it has left */
+        /* If the source has failed, nobody knows whether the block has left it. */
+        s->touched &= !s->written || !block_store_failed(from->store);
         if (e < 0)
             abandon(s, e);
         written |= s->route && s->written;
@@ -190,7 +193,7 @@ void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
             drop_source(from, s);
 }
 
-/* Taking the route settles a copy that was arriving. */
+/* Finish or undo one interrupted move. Taking the route settles a copy that was arriving. */
 static void tidy_one(struct volume *vol, const struct block_moving *b)
 {
     const struct rec_block block = {.inode = b->inode, .index = b->index};
@@ -257,7 +260,7 @@ int worker_volumes_spill(struct worker_volumes *v, const struct rec_block *b, ui
     int r = v->lone ? -CV_NO_SPACE : volume_lookup(v, b, &from, &found);
     if (r < 0)
         return r;
-    if (found.written && clock_ns() >= from->full_until_ns) /* another write has moved it */
+    if (found.written && clock_ns() >= from->full_until_ns) /* another write has moved the block */
         return 0;
     volume_policy_of(v, b->attachment, &wish.policy);
     wish.except = found.written ? from : NULL;
@@ -286,7 +289,7 @@ int worker_volumes_bring(struct worker_volumes *v, const struct rec_block *b, un
     struct volume_move move = {b->inode, b->index, to, .urgent = true};
     struct block_usage use;
     if (block_store_usage(from->store, b->inode, b->index, &use) == 0 &&
-        use.exported) /* a client has it open: it stays */
+        use.exported) /* a block that a client has open stays */
         return 0;
     volume_move(from, &move, 1);
     return move.result == -ENODATA ? -CV_BUSY : move.result;

@@ -18,7 +18,7 @@ uint64_t volume_free_space(struct volume *vol)
 {
     if (!vol->counted)
         return block_store_free_space(vol->store, UINT64_MAX);
-    uint64_t offset = vol->unevictable_offset; /* first, so that the sum cannot fall below zero */
+    uint64_t offset = vol->unevictable_offset; /* read the offset first, so that the sum cannot fall below zero */
     return block_store_free_space(vol->store, offset + vol->taken_bytes);
 }
 
@@ -69,9 +69,9 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
 }
 
 enum need {
-    NEED_FREE,  /* it has space without evicting */
-    NEED_AMPLE, /* what it cannot evict is below the high level */
-    NEED_SOME,  /* the wish fits if it evicts */
+    NEED_FREE,  /* the volume has space without evicting */
+    NEED_AMPLE, /* the volume's unevictable data is below the high level */
+    NEED_SOME,  /* the block fits if the volume evicts */
     NEED_NOTHING,
 };
 
@@ -166,7 +166,7 @@ struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *
 /* ---- finding ---- */
 
 struct copy {
-    struct volume *volume; /* held */
+    struct volume *volume; /* the caller holds this volume */
     struct block_found found;
 };
 
@@ -174,7 +174,7 @@ static bool is_better(const struct copy *a, const struct copy *b)
 {
     const struct block_found *x = &a->found, *y = &b->found;
     if (x->written != y->written &&
-        !(x->written ? x : y)->version) /* its rows are lost: a cached version must not stand in */
+        !(x->written ? x : y)->version) /* the written copy's rows are lost: a cached version must not replace it */
         return x->written;
     if (x->version != y->version && (x->written || y->written || (x->chunks && y->chunks)))
         return x->version > y->version;

@@ -28,7 +28,7 @@
 
 struct volume_probe {
     struct volume *volume;
-    int fd; /* of write_page() */
+    int fd; /* the file that write_page() writes */
     struct {
         uint64_t steps;
         uint32_t probes; /* our probes since `steps` last changed */
@@ -95,7 +95,7 @@ static void watch(struct volume_probe *p, struct volume *other)
     if ((uint64_t)seen->probes * VOLUME_PROBE_MS < other->all->o.options->disk_timeout_ms || !volume_hold(other))
         return;
     block_store_fail(other->store, -ETIMEDOUT, "its disk has not answered within worker.disk_timeout_ms");
-    (void)volume_is_out(other); /* that takes it out of service */
+    (void)volume_is_out(other); /* volume_is_out() takes a failed volume out of service */
     volume_unhold(other);
 }
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The I/O thread queue of each volume. Threads that are stuck on a failed disk are replaced. */
 #include "worker/volume/volume_queue.h"
 
 #include "base/clock.h"
@@ -58,7 +59,7 @@ void volume_queue_push(struct disk_task *t, struct worker_volumes *v, struct vol
     t->failures = v->failures;
     t->is_stuck = false;
     int r = t->home ? io_queue_push(q, &t->queued) : io_queue_push_now(q, &t->queued);
-    if (r < 0) { /* slow is better than wrong */
+    if (r < 0) { /* run the task on this thread: a delay is better than an error */
         log_warn(r, "cannot start a disk thread, working without one");
         run(&t->queued);
         finish(&t->queued);

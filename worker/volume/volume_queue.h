@@ -14,12 +14,12 @@
 /* One task for a disk queue. The caller embeds it in its own state. */
 struct disk_task {
     int (*work)(struct disk_task *t);              /* on a thread of the queue */
-    void (*done)(struct disk_task *t, int result); /* once, later */
+    void (*done)(struct disk_task *t, int result); /* runs once, never inside disk_task_start() */
     /* May be NULL. Runs before done() if a volume that the work may use has left service, and the work has not ended.
      * The work may still end at any time. */
     void (*stuck)(struct disk_task *t);
     struct loop *home; /* where both callbacks run. NULL: on any thread, and then they must not block */
-    bool is_brief;     /* if it takes longer than worker.disk_timeout_ms, its disk hangs */
+    bool is_brief;     /* if the work takes longer than worker.disk_timeout_ms, its disk hangs */
 
     /* Private. */
     struct io_task queued;
@@ -32,7 +32,8 @@ struct disk_task {
     int result;
 };
 
-/* In the queue of the route's volume; route NULL: in the shared one. Any thread, between worker_volumes_start() and _stop(). */
+/* Run the task in the queue of the route's volume; route NULL: in the shared one. Any thread, between
+ * worker_volumes_start() and _stop(). */
 void disk_task_start(struct disk_task *t, struct worker_volumes *v, const struct worker_route *route);
 
 /* For work that has found its route. If this returns true, the work returns at once, and runs again in the queue of that volume. A task

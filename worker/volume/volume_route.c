@@ -15,7 +15,7 @@
 #include "base/thread.h"
 #include "worker/volume/volume.h"
 
-#define ACCESS_WAIT_MS 100 /* then the request pauses, and leaves its thread to others */
+#define ACCESS_WAIT_MS 100 /* after this wait the request pauses, and leaves its thread to others */
 #define PATIENCE_MS    5000
 #define IDLE_MIN       65536u
 
@@ -26,7 +26,7 @@ struct requester {
     enum route_use use;
     struct volume_wish wish;
     bool has_policy; /* wish.policy was looked up */
-    bool known;      /* and found */
+    bool known;      /* the attachment's policy was found */
 };
 
 /* ---- the table; the shard's lock is held ---- */
@@ -217,7 +217,8 @@ static int find_route(struct route_shard *s, struct requester *a, struct worker_
     return 0;
 }
 
-/* The set of volumes has changed since the users of r came: a volume that returned may have a better copy. The lock is released meanwhile. */
+/* Check that the route still leads to the best copy. The set of volumes has changed since the users of r came: a volume
+ * that returned may have a better copy. The lock is released meanwhile. */
 static int review(struct route_shard *s, struct route *r, const struct requester *a)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
@@ -241,7 +242,8 @@ static int review(struct route_shard *s, struct route *r, const struct requester
 /* With one volume and no unfinished move there is nothing to search for. */
 static bool take_lone(struct route_shard *s, const struct requester *a, struct worker_route **ret)
 {
-    uint32_t generation = a->v->generation; /* first: a route to the lone volume is reviewed when another has joined */
+    /* Read the generation first, so that the route is reviewed if another volume joins. */
+    uint32_t generation = a->v->generation;
     struct volume *vol = a->v->lone;
     if (!vol || !a->v->plain || !volume_hold(vol))
         return false;
@@ -395,7 +397,8 @@ uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes)
 {
     struct volume *vol = r->route->volume;
     uint64_t boot =
-        worker_volumes_boot(vol->all, r->route->inode); /* first: a failure after the next line changes it */
+        /* Read the boot first: a volume's failure after the next line changes it. */
+        worker_volumes_boot(vol->all, r->route->inode);
     vol->taken_bytes += bytes;
     return volume_is_out(vol) ? vol->all->boot ^ 2 : boot;
 }

@@ -18,9 +18,9 @@
 /* An attachment that has written here while little space was free. */
 struct excess {
     uint32_t attachment;
-    uint64_t allowed;               /* bytes, after a wait in vain */
+    uint64_t allowed;               /* bytes that the attachment may hold, raised after writers waited in vain */
     uint64_t had;                   /* bytes at the last check */
-    uint64_t refused_ns, waited_ns; /* the last refusal; the first since something was deleted */
+    uint64_t refused_ns, waited_ns; /* when a write was last refused, and first refused since a deletion */
 };
 
 void worker_volumes_set_fraction(struct worker_volumes *v, double fraction)
@@ -31,7 +31,8 @@ void worker_volumes_set_fraction(struct worker_volumes *v, double fraction)
     pthread_mutex_unlock(&v->lock);
 }
 
-/* The volumes of a tier share the blocks by their sizes. Lock held. */
+/* Returns this volume's part of the attachment's limit. The volumes of a tier share the blocks by their sizes. Lock
+ * held. */
 static uint64_t part_of(const struct volume *vol, const struct volume_policy *p)
 {
     uint64_t sizes = 0;
@@ -42,7 +43,7 @@ static uint64_t part_of(const struct volume *vol, const struct volume_policy *p)
     return (uint64_t)min(part, (double)INT64_MAX);
 }
 
-/* NULL: no memory. Lock held. */
+/* Find or add the attachment's entry. NULL: no memory. Lock held. */
 static struct excess *excess_of(struct volume *vol, uint32_t attachment)
 {
     const size_t count = vol->excesses.n / sizeof(struct excess);
@@ -81,7 +82,7 @@ int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64
     if (!attachment || !bytes)
         return 0;
     if (!volume_policy_of(vol->all, attachment, &p))
-        (void)volume_policy_awaited(vol->all, attachment); /* requests it now, not after the next heartbeat */
+        (void)volume_policy_awaited(vol->all, attachment); /* request the policy now, not after the next heartbeat */
     if (!p.cache.evict_bytes || volume_below(vol, VOLUME_FILL_LEVEL) > (int64_t)bytes)
         return 0;
     const int error = block_store_attachment_bytes(vol->store, attachment, &has);

@@ -168,7 +168,7 @@ bool volume_is_out(struct volume *vol)
 
 bool volume_hold(struct volume *vol)
 {
-    vol->users++; /* first: the closing thread changes the state, and then waits for users */
+    vol->users++; /* count the user first: the closing thread changes the state, and then waits for users */
     if (volume_in_service(vol) && !volume_is_out(vol))
         return true;
     vol->users--;

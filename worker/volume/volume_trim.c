@@ -7,14 +7,15 @@
 #include "worker/volume/volume.h"
 
 #define PAGE         256
-#define EXPIRY_PAGES 16 /* a second */
+#define EXPIRY_PAGES 16 /* pages of blocks that are checked for expiry each second */
 #define SLACK_PARTS  16 /* this part of a share is freed in addition, so that not every fetch has to trim */
 #define REST_PARTS   10 /* the rest between two walks is this part of the shortest TTL */
 #define REST_MAX_MS  3600000ull
 
 /* ---- shares ---- */
 
-enum round { ROUND_REST, ROUND_COLD, ROUND_CLOSED, ROUND_ALL, ROUNDS }; /* the first begins where the last walk ended */
+/* ROUND_REST begins where the last walk ended. */
+enum round { ROUND_REST, ROUND_COLD, ROUND_CLOSED, ROUND_ALL, ROUNDS };
 
 static uint64_t trim_one(struct volume *vol, const struct block_info *b, enum round round)
 {

@@ -14,8 +14,8 @@ struct work {
     struct disk_task task;
     int (*on_all)(struct worker_volumes *v, void *arg);
     int (*on_one)(struct volume *vol, void *arg);
-    sem_t over;            /* it has ended, or is stuck */
-    _Atomic unsigned refs; /* of the caller and the queue */
+    sem_t over;            /* posted when the work has ended, or is stuck */
+    _Atomic unsigned refs; /* references by the caller and the queue */
     _Alignas(max_align_t) char arg[];
 };
 

@@ -39,7 +39,7 @@ static uint32_t count_of(const struct buf *dirs)
 
 /* ---- the service thread ---- */
 
-/* Only in a plain set may a route lead to the one volume without a lookup. */
+/* Note whether the set is plain: one volume, and no unfinished move. Only then may a route skip the lookup. */
 static void note_plain(struct worker_volumes *v, uint32_t generation)
 {
     uint32_t count = 0;
@@ -94,7 +94,7 @@ static bool balance(struct worker_volumes *v)
     return b.more;
 }
 
-/* Returns whether there is more to do. */
+/* Run one step of emptying the volume, if it is leaving. Returns whether there is more to do. */
 static bool empty(struct volume *vol)
 {
     if (vol->state != VOLUME_LEAVING || !volume_hold(vol))
@@ -131,7 +131,7 @@ static uint64_t serve(struct worker_volumes *v)
     const uint64_t began_ns = clock_ns();
     const bool gathers = volume_gather(v);
     if (balance(v) || gathers)
-        pause_ns = min(clock_ns() - began_ns, pause_ns); /* half of the time at most */
+        pause_ns = min(clock_ns() - began_ns, pause_ns); /* so that the thread works at most half of the time */
     volume_for_each (vol, v)
         if (v->running && empty(vol))
             pause_ns = 0;
@@ -152,7 +152,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Lock held. */
+/* Wake the service thread. Lock held. */
 static void wake(struct worker_volumes *v)
 {
     v->woken = true;
@@ -190,7 +190,7 @@ int worker_volumes_open(const struct worker_volumes_options *o, struct worker_vo
         worker_volumes_free(v);
         return r;
     }
-    v->o.origin = NULL; /* it was borrowed for this call */
+    v->o.origin = NULL; /* the caller lent the string only for this call */
     if (v->lone)
         tidy(v);
     *ret = v;

@@ -20,7 +20,7 @@
 #include "worker/block/block_store.h"
 #include "worker/conf/worker_dir.h"
 
-#define WORKER_VOLUMES_MAX 128 /* those of worker.dirs, and as many that are leaving */
+#define WORKER_VOLUMES_MAX 128 /* the volumes of worker.dirs, and as many that are leaving */
 
 struct worker_volumes;
 struct worker_route;
@@ -41,7 +41,7 @@ struct worker_volumes_options {
 int worker_volumes_open(const struct worker_volumes_options *o, struct worker_volumes **ret);
 struct worker_volumes *worker_volumes_free(struct worker_volumes *v); /* all routes are released; NULL is fine */
 
-/* The threads: maintenance of each volume; moves, and changes of the set. */
+/* Start the threads that maintain each volume, move blocks and change the set of volumes. */
 int worker_volumes_start(struct worker_volumes *v);
 void worker_volumes_stop(struct worker_volumes *v);
 
@@ -53,21 +53,22 @@ struct volume_policy {
     uint32_t attachment;
     bool scratch;
     struct attachment_cache cache;
-    uint8_t replicas; /* 0: as the cluster */
+    uint8_t replicas; /* 0: the cluster's default */
 };
-/* Of all attachments; copied. */
+/* Set the policies of all attachments. The function copies them. */
 int worker_volumes_set_policies(struct worker_volumes *v, const struct volume_policy *policies, uint32_t count);
-/* This worker gets this fraction of the blocks that are spread over all. */
+/* Set the fraction of the cluster's cached blocks that this worker gets. */
 void worker_volumes_set_fraction(struct worker_volumes *v, double fraction);
 
 struct uuid worker_volumes_cluster(const struct worker_volumes *v);
 uint64_t worker_volumes_worker(const struct worker_volumes *v);
-struct block_curve *worker_volumes_curve(const struct worker_volumes *v); /* of all of them together */
+/* The miss ratio curve of all volumes together. */
+struct block_curve *worker_volumes_curve(const struct worker_volumes *v);
 
 /* The directory with the worker's own small files. It changes when its volume leaves service. */
 void worker_volumes_home(struct worker_volumes *v, char out[WORKER_PATH_MAX]);
 
-/* Live options have changed. */
+/* Apply the dynamic options, which have changed. */
 void worker_volumes_reload(struct worker_volumes *v);
 
 /* Could the volumes have this worker.cache_bytes? Returns 0, or -CV_CONFIG_BAD with the reason in why. */
@@ -81,17 +82,18 @@ int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why
 int worker_volumes_work(struct worker_volumes *v, int (*work)(struct worker_volumes *v, void *arg), void *arg,
                         size_t size);
 
-/* worker_volumes_list() in that way. */
+/* Run worker_volumes_list() through worker_volumes_work(). */
 int worker_volumes_walk(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max);
 
-/* Replace a small file in the home in that way; name is a literal. BLOCKING. Errors: -CV_STOPPING the home has left service. */
+/* Replace a small file in the home through worker_volumes_work(); name is a literal. BLOCKING. Errors: -CV_STOPPING the
+ * home has left service. */
 int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n);
 
 /* Run work that uses only the home on a disk thread, once. arg must live until worker_volumes_stop(). BLOCKING.
  * Errors: those of work; -CV_STOPPING the home has left service, and the work may go on at any time. */
 int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg), void *arg);
 
-/* Does a disk hang that cannot leave service, because no other one answers? Fast. */
+/* Does a disk hang that cannot leave service, because no other one responds? Fast. */
 bool worker_volumes_stalled(const struct worker_volumes *v);
 /* How long the slowest disk in service takes to read and write a page. */
 uint64_t worker_volumes_wait_ms(struct worker_volumes *v);
@@ -102,32 +104,32 @@ bool worker_volumes_lone(const struct worker_volumes *v);
 /* ---- one block ---- */
 
 enum route_use {
-    ROUTE_LOOKUP, /* only what is here already; of the block only inode and index count */
-    ROUTE_READ,   /* read or fetch it */
-    ROUTE_WRITE,  /* change its bytes */
-    ROUTE_COPY,   /* as WRITE, for all of the block from a peer: what a failed volume has of it does not matter */
+    ROUTE_LOOKUP, /* find only stored data; only the block's inode and index are used */
+    ROUTE_READ,   /* read or fetch the block */
+    ROUTE_WRITE,  /* change the block's bytes */
+    ROUTE_COPY,   /* write all of the block from a peer; a failed volume's copy of it does not matter */
 };
 
-/* Find the volume that has the block, or choose one for it. BLOCKING if may_block.
- * Errors: -CV_NOT_PREPARED call it with may_block; -CV_BUSY the block is moving: ask again soon;
- * -CV_DATA_DAMAGED its written bytes may be in a volume that has failed; -CV_NO_SPACE no volume takes writes;
- * -CV_STOPPING none takes a block that is only read. */
+/* Find the volume that has the block, or choose one for it. BLOCKING if may_block. Errors: -CV_NOT_PREPARED call it
+ * with may_block; -CV_BUSY the block is moving: retry soon; -CV_DATA_DAMAGED its written bytes may be in a volume that
+ * has failed; -CV_NO_SPACE no volume takes writes; -CV_STOPPING none takes a block that is only read. */
 int worker_route_take(struct worker_volumes *v, const struct rec_block *b, enum route_use use, bool may_block,
                       struct worker_route **ret);
-/* The same; a clean block that is not here yet goes to one of these tiers, if the worker has one. */
+/* As worker_route_take(), but a clean block that is not here yet goes to one of these tiers, if the worker has one. */
 int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, enum route_use use, unsigned tiers,
                          bool may_block, struct worker_route **ret);
-/* The same for who cannot ask again: it waits some seconds for a move to end. BLOCKING. */
+/* worker_route_take() for a caller that cannot retry: it waits some seconds for a move to end. BLOCKING. */
 int worker_route_wait(struct worker_volumes *v, const struct rec_block *b, enum route_use use, unsigned tiers,
                       struct worker_route **ret);
 struct block_store *worker_route_store(const struct worker_route *r);
 enum tier worker_route_tier(const struct worker_route *r);
 
-/* Does it lead to memory, while written data of the attachment belongs on a disk? And how much written data lies so? */
+/* The first returns whether the route leads to memory, although the attachment's written data belongs on a disk. The
+ * second returns how much written data is misplaced in that way. */
 bool worker_route_misplaces(const struct worker_route *r, uint32_t attachment);
 uint64_t worker_volumes_misplaced_bytes(struct worker_volumes *v);
 
-/* Has its volume left service? Then the same work may succeed on a new route. */
+/* Returns whether the route's volume has left service. Then the same work may succeed on a new route. */
 bool worker_route_failed(const struct worker_route *r);
 
 /* Written blocks may move to another volume, so their descriptors go only to clients that follow them. */
@@ -136,13 +138,13 @@ bool worker_route_may_move(const struct worker_route *r);
 /* A write has found its volume full: new blocks go elsewhere for a moment. Then release the route, and worker_volumes_spill(). */
 void worker_route_full(struct worker_route *r);
 
-/* So many bytes were written or allocated. Returns worker_volumes_boot() as of these bytes. */
+/* Count bytes that were written or allocated. Returns worker_volumes_boot() as of these bytes. */
 uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes);
 
 /* So many bytes of a clean block are about to be fetched: keep its attachment within its cache share. BLOCKING.
  * Errors: -CV_NO_SPACE they must not be cached. */
 int worker_route_admit(struct worker_route *r, uint32_t attachment, uint64_t bytes);
-bool worker_route_admits_all(const struct worker_route *r); /* then that call is not needed. Fast */
+bool worker_route_admits_all(const struct worker_route *r); /* true: worker_route_admit() is not needed. Fast */
 /* So many bytes are about to be written: keep scratch space that evicts from displacing other data. BLOCKING.
  * Errors: -CV_BUSY files have to be deleted first. */
 int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64_t bytes);
@@ -150,8 +152,8 @@ int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64
 struct worker_route *worker_route_release(struct worker_route *r); /* NULL is fine, and returned */
 DEFINE_CLEANUP(struct worker_route *, worker_route_release)
 
-/* A write has found the block's volume full: have the next route lead to one with room. The caller holds no route. BLOCKING.
- * Errors: -CV_NO_SPACE there is none; -CV_BUSY. */
+/* A write has found the block's volume full: have the next route lead to one with free space. The caller holds no
+ * route. BLOCKING. Errors: -CV_NO_SPACE there is none; -CV_BUSY. */
 int worker_volumes_spill(struct worker_volumes *v, const struct rec_block *b, uint32_t bytes);
 
 /* Move the block to one of these tiers, unless it is there or the worker has none. The caller holds no route. BLOCKING.
@@ -164,7 +166,8 @@ void worker_volumes_gather(struct worker_volumes *v, const struct rec_block *fir
 /* ---- an inode, or a block wherever it is: as the functions of block_store.h with these names; all BLOCKING ---- */
 
 int worker_volumes_write_sync(struct worker_volumes *v, uint64_t inode);
-/* The same. boot: of the first write, or 0. Errors: -CV_WRITES_LOST it is another one now. */
+/* block_write_confirm() in the block's volume. boot: of the first write, or 0. Errors: -CV_WRITES_LOST the boot has
+ * changed. */
 int worker_volumes_confirm(struct worker_volumes *v, uint64_t inode, uint64_t boot);
 int worker_volumes_remove(struct worker_volumes *v, uint64_t inode, enum block_remove_what what);
 int worker_volumes_truncate(struct worker_volumes *v, uint64_t inode, uint64_t size, uint64_t epoch);
@@ -173,7 +176,7 @@ int worker_volumes_pin(struct worker_volumes *v, uint64_t inode, bool pinned);
 int worker_volumes_forget(struct worker_volumes *v, const struct block_key *key, uint64_t epoch);
 int worker_volumes_give_up(struct worker_volumes *v, const struct block_key *key, uint64_t epoch);
 
-/* Stands for the memory that holds the inode's unsynced writes: it changes when they may be lost. Not 0. Fast. */
+/* Returns an id of the memory that holds the inode's unsynced writes: it changes when they may be lost. Not 0. Fast. */
 uint64_t worker_volumes_boot(struct worker_volumes *v, uint64_t inode);
 
 /* How long the block was, under this epoch, in a volume that has failed; 0: not known. The volume may return with less. Fast. */
@@ -192,14 +195,14 @@ int worker_volumes_each(struct worker_volumes *v, int (*visit)(struct block_stor
 /* The sums of all volumes. capacity_bytes: of their usable_bytes. failed: none of them accepts data. Fast. */
 void worker_volumes_status(struct worker_volumes *v, struct block_store_status *ret);
 
-/* Bytes that can be written when clean data makes room. An estimate: it counts what was written since the last count as new, and misses
- * what was pinned since. Fast. */
+/* Bytes that can be written when clean data is evicted. An estimate: it counts what was written since the last count as
+ * new, and misses what was pinned since. Fast. */
 uint64_t worker_volumes_free_space(struct worker_volumes *v);
 
 /* Bytes that are written and nowhere else, by the last count, without scratch space that evicts. Returns false while that is not known
  * yet. Fast. */
 bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret);
-/* The attachment that has the most of them on one volume. Fast. */
+/* The attachment that has the most written data that is not uploaded, on one volume. Fast. */
 uint32_t worker_volumes_fullest(struct worker_volumes *v);
 
 /* Call visit for each volume, failed ones too. It must not call the functions of this header. Fast. */
@@ -214,9 +217,9 @@ bool worker_volumes_await_disk(const struct worker_volumes *v);
 /* The set of tiers that are in service. */
 unsigned worker_volumes_tiers(const struct worker_volumes *v);
 
-/* Bytes since the start. */
+/* Bytes that were moved or dropped since the start. */
 struct volume_totals {
-    uint64_t promoted, demoted; /* moved to a faster tier; to a slower or equal one */
+    uint64_t promoted, demoted; /* moved to a faster tier, and to a slower or equal one */
     uint64_t trimmed, expired;  /* dropped for a cache share; for a TTL */
 };
 struct volume_totals worker_volumes_totals(const struct worker_volumes *v);

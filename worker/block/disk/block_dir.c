@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates, identifies and locks the directory of a block store, and names the files in it. */
 #include "worker/block/disk/block_dir.h"
 
 #include <dirent.h>
@@ -44,7 +45,8 @@ void block_dir_written_name(uint64_t inode, uint64_t id, char out[BLOCK_NAME_MAX
     snprintf(out, BLOCK_NAME_MAX, "written/%016" PRIx64 ".%016" PRIx64, inode, id);
 }
 
-/* A fresh file system has a lost+found, and a check for a running worker leaves the file `lock`. */
+/* Check that the directory is empty, with two exceptions. A fresh file system has a lost+found, and a check for a
+ * running worker leaves the file `lock`. */
 static int check_empty(int dir_fd)
 {
     static const char *const nothing[] = {"lost+found", "lock"};
@@ -138,7 +140,8 @@ int block_dir_format(const char *path, struct block_dir *ret)
     return r;
 }
 
-/* A file system that reports blocks larger than a page, as ZFS does, still stores small files in less space. */
+/* Returns the step in which chunks are charged (page_shift). A file system that reports blocks larger than a page, as
+ * ZFS does, still stores small files in less space. */
 static uint8_t page_shift_of(int fd, uint64_t bytes)
 {
     struct statvfs fs;
@@ -232,7 +235,7 @@ static uint32_t mounted_crc(const struct block_mounted *m)
     return crc32c(0, m, offsetof(struct block_mounted, crc));
 }
 
-/* Errors: -ENOENT; -CV_BAD_CHECKSUM it is damaged. */
+/* Read the file `mounted`. Errors: -ENOENT; -CV_BAD_CHECKSUM it is damaged. */
 static int read_mounted(int dir_fd, struct block_mounted *m)
 {
     int fd cleanup(closep) = -1;

@@ -8,7 +8,7 @@
 #define BLOCK_NAME_MAX 48
 
 struct block_dir {
-    int fd, lock_fd; /* -1: none */
+    int fd, lock_fd; /* -1: not open */
     struct block_identity identity;
 };
 #define BLOCK_DIR_NONE ((struct block_dir){.fd = -1, .lock_fd = -1})
@@ -42,14 +42,15 @@ void block_dir_written_name(uint64_t inode, uint64_t id, char out[BLOCK_NAME_MAX
 int block_dir_each_written(const struct block_dir *dir,
                            int (*visit)(void *arg, uint64_t inode, uint64_t id, const char *name), void *arg);
 
-/* The same for each bundle, the newest first. */
+/* Call visit() for each bundle, the newest first, until it fails. */
 int block_dir_each_bundle(const struct block_dir *dir, int (*visit)(void *arg, uint64_t id), void *arg);
 
 /* Detects a remount. *ret is 0 while the file system is mounted as at the first call in this boot. After a remount, or
  * if the file `mounted` is damaged, each mount has another number. path is for the log. */
 int block_dir_remount_id(const struct block_dir *d, const char *path, uint64_t boot, uint64_t *ret);
 
-/* The id is 0 until a sync has failed, and changes with each noted failure. It is the mtime of an empty file. That file
- * needs no sync, since it matters only until the host boots again. */
+/* Record a failed sync, and get the id of the last one. The id is 0 until a sync has failed, and changes with each
+ * noted failure. It is the mtime of an empty file. That file needs no sync, since it matters only until the host boots
+ * again. */
 void block_dir_note_failed_sync(const struct block_dir *d);
 uint64_t block_dir_failed_sync_id(const struct block_dir *d);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the keys of the block store's index, and sets and verifies the checksums of its rows and file headers. */
 #include "worker/block/disk/block_format.h"
 
 #include <stdbool.h>

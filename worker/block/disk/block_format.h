@@ -28,8 +28,8 @@
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "rows are copied to disk as they are in memory");
 
-#define BLOCK_FORMAT_VERSION 1 /* of rows and heads, and of a directory without bundles */
-#define BLOCK_FORMAT_BUNDLES 2 /* of a directory from its first bundle on */
+#define BLOCK_FORMAT_VERSION 1 /* the format of rows, of file headers, and of a directory without bundles */
+#define BLOCK_FORMAT_BUNDLES 2 /* the format of a directory that has ever had a bundle */
 
 /* ---- files ---- */
 
@@ -48,15 +48,16 @@ struct block_identity {
     uint32_t kind;       /* enum block_kind */
     uint8_t page_shift;  /* chunks are charged in steps of 4 KiB << this */
     uint8_t zero[71];
-    uint32_t crc; /* of all fields above */
+    uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_identity) == 128, "disk format");
 
-/* Rewritten in place, synced, at most once a second and at close: an index that ends below it has lost rows. */
+/* The file index.mark, by which a start detects an index that has lost rows. It is rewritten in place and synced, at
+ * most once a second and at close. */
 struct block_index_mark {
     uint64_t magic;
     uint32_t version;
-    uint32_t crc;      /* of all else, this field taken as 0 */
+    uint32_t crc;      /* checksum of the struct, with this field taken as 0 */
     uint64_t sequence; /* RocksDB sequence number of the last synced batch */
     uint8_t zero[40];
 } __attribute__((packed));
@@ -68,11 +69,11 @@ struct block_mounted {
     uint64_t boot;  /* hash of the boot id */
     uint64_t mount; /* block_io_read_mount_id(); 0: not known */
     uint32_t version;
-    uint32_t crc; /* of all fields above */
+    uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_mounted) == 24, "disk format");
 
-#define BLOCK_SEGMENT_ALIGN 64u /* entries begin at multiples of it */
+#define BLOCK_SEGMENT_ALIGN 64u /* a segment's entries begin at multiples of this */
 
 struct block_segment_head {
     uint64_t magic;
@@ -80,7 +81,7 @@ struct block_segment_head {
     uint32_t directory_id;
     uint64_t segment_id;
     uint8_t zero[36];
-    uint32_t crc; /* of all fields above */
+    uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_segment_head) == BLOCK_SEGMENT_ALIGN, "disk format");
 
@@ -94,9 +95,9 @@ struct block_entry_head {
     uint32_t attachment;
     uint32_t crc[2]; /* CRC32C of each 64 KiB unit of data; 0 for one that is not there */
     uint32_t offset; /* in a bundle: where the data begins */
-    uint64_t epoch;  /* only in a bundle */
+    uint64_t epoch;  /* the write epoch; set only in a bundle */
     uint8_t zero[8];
-    uint32_t head_crc; /* of all fields above */
+    uint32_t head_crc; /* checksum of all fields above */
 } __attribute__((packed));
 static_assert(sizeof(struct block_entry_head) == BLOCK_SEGMENT_ALIGN, "disk format");
 
@@ -149,18 +150,18 @@ static_assert(sizeof(struct block_row_store) == 29, "disk format");
 #define BLOCK_DOUBTS 4
 struct block_row_dir {
     uint8_t version;
-    uint8_t boot_id[16]; /* of the boot synced_checksum_seq belongs to */
+    uint8_t boot_id[16]; /* the boot that synced_checksum_seq belongs to */
     uint64_t synced_checksum_seq;
     uint64_t hand_inode; /* where eviction continues */
     uint64_t hand_segment;
     struct {
-        uint64_t first, last; /* 0, 0: none */
+        uint64_t first, last; /* a range of checksum_seq; 0, 0: unused */
     } doubt[BLOCK_DOUBTS];
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_dir) == 109, "disk format");
 
-/* Numbers below these may have been given out; a start continues from here. */
+/* File ids and sequence numbers below these limits may have been allocated. A start continues from the limits. */
 struct block_row_limit {
     uint8_t version;
     uint64_t file_id;
@@ -177,7 +178,7 @@ struct block_row_creating {
     uint8_t version;
     uint8_t type; /* enum block_file_type */
     uint32_t directory_id;
-    uint64_t inode; /* not 0: also a name in DIR/written */
+    uint64_t inode; /* not 0: the file may also have a name in DIR/written */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
@@ -197,7 +198,8 @@ struct block_row_file {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_file) == 24, "disk format");
 
-/* A backing file is padded. Only 0.5 wrote this row (block_unpad.h). It outlives a deleted file for a moment. */
+/* A backing file was extended with a huge hole (padding). Only 0.5 wrote this row (block_unpad.h). It outlives a
+ * deleted file for a moment. */
 struct block_row_padding {
     uint8_t version;
     uint64_t inode, size;
@@ -211,7 +213,7 @@ struct block_row_segment {
     uint8_t closed; /* nothing is appended any more; bytes is its length */
     uint16_t zero;
     uint32_t directory_id;
-    uint64_t bytes;    /* charged: the full size at first, the real length once closed */
+    uint64_t bytes;    /* the charge: the full size at first, the real length once closed */
     uint64_t exported; /* as in struct block_row_file */
     uint32_t crc;
 } __attribute__((packed));
@@ -230,8 +232,8 @@ static_assert(sizeof(struct block_row_left) == 26, "disk format");
 
 enum block_row_flags {
     BLOCK_FLAG_PACKED = 1, /* data is in a segment; if it is dirty, in a bundle */
-    BLOCK_FLAG_PINNED = 2, /* not evicted */
-    BLOCK_FLAG_TORN = 8,   /* it has a struct block_row_torn */
+    BLOCK_FLAG_PINNED = 2, /* the block is never evicted */
+    BLOCK_FLAG_TORN = 8,   /* the block has a struct block_row_torn */
     BLOCK_FLAG_LOST = 4,   /* written under an abandoned grant: reads give -CV_DATA_DAMAGED */
 };
 
@@ -250,12 +252,14 @@ struct block_row_block {
     uint32_t base_length;  /* absent chunks below it are in the under file system; above it they are zeros */
     uint64_t file_id;      /* backing file, segment or bundle; 0: no data here */
     union {
-        uint32_t in_file;      /* dirty, not packed: the file on disk reaches so far into the block. Before 0.5: 0 */
-        uint32_t entry_offset; /* packed: of the struct block_entry_head in a segment; of the bytes in a bundle */
+        /* If dirty and not packed: how far the file on disk reaches into the block. Before 0.5: 0. */
+        uint32_t in_file;
+        /* If packed: the offset of the struct block_entry_head in a segment, or of the data in a bundle. */
+        uint32_t entry_offset;
     };
     union {
-        uint32_t unit_crc[2]; /* packed */
-        uint32_t reach;       /* not packed: a length that it has in the page cache. Only in padded files */
+        uint32_t unit_crc[2]; /* if packed: the CRC32C of each 64 KiB unit */
+        uint32_t reach;       /* the block's length in the page cache; only in files that 0.5 padded (block_unpad.h) */
     };
     union {
         uint64_t checksum_seq; /* packed: as in struct block_row_chunk */
@@ -272,7 +276,7 @@ enum block_chunk_state { BLOCK_CHUNK_ABSENT = 0, BLOCK_CHUNK_OPEN = 1, BLOCK_CHU
 struct block_row_chunk {
     uint8_t version;
     uint8_t state;          /* enum block_chunk_state */
-    uint16_t pages;         /* charged for it, in 4 KiB; an open chunk's length may grow that far */
+    uint16_t pages;         /* the chunk's charge, in 4 KiB; an open chunk may grow that far */
     uint32_t length;        /* checksummed: bytes the CRCs cover */
     uint64_t block_version; /* the block's version when this content was made; above base_version: written */
     uint64_t checksum_seq;  /* checksummed: see struct block_row_dir */
@@ -318,7 +322,8 @@ struct block_row_role {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_role) == 10, "disk format");
 
-/* See block_lineage.h. It counts only while the block has block_version, so releases that do not know it may leave it behind. */
+/* The earlier versions of a block that had the same content (block_lineage.h). The row counts only while the block has
+ * block_version, so releases that do not know it may leave it behind. */
 struct block_row_lineage {
     uint8_t version;
     uint64_t block_version, since, until;
@@ -331,7 +336,7 @@ static_assert(sizeof(struct block_row_lineage) == 29, "disk format");
 struct block_row_garbage {
     uint8_t version;
     uint32_t bytes;
-    uint64_t inode; /* that owned the pages */
+    uint64_t inode; /* the inode that owned the pages */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_garbage) == 17, "disk format");
@@ -350,12 +355,13 @@ struct block_row_key {
     uint8_t p[BLOCK_ROW_KEY_MAX];
 };
 
-struct block_row_key block_key_plain(enum block_row_kind kind);            /* 'A' */
-struct block_row_key block_key_u32(enum block_row_kind kind, uint32_t id); /* directory or attachment */
-struct block_row_key block_key_u64(enum block_row_kind kind, uint64_t id); /* file id, segment id, or a prefix */
+struct block_row_key block_key_plain(enum block_row_kind kind);            /* the key of a row kind that has no id */
+struct block_row_key block_key_u32(enum block_row_kind kind, uint32_t id); /* id: a directory or an attachment */
+/* id: a file id, a segment id, or the inode of a key prefix. */
+struct block_row_key block_key_u64(enum block_row_kind kind, uint64_t id);
 struct block_row_key block_key_file(uint64_t inode, uint32_t directory_id);
-struct block_row_key block_key_block(enum block_row_kind kind, uint64_t inode,
-                                     uint32_t index); /* also a chunk prefix */
+/* Also the common prefix of the keys of the block's chunks, with BLOCK_ROW_CHUNK. */
+struct block_row_key block_key_block(enum block_row_kind kind, uint64_t inode, uint32_t index);
 struct block_row_key block_key_chunk(uint64_t inode, uint32_t index, uint8_t chunk);
 
 /* Set version and crc of a row of n bytes before it is written under key. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The block store's index in RocksDB: batches, syncs, iterators, and reopening after the disk was full. */
 #include "worker/block/disk/block_index.h"
 
 #include <assert.h>
@@ -26,7 +27,7 @@
 #include "worker/block/disk/block_io.h"
 
 #define REOPEN_PAUSE_US 100000
-#define TIGHT_BYTES     (64 << 20)  /* of free space */
+#define TIGHT_BYTES     (64 << 20)  /* with less free space, a write of the index may soon fail */
 #define PROBE_BYTES     (256 << 10) /* with less free space, no open is tried */
 
 struct block_index {
@@ -36,7 +37,7 @@ struct block_index {
     atomic_int stall;         /* the shortage (an error code) for which db refuses writes until reopened */
     atomic_bool waits_for_space;
     atomic_bool is_tight;      /* a write may find no space soon */
-    uint64_t closed_sequence;  /* of the database before it was closed */
+    uint64_t closed_sequence;  /* the database's last sequence number before it was closed */
     struct buf deferred;       /* rocksdb_writebatch_t *: written when the stall ends */
     pthread_mutex_t list_lock; /* guards iterators, while db_lock is shared */
     struct list iterators;
@@ -44,17 +45,19 @@ struct block_index {
     rocksdb_cache_t *cache;
     rocksdb_readoptions_t *read, *read_memory;
     rocksdb_writeoptions_t *write;
-    atomic_int write_error;    /* sticky: a RocksDB with assertions aborts when it syncs a log whose write has failed */
+    /* The first write error, kept for good: a RocksDB with assertions aborts when it syncs a log whose write has
+     * failed. */
+    atomic_int write_error;
     pthread_mutex_t sync_lock; /* held across a sync or a resume(); guards the fields below */
     uint64_t retry_ns;         /* resume() does nothing before this time */
-    int sync_error;            /* sticky: the kernel reports it only once */
+    int sync_error;            /* the first sync error, kept because the kernel reports it only once */
     uint64_t synced;           /* changes up to this number are on disk */
 };
 
 struct block_iter {
     struct block_index *index;
     struct list link;
-    rocksdb_iterator_t *it; /* NULL: reopen() has ended it */
+    rocksdb_iterator_t *it; /* NULL: reopen() has ended the iterator */
     rocksdb_readoptions_t *read;
     struct block_row_key prefix, key;
     struct block_row_key end; /* first key after the prefix; n 0: none. RocksDB points to it */
@@ -105,7 +108,8 @@ static rocksdb_options_t *make_options(uint64_t cache_bytes, rocksdb_cache_t **r
     /* Recover a prefix of the batches after a crash. index.mark shows whether that prefix has all synced batches. */
     rocksdb_options_set_wal_recovery_mode(o, 2);
     rocksdb_options_set_uint64add_merge_operator(o);
-    rocksdb_options_set_compression(o, rocksdb_no_compression); /* mostly checksums */
+    /* The rows are mostly checksums, which do not compress. */
+    rocksdb_options_set_compression(o, rocksdb_no_compression);
     rocksdb_options_set_write_buffer_size(o, bound(block_index_memtable_bytes));
     rocksdb_options_set_max_write_buffer_number(o, 3);
     rocksdb_options_set_max_total_wal_size(o, 64 << 20);
@@ -145,7 +149,7 @@ static bool is_lack(int r)
     return is_lack_of_space(r) || disk_error_is_shortage(r);
 }
 
-/* RocksDB must write in order to open. Where that is refused, it can still read. */
+/* Open the database. RocksDB must write in order to open; if the disk refuses that, open it read-only. */
 static int open_or_stall(struct block_index *x)
 {
     int r = open_db(x, BLOCK_INDEX_OPEN);
@@ -216,7 +220,8 @@ static int write_deferred(struct block_index *x)
     return 0;
 }
 
-/* The log has every batch that RocksDB has accepted, and no other. The sequence number proves that. sync_lock held. */
+/* Close and reopen the database. The log has every batch that RocksDB has accepted, and no other. The sequence number
+ * proves that. sync_lock held. */
 static void reopen(struct block_index *x)
 {
     pthread_rwlock_wrlock(&x->db_lock);
@@ -292,7 +297,8 @@ static bool has_size(const char *path, uint64_t bytes)
 int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes)
 {
     x->is_tight = free_bytes < TIGHT_BYTES || x->stall;
-    if (x->stall && pthread_mutex_trylock(&x->sync_lock) == 0) { /* else a writer does it */
+    /* If the lock is taken, a writer resumes the index. */
+    if (x->stall && pthread_mutex_trylock(&x->sync_lock) == 0) {
         resume(x);
         pthread_mutex_unlock(&x->sync_lock);
     }
@@ -302,7 +308,7 @@ int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64
         return 1;
     if (free_bytes < 2 * ballast_bytes)
         return 0;
-    (void)allocate_ballast(x, ballast_bytes); /* not every file system can */
+    (void)allocate_ballast(x, ballast_bytes); /* some file systems cannot allocate space ahead */
     return 1;
 }
 
@@ -311,7 +317,7 @@ static void unlock_p(pthread_rwlock_t **lock)
     pthread_rwlock_unlock(*lock);
 }
 
-/* These hold db_lock until the end of the scope. */
+/* These macros hold db_lock until the end of the scope. */
 #define UNLOCK_DB_AT_END(x) __attribute__((unused)) pthread_rwlock_t *held cleanup(unlock_p) = &(x)->db_lock
 #define SHARE_DB(x)                                                                                                    \
     pthread_rwlock_rdlock(&(x)->db_lock);                                                                              \

@@ -24,7 +24,7 @@ struct block_iter;
 
 enum block_index_mode { BLOCK_INDEX_OPEN, BLOCK_INDEX_CREATE, BLOCK_INDEX_READ_ONLY };
 
-/* path: the folder. Errors: -ENOENT there is none. */
+/* Open the index in the folder `path`. Errors: -ENOENT there is no index. */
 int block_index_open(const char *path, enum block_index_mode mode, uint64_t cache_bytes, struct block_index **ret);
 struct block_index *block_index_free(struct block_index *x); /* NULL is fine */
 DEFINE_CLEANUP(struct block_index *, block_index_free)
@@ -42,9 +42,11 @@ int block_index_get_sum(struct block_index *x, const struct block_row_key *key, 
 struct block_batch *block_batch_new(void); /* NULL: no memory */
 struct block_batch *block_batch_free(struct block_batch *b);
 DEFINE_CLEANUP(struct block_batch *, block_batch_free)
-void block_batch_put(struct block_batch *b, const struct block_row_key *key, void *row, size_t n); /* sets its CRC */
+/* Also sets the row's CRC. */
+void block_batch_put(struct block_batch *b, const struct block_row_key *key, void *row, size_t n);
 void block_batch_delete(struct block_batch *b, const struct block_row_key *key);
-void block_batch_add(struct block_batch *b, const struct block_row_key *key, int64_t delta); /* to a sum */
+/* Adds delta to a sum row. */
+void block_batch_add(struct block_batch *b, const struct block_row_key *key, int64_t delta);
 int block_batch_count(const struct block_batch *b);
 void block_batch_clear(struct block_batch *b);
 
@@ -78,4 +80,5 @@ int block_iter_new(struct block_index *x, const struct block_row_key *prefix, co
 struct block_iter *block_iter_free(struct block_iter *i);
 DEFINE_CLEANUP(struct block_iter *, block_iter_free)
 int block_iter_next(struct block_iter *i, struct block_row_key *ret_key);
-int block_iter_row(struct block_iter *i, void *row, size_t n); /* of the key just returned */
+/* Copies the row of the key that block_iter_next() has just returned. */
+int block_iter_row(struct block_iter *i, void *row, size_t n);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Wrappers of the block store's file system calls, with a hook through which tests inject faults. */
 #include "worker/block/disk/block_io.h"
 
 #include <dirent.h>
@@ -78,7 +79,7 @@ static void open_null(void)
     null_fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
 }
 
-/* readahead(2) does not wait for the pages. */
+/* Load a range into the page cache, and wait for it. readahead(2) would not wait for the pages. */
 int block_io_load(int fd, size_t n, uint64_t offset)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -239,7 +240,7 @@ int block_io_erase(int fd, uint64_t offset, uint64_t end, bool may_write)
     return 0;
 }
 
-/* Linux refuses a seek beyond the largest file. */
+/* Finds the limit by seeking. Linux refuses a seek beyond the largest file. */
 uint64_t block_io_file_bytes_max(int fd)
 {
     uint64_t size = 0;
@@ -271,7 +272,8 @@ int block_io_last_byte(int fd, uint64_t offset, uint64_t end, uint64_t *ret)
     return 0;
 }
 
-/* For file systems without a list of extents (tmpfs). Allocated space that was never written does not count. */
+/* Count the data in a range, on file systems without a list of extents (tmpfs). Allocated space that was never written
+ * does not count. */
 static int count_data(int fd, uint64_t offset, uint64_t end, uint64_t *ret)
 {
     uint64_t sum = 0, data;
@@ -334,7 +336,7 @@ int block_io_link(int dir_fd, const char *from, const char *to)
 
 int block_io_replace(int dir_fd, const char *name, const void *p, size_t n)
 {
-    /* Tests fail it at each step, also when the file has its new content. */
+    /* Tests inject a failure at each step, also after the file has its new content. */
     int r = min(block_io_check(BLOCK_IO_CREATE), 0) ?: min(block_io_check(BLOCK_IO_WRITE), 0);
     r = r ?: min(block_io_check(BLOCK_IO_SYNC), 0);
     r = r ?: file_replace(dir_fd, name, &(struct file_content){p, n, 0600});

@@ -40,7 +40,7 @@ extern int (*_Atomic block_io_hook)(enum block_io_op op);
 
 /* Tests only: a boot id that replaces the kernel's. */
 extern const uint8_t *block_io_boot_id;
-extern uint64_t block_io_mount_id; /* the same for block_io_read_mount_id() */
+extern uint64_t block_io_mount_id; /* tests only: replaces the result of block_io_read_mount_id() */
 
 static inline int block_io_check(enum block_io_op op)
 {
@@ -62,17 +62,17 @@ int block_io_open(int dir_fd, const char *name, int flags, int *ret_fd);
 
 /* Read n bytes; *ret is less at the end of the file. */
 int block_io_read(int fd, void *p, size_t n, uint64_t offset, size_t *ret);
-int block_io_load(int fd, size_t n, uint64_t offset); /* into the page cache, without a copy */
+int block_io_load(int fd, size_t n, uint64_t offset); /* reads into the page cache, without a copy */
 int block_io_write(int fd, const void *p, size_t n, uint64_t offset);
 struct iovec;
 int block_io_writev(int fd, const struct iovec *v, unsigned count, uint64_t offset);
 int block_io_sync(int fd);                                       /* fdatasync */
 int block_io_flow(int fd, uint64_t offset, uint64_t n);          /* start writeback; it promises no durability */
-int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);     /* the same, and wait for it */
+int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);     /* start writeback, and wait for it */
 int block_io_sync_dir(int dir_fd, const char *name);             /* fsync of a folder */
 int block_io_punch(int fd, uint64_t offset, uint64_t n);         /* make a hole; the file keeps its size */
 int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* allocate disk space; the file may grow */
-int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* the same, and zero the range */
+int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* allocate disk space, and zero the range */
 int block_io_truncate(int fd, uint64_t size);                    /* ftruncate */
 int block_io_unlink(int dir_fd, const char *name);               /* a missing name is no error */
 int block_io_link(int dir_fd, const char *from, const char *to); /* an existing name is no error */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Adds, removes and finds byte ranges in a small sorted set that describes parts of one block. */
 #include "worker/block/disk/block_stretch.h"
 
 #include "base/bytes.h"

@@ -11,7 +11,7 @@
 #define BLOCK_STRETCHES 4
 
 struct block_stretch {
-    uint32_t from, to; /* [from, to); equal: empty */
+    uint32_t from, to; /* the range [from, to); empty if both are equal */
 };
 
 struct block_stretches {
@@ -26,7 +26,7 @@ static inline bool block_stretches_any(const struct block_stretches *s)
 /* Add [from, to). Returns false, and changes nothing, if all slots are in use. */
 bool block_stretches_add(struct block_stretches *s, uint32_t from, uint32_t to);
 
-/* The same, but if all slots are in use, it merges the two closest neighbours. */
+/* Add [from, to). If all slots are in use, the two closest ranges are merged. */
 void block_stretches_force(struct block_stretches *s, uint32_t from, uint32_t to);
 
 /* Remove [from, to). If that leaves one stretch too many, the lowest is dropped. Returns whether anything changed. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the CRCs of a chunk's 64 KiB units while the chunk's bytes arrive. */
 #include "worker/block/disk/block_units.h"
 
 #include "base/hash.h"

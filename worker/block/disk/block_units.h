@@ -12,7 +12,7 @@
 
 struct block_units {
     uint32_t crc[BLOCK_CHUNK_UNITS];
-    uint32_t filled[BLOCK_CHUNK_UNITS]; /* bytes so far */
+    uint32_t filled[BLOCK_CHUNK_UNITS]; /* the bytes that each unit has received so far */
 };
 
 /* Would n bytes at offset within the chunk be in order? */

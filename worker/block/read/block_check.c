@@ -133,12 +133,14 @@ int block_check_settle(struct block_store *s, struct block *b)
     bool written = b->damaged & b->written;
     pthread_mutex_unlock(&s->lock);
     int r = clean ? block_drop(s, b, clean) : 0;
-    if (r < 0 && r != -CV_BUSY) /* busy: exported and in use; it stays, flagged, and is not served */
+    /* -CV_BUSY: the file is exported and in use. The chunk stays, flagged, and is not served. */
+    if (r < 0 && r != -CV_BUSY)
         return r;
     return written ? -CV_DATA_DAMAGED : clean ? -ENODATA : 0;
 }
 
-/* An earlier truncation shows in the CRCs of these chunks. A later one must show in the file's size. Lock held. */
+/* Raise the size that the file must have, after chunks were verified. An earlier truncation shows in the CRCs of these
+ * chunks. A later one must show in the file's size. Lock held. */
 static void guard_by_size(struct block_store *s, struct block *b, uint64_t chunks, uint64_t size)
 {
     const uint32_t in_file = b->packed ? 0 : block_bytes_below(b, size);

@@ -36,7 +36,8 @@ static int drop_other_version(struct block_store *s, struct block *b, const stru
 {
     pthread_mutex_lock(&s->lock);
     bool other = b->exists && (b->version != key->version ||
-                               /* the same version, but stored with a different number of zeros at its end */
+                               /* The version is the same, but the block is stored with a different number of zeros at
+                                * its end. */
                                ((b->present || b->filling) && !block_dirty(b) && b->length != place->length));
     uint64_t drop = other ? b->present : b->damaged & ~b->written & range;
     bool exported = b->file && !b->packed && block_file_exported(s, b->file);
@@ -149,7 +150,8 @@ static int begin(struct block_fill *f, uint64_t range)
         return -EALREADY;
     pthread_mutex_lock(&s->lock);
     bool pack = to_be_packed(&f->key, &f->place) && !f->written && !block_dirty(f->block) && !f->block->file;
-    f->space = f->written || block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN; /* for a writer */
+    /* The fill serves a writer. */
+    f->space = f->written || block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN;
     pthread_mutex_unlock(&s->lock);
     if (pack)
         return begin_packed(f);
@@ -506,7 +508,7 @@ static void settle(struct block_fill *f)
     }
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
-        return; /* an empty row: harmless */
+        return; /* an empty row that stays is harmless */
     pthread_mutex_lock(&s->lock);
     block_attach(s, b, NULL);
     b->exists = b->epoch != 0;

@@ -7,20 +7,20 @@
 
 struct block_fill {
     struct block_store *s;
-    struct block *block;     /* held */
-    struct block_file *file; /* held and in use; NULL: packed */
+    struct block *block;     /* the fill holds a reference to the block */
+    struct block_file *file; /* the fill holds and uses this file; NULL: the block is packed */
     struct block_key key;
     struct block_shape place;
     uint64_t mine;    /* chunks this fill still owns */
-    uint64_t touched; /* those of them that were written to */
+    uint64_t touched; /* the owned chunks that the fill has written to */
     uint32_t fetched; /* bytes of the block that come from the source; zeros follow */
-    uint32_t length;  /* of the block when the fill began */
+    uint32_t length;  /* the block's length when the fill began */
     uint32_t first;
     uint32_t doubts; /* file.doubts when the fill began: if that rises, the chunks are verified before they are read */
     enum block_space_for space;
     bool pinned, written, grown, ahead;
-    void *packed;               /* length bytes */
-    struct block_units units[]; /* of chunk first + i */
+    void *packed;               /* the buffer of a small file, of `length` bytes */
+    struct block_units units[]; /* units[i] has the CRCs of chunk first + i */
 };
 
 /* A flag: the chunks are going to be written data. They take its space, and no segment. */

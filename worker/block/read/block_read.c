@@ -128,7 +128,7 @@ static uint32_t readable(const struct block_store *s, const struct block *b, uin
     return min(at, end) - offset;
 }
 
-/* Lock held. */
+/* The fast path of block_read_begin(): find the readable bytes from the block's state in memory. Lock held. */
 static int find_readable(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length,
                          unsigned flags, struct block_read *ret)
 {
@@ -146,7 +146,7 @@ static int find_readable(struct block_store *s, const struct block_key *key, uin
     uint32_t n = readable(s, b, offset, length, flags, &why);
     if (n == 0 && why != READ_OK)
         return why == READ_ABSENT ? -ENODATA : why == READ_DAMAGED ? -CV_DATA_DAMAGED : -CV_NOT_PREPARED;
-    if (!b->file) /* nothing but zeros, and no file to read them from yet */
+    if (!b->file) /* the block has only zeros, and no file to read them from yet */
         return -ENODATA;
     if (b->file->fd < 0)
         return -CV_NOT_PREPARED;
@@ -255,7 +255,7 @@ static int check_beside_others(struct block_store *s, struct block *b, const str
     return r;
 }
 
-/* Lock held, but released meanwhile. */
+/* Call block_check_settle() for the block's damaged chunks. Lock held, but released during that call. */
 static int settle_damage(struct block_store *s, struct block *b, const struct block_key *key)
 {
     block_claim(s, b);
@@ -332,7 +332,7 @@ int block_read_with(struct block_store *s, const struct block_key *key, uint32_t
     r = 0;
     for (uint32_t c = offset / BLOCK_CHUNK_BYTES; r == 0 && c * BLOCK_CHUNK_BYTES < end; c++)
         if ((r = block_read_verify(s, key, c)) == -ENODATA)
-            r = 0; /* a dropped chunk, which the next read notices, or one of zeros */
+            r = 0; /* the chunk was dropped, which the next read notices, or has only zeros */
     r = r < 0 ? r : read_once(s, key, offset, p, length, flags, &doubt); /* the file ends where only zeros follow */
     return r == -EAGAIN ? -CV_BUSY : r;
 }
@@ -383,7 +383,7 @@ int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t
     int r = read_crcs(s, b, key, chunk, !may_block, ret_crc, ret_length);
     if (r == -ENOENT && !may_block) {
         r = -CV_NOT_PREPARED;
-    } else if (r == -ENOENT) { /* damage, or a refill: the claim rules out the refill */
+    } else if (r == -ENOENT) { /* index damage or a refill; the claim rules out a refill */
         block_claim(s, b);
         r = read_crcs(s, b, key, chunk, false, ret_crc, ret_length);
         block_unclaim(s, b);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Compacts or evicts a segment of small files: copies the entries that stay to another segment, and unlinks it. */
 #include "worker/block/space/block_clear.h"
 
 #include "base/hash.h"
@@ -11,7 +12,7 @@
 #define MOVE_MAX 64 /* entries claimed at a time */
 
 struct move {
-    struct block *block;   /* claimed and held */
+    struct block *block;   /* the clearing thread has claimed and holds this block */
     struct block_file *to; /* the new segment, held; NULL: the entry is dropped */
     uint32_t offset;
     uint64_t checksum_seq;
@@ -33,7 +34,7 @@ static bool lives_here(const struct clearing *c, const struct block *b, uint64_t
     return b->exists && b->packed && b->file == c->file && b->entry_offset == offset;
 }
 
-/* Bytes that would be copied, as far as memory knows; *ret_warm: those of them that are not pinned. */
+/* Returns the bytes that clearing would copy, as far as memory knows. *ret_warm: the part that is not pinned. */
 static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
 {
     uint64_t pinned = 0;
@@ -48,7 +49,8 @@ static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
     return pinned + *ret_warm;
 }
 
-/* The hand comes to the segment. Errors: -CV_BUSY the hand passes, because too much would be copied or readers are expected. */
+/* Decide whether the eviction clock's hand takes this segment. Errors: -CV_BUSY the hand passes, because too much would
+ * be copied or readers are expected. */
 static int meet_hand(struct clearing *c)
 {
     uint64_t warm;
@@ -198,7 +200,7 @@ static int clear_entries(struct clearing *c)
         size_t n = 0;
         r = block_io_read(c->file->fd, &head, sizeof(head), at, &n);
         if (block_io_lost(r))
-            r = 0; /* n is 0 */
+            r = 0;
         if (r < 0)
             break;
         if (n < sizeof(head) || block_entry_head_check(&head) < 0 || head.length > BLOCK_PACKED_MAX) {
@@ -230,7 +232,7 @@ static int finish_clearing(struct clearing *c)
         struct block *b = list_entry(e, struct block, of_file);
         b->present = b->checked = b->doubt = b->damaged = 0;
         b->packed = false;
-        b->exists = b->epoch != 0; /* its row dangles until it is loaded again */
+        b->exists = b->epoch != 0; /* the block's row points to the deleted segment until the block is loaded again */
         block_attach(s, b, NULL);
     }
     pthread_mutex_unlock(&s->lock);

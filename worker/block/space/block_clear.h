@@ -5,12 +5,12 @@
 #include "worker/block/state/block_core.h"
 
 struct block_freed {
-    uint64_t now, later; /* later: when the descriptors of unlinked files are closed */
+    uint64_t now, later; /* bytes freed now, and bytes freed when clients close the unlinked files */
 };
 
 enum block_segment_why {
     BLOCK_SEGMENT_COMPACT, /* to get rid of dead entries: cold ones are copied too */
-    BLOCK_SEGMENT_NOT_OUT, /* eviction: cold entries go. Not while descriptors are out */
+    BLOCK_SEGMENT_NOT_OUT, /* eviction drops cold entries, but not while clients hold descriptors */
     BLOCK_SEGMENT_ANY,     /* eviction of any segment, also one that is being appended to */
 };
 

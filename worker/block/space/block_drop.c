@@ -14,8 +14,9 @@
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
 
-/* The range has no rows any more, so a later write beside it would make its old bytes content again. If they cannot be erased, the store
- * stops, and the pending row has the next open do it. Readers of an exported file notice a hole, but would believe written zeros. */
+/* Erase a range that could not be punched. The range has no rows any more, so a later write beside it would make its
+ * old bytes content again. If they cannot be erased, the store stops, and the pending row has the next open do it.
+ * Readers of an exported file notice a hole, but would believe written zeros. */
 static int erase_otherwise(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to, int refusal)
 {
     pthread_mutex_lock(&s->lock);
@@ -31,7 +32,7 @@ static int punch_range(struct block_store *s, struct block_file *f, uint64_t fro
     return r < 0 ? erase_otherwise(s, f, from, to, r) : 0;
 }
 
-/* Punch runs of chunks; the last one to the end of the block. */
+/* Punch each range of consecutive chunks in the mask. */
 static int punch(struct block_store *s, struct block_file *f, uint32_t index, uint64_t chunks)
 {
     uint64_t start = (uint64_t)index << f->shift;
@@ -210,7 +211,7 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
         pthread_mutex_unlock(&s->lock);
         return block_retire(s, f, b);
     }
-    if (!packed && b->readers) { /* they would read zeros; later readers find no chunk */
+    if (!packed && b->readers) { /* running readers would read zeros; later readers find no chunk */
         pthread_mutex_unlock(&s->lock);
         return -CV_BUSY;
     }
@@ -219,7 +220,7 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
     f->refs++;
     put_drop(s, batch, b, chunks, last, false);
     if (punch_exported)
-        block_trust_announce(s, b); /* as in block_drop_all() */
+        block_trust_announce(s, b); /* a client with an old layout must not read the hole by its descriptor */
     leave_memory(b, chunks);
     block_count_warm(s, b);
     if (last) {
@@ -318,7 +319,7 @@ int block_drop_all(struct block_store *s, struct block *b)
     return r;
 }
 
-/* Lock held. */
+/* Add the deletion of the block's rows to the batch, and clear its state in memory. Lock held. */
 static void put_forgotten(struct block_store *s, struct block_batch *batch, struct block *b)
 {
     if (b->packed || b->exists) {
@@ -358,7 +359,8 @@ static int check_one_block(struct block_store *s, uint64_t inode)
     return r > 0 ? -EAGAIN : block_store_index_error(s, r);
 }
 
-/* Unlink the names first. A crash then leaves only rows, and the master repeats the removal. Block and file claimed. */
+/* Drop a block together with its file, and unlink the file's names first. A crash then leaves only rows, and the master
+ * repeats the removal. Block and file claimed. */
 static int drop_with_file(struct block_store *s, struct block *b, struct block_file *f)
 {
     struct block_row_key key = block_key_file(f->key, s->dir.identity.directory_id);
@@ -369,7 +371,7 @@ static int drop_with_file(struct block_store *s, struct block *b, struct block_f
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    f->retired = true; /* so no pending row is added. It stays in the table while it has its row */
+    f->retired = true; /* a retired file gets no pending row, and stays in the table while it has its row */
     put_forgotten(s, batch, b);
     pthread_mutex_unlock(&s->lock);
     block_batch_delete(batch, &key);

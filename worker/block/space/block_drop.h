@@ -10,8 +10,8 @@
  * BLOCKING. */
 int block_drop(struct block_store *s, struct block *b, uint64_t chunks);
 
-/* The same for all chunks, of a version that a writer cannot build on. An exported file cannot go while it has written
- * blocks, which may be this writer's. Then it is punched, as after a truncation: its readers notice the hole
+/* block_drop() for all chunks of a version that a writer cannot build on. An exported file cannot go while it has
+ * written blocks, which may be this writer's. Then it is punched, as after a truncation: its readers notice the hole
  * (base/hole.h). */
 int block_drop_for_writer(struct block_store *s, struct block *b);
 
@@ -19,7 +19,8 @@ int block_drop_for_writer(struct block_store *s, struct block *b);
  * Errors: -CV_BUSY somebody reads the block. BLOCKING. */
 int block_drop_all(struct block_store *s, struct block *b);
 
-/* Forget all of a claimed block, written data and epoch too. The bytes stay in the file, condemned, until it is reaped. */
+/* Forget all of a claimed block, written data and epoch too. The bytes stay in the file, and stay charged, until
+ * block_file_reap() unlinks it. */
 int block_forget(struct block_store *s, struct block *b);
 
 /* Remove the held file of a deleted inode with one batch, if it has only block 0 and nobody uses it. BLOCKING.
@@ -32,7 +33,7 @@ void block_drop_put_pending(struct block_batch *batch, const struct block *b, ui
 /* Truncate a block's bytes to length. The rest reads as zeros, and the file ends there if this was its last block. The
  * file is in use, and nobody else writes to it. BLOCKING. */
 int block_drop_truncate(struct block_store *s, struct block_file *f, uint32_t index, uint32_t length);
-/* The same for any bytes of the file. to UINT64_MAX: all that follow. */
+/* block_drop_truncate() for any range of the file. to == UINT64_MAX: up to the file's end. */
 int block_drop_truncate_range(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to);
 
 /* Punch chunks of a block that are absent. Lock not held, BLOCKING. */

@@ -26,18 +26,18 @@
 #define BATCH_FILES 32 /* whole files that share one synced batch */
 #define BATCH_STEPS 64 /* steps after which the batch is committed, since users of its files wait */
 #define POLL_MS     2  /* a thread that waits for a long eviction polls whether there is space */
-#define POLL_MAX_MS 64 /* and polls less and less often */
+#define POLL_MAX_MS 64 /* the polling interval grows up to this limit */
 
 struct pass {
     struct block_freed freed;
     uint64_t counted;  /* the part of freed.now that store.cooling has counted */
     uint64_t waiting;  /* bytes of the files in the batch */
     uint32_t held_for; /* steps since the first file joined the batch */
-    uint32_t rounds;   /* times the hand came to the beginning since something was freed */
+    uint32_t rounds;   /* how often the clock's hand has wrapped since something was freed */
     bool hard;         /* last resort: also evict files that clients have open, and clean chunks of written blocks */
     bool lowered;      /* in this round, some data has come closer to eviction */
     bool in_use;       /* in this round, some clean data has stayed */
-    bool over;         /* another round would be in vain */
+    bool over;         /* another round of the clock would free nothing */
     struct block_batch *batch;
     struct block_retire files[BATCH_FILES];
     int count;
@@ -65,7 +65,7 @@ static int flush(struct block_store *s, struct pass *p)
     return r;
 }
 
-/* The hand passes over a block that stays. Returns those of the chunks that are cold. Lock held. */
+/* Age a block that the eviction clock passes. Returns those of the chunks that are cold. Lock held. */
 static uint64_t cool_block(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
 {
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
@@ -156,7 +156,8 @@ static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, ui
     return r < 0 ? r : 0;
 }
 
-/* After several rounds that freed nothing, the hand no longer spares prefetched or old data. */
+/* Returns whether eviction may still spare prefetched or old data. That ends after several rounds that freed
+ * nothing. */
 static bool may_keep(const struct pass *p)
 {
     return !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2;
@@ -244,7 +245,7 @@ static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &f->blocks)
         p->in_use |= block_clean_chunks(list_entry(e, struct block, of_file)) != 0;
-    p->lowered |= p->in_use; /* perhaps: only meet_hand() knows */
+    p->lowered |= p->in_use; /* an estimate: only meet_hand() knows whether data was aged */
     block_file_unhold_locked(s, f);
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -292,7 +293,7 @@ static void count_freed(struct block_store *s, struct pass *p)
     p->counted = p->freed.now;
 }
 
-/* The hand is at the beginning again. */
+/* Start a new round of the eviction clock. */
 static void begin_round(struct pass *p)
 {
     p->rounds++;
@@ -353,7 +354,8 @@ static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pas
     return r < 0 ? r : last;
 }
 
-/* The hand went round in vain. Returns -CV_BUSY if space may become free soon, else -CV_NO_SPACE. */
+/* Choose the error after a round of eviction that freed nothing: -CV_BUSY if space may become free soon, else
+ * -CV_NO_SPACE. */
 static int error_after_vain_round(struct block_store *s, const struct pass *p)
 {
     pthread_mutex_lock(&s->lock);

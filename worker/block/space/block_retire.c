@@ -11,7 +11,7 @@ static bool may_retire(struct block_store *s, const struct block_file *f, const 
 {
     if (b->pinned || b->lost || b->filling || b->writers || block_dirty(b))
         return false;
-    if (b->readers && !block_file_exported(s, f)) /* their bytes would no longer be counted */
+    if (b->readers && !block_file_exported(s, f)) /* the bytes that are being read would no longer be counted */
         return false;
     return !only_cold || block_heat_cold(&b->heat, b->present) == b->present;
 }
@@ -81,7 +81,7 @@ static void put_block(struct block_store *s, struct block_retire *x, struct bloc
     x->bytes += bytes;
 }
 
-/* Lock held. */
+/* Remove the block's data from its state in memory. Lock held. */
 static void leave_memory(struct block_store *s, struct block *b)
 {
     b->present = b->open = b->checked = b->written = b->doubt = b->damaged = 0;

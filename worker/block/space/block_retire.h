@@ -13,7 +13,7 @@
 struct block_retire {
     struct block_file *file;
     struct block *held;
-    struct block **blocks; /* we have claimed and held them, except `held` */
+    struct block **blocks; /* the blocks that were claimed and held for this step, except `held` */
     uint32_t count, capacity;
     uint64_t bytes;
 };

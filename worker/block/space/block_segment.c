@@ -90,7 +90,7 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
         add_used(s, batch, s->options.segment_bytes);
         r = block_store_commit(s, batch, false);
     }
-    if (r < 0) { /* its creating row stays, so the next start unlinks it */
+    if (r < 0) { /* the segment's creating row stays, so the next start unlinks the file */
         f->exists = false;
         block_file_unuse(s, f);
         block_file_unhold(s, f);
@@ -257,7 +257,7 @@ int block_segment_recover(struct block_store *s)
             r = fstat(f->fd, &st) < 0 ? -errno : 0;
             block_file_unuse(s, f);
         } else if (r == -ENOENT) {
-            r = 0; /* readers of its blocks will find it missing */
+            r = 0; /* readers of the segment's blocks will find the file missing */
         }
         if (r == 0)
             r = close_segment(s, f, row.bytes, min(align_up((uint64_t)st.st_size), row.bytes));

@@ -7,7 +7,7 @@
 struct block_entry {
     struct block_entry_head head;
     const void *data;
-    uint32_t offset; /* where it was appended */
+    uint32_t offset; /* where the entry was appended in the segment */
 };
 
 /* Append up to BLOCK_PACK_MAX small files; they are written, not synced. Returns how many have fitted into one segment,

@@ -12,11 +12,11 @@
 
 /* The sweep's state for one bundle. */
 struct sweep {
-    struct block_file *file; /* held; NULL: none yet */
-    bool open, full;         /* we have the file in use; it will get no more entries */
+    struct block_file *file; /* the bundle, held; NULL: none yet */
+    bool open, full;         /* open: the sweep uses the file; full: the bundle gets no more entries */
     bool refused;            /* a punch failed, as on a full disk: the rows stay for the next sweep */
-    uint32_t from, to;       /* still to be punched */
-    uint64_t bytes, rows;    /* that the batch frees and deletes */
+    uint32_t from, to;       /* the range that is still to be punched */
+    uint64_t bytes, rows;    /* the bytes that the batch frees, and the rows that it deletes */
 };
 
 void block_sweep_put(struct block_store *s, struct block_batch *batch, uint64_t bundle, uint32_t offset, uint32_t bytes,
@@ -47,7 +47,8 @@ static void punch(struct sweep *w)
         w->refused = true;
 }
 
-/* Also true for a claimed block: the claiming thread may not have moved it in memory yet. */
+/* Returns whether a reader may still use the old entry. That is also true for a claimed block, which may not have moved
+ * in memory yet. */
 static bool may_be_read(struct block_store *s, uint64_t inode)
 {
     pthread_mutex_lock(&s->lock);
@@ -65,7 +66,7 @@ static int take_row(struct block_store *s, struct sweep *w, struct block_iter *i
     int r = block_iter_row(i, &row, sizeof(row));
     if (r < 0 || (row.bytes ? may_be_read(s, row.inode) : !w->full))
         return r;
-    if (!row.bytes && w->open) /* a killed worker may have left it unsynced */
+    if (!row.bytes && w->open) /* a killed worker may have left the bundle unsynced */
         r = block_file_sync_changes(s, w->file);
     if (r == 0 && offset != w->to) {
         punch(w);
@@ -78,7 +79,8 @@ static int take_row(struct block_store *s, struct sweep *w, struct block_iter *i
     return r;
 }
 
-/* The disk changes first. After a crash the rows are still there, and the next sweep repeats it. */
+/* Punch the garbage, and then delete its rows. After a crash the rows are still there, and the next sweep repeats
+ * it. */
 static int commit(struct block_store *s, struct sweep *w, struct block_batch *batch)
 {
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
@@ -161,6 +163,6 @@ int block_sweep_recover(struct block_store *s)
     if (r < 0 || !s->garbage_rows)
         return r;
     block_dir_folder(BLOCK_FILE_BUNDLE, 0, folder);
-    r = block_io_sync_dir(s->dir.fd, folder); /* the name of the last bundle, after a kill */
+    r = block_io_sync_dir(s->dir.fd, folder); /* after a kill, the name of the last bundle may be unsynced */
     return r == -ENOENT ? 0 : r;
 }

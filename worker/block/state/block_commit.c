@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Commits batches to the block store's index, allocates file ids and sequence numbers, and handles disk failures. */
 #include "worker/block/state/block_commit.h"
 
 #include "base/clock.h"
@@ -50,12 +51,13 @@ int block_store_fail_sync(struct block_store *s, int r, const char *what)
     s->sync_failed = true;
     pthread_mutex_unlock(&s->lock);
     block_store_fail(s, r, what);
-    block_generations_change_all(s->generations); /* makes readers with descriptors ask the worker again */
+    block_generations_change_all(s->generations); /* makes readers with descriptors query the worker again */
     block_dir_note_failed_sync(&s->dir);
     return r;
 }
 
-/* Memory may be ahead of the batch, so every error stops the store. A disk that loses bytes may have lost earlier batches, too. */
+/* Handle a failed write of the index. Memory may be ahead of the batch, so every error stops the store. A disk that
+ * loses bytes may have lost earlier batches, too. */
 static int fail_index(struct block_store *s, int r, bool sync, const char *what)
 {
     return sync && block_io_lost(r) ? block_store_fail_sync(s, r, what) : block_store_fail(s, r, what);

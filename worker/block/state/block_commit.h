@@ -18,7 +18,8 @@ int block_store_index_error(struct block_store *s, int r);
 /* block_index_write(), where an error takes the directory out of service. */
 int block_store_commit(struct block_store *s, struct block_batch *b, bool sync);
 
-/* The same for a batch that no read depends on, and that the next start would make again. A start with a full index defers it. */
+/* block_store_commit() for a batch that no read depends on, and that the next start would make again. A start with a
+ * full index defers it. */
 int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, bool sync);
 
 /* Write index.mark when it is older than a second (or at once). */

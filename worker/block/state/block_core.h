@@ -64,16 +64,16 @@
 #define BLOCK_PAGE     4096u
 #define BLOCK_ID_LISTS 2048u
 
-/* After files/00 to files/ff. */
+/* Indexes of the folders that follow files/00 to files/ff. */
 enum { BLOCK_FOLDER_SEGMENTS = 256, BLOCK_FOLDER_BUNDLES, BLOCK_FOLDER_WRITTEN, BLOCK_FOLDERS };
 
 enum block_space_for { BLOCK_SPACE_CLEAN, BLOCK_SPACE_WRITTEN };
 
 struct block_seg_writer {
-    struct block_file *file; /* NULL: none yet */
+    struct block_file *file; /* the file that is being appended to; NULL: none yet */
     uint64_t at;             /* next free byte */
     bool rolling;
-    /* Of fills: block_reserve_space(). It evicts, and eviction appends to the survivors. */
+    /* block_reserve_space() for the writer of fills. It evicts, and eviction appends to the survivors' segment. */
     int (*reserve)(struct block_store *s, uint64_t bytes, enum block_space_for what);
 };
 
@@ -82,15 +82,15 @@ struct block_store {
     struct block_index *index;
     struct block_store_options options;
     uint64_t boot;       /* hash of the boot id, not 0 */
-    uint8_t boot_id[16]; /* the kernel's, mixed with block_dir_remount_id() and block_dir_failed_sync_id() */
+    uint8_t boot_id[16]; /* the kernel's boot id, mixed with block_dir_remount_id() and block_dir_failed_sync_id() */
     uint64_t
         disk_boot; /* as boot, but it also changes when the file system is mounted again, and after a failed sync */
 
     pthread_mutex_t evict_lock; /* one eviction at a time; held across I/O */
     pthread_mutex_t mark_lock;  /* one sync of everything at a time; held across I/O */
-    pthread_mutex_t sync_lock;  /* writes of index.mark; held across I/O */
+    pthread_mutex_t sync_lock;  /* serializes writes of index.mark; held across I/O */
     pthread_mutex_t lock;       /* guards all below */
-    pthread_cond_t changed;     /* busy, loading, filling, writers, rolling went down */
+    pthread_cond_t changed;     /* signalled when busy, loading, filling, writers or rolling goes down */
 
     struct block **blocks;
     uint32_t block_mask;
@@ -98,102 +98,112 @@ struct block_store {
     struct list lru; /* resident blocks, oldest first */
     struct block_file **files;
     uint32_t file_mask;
-    struct list by_id[BLOCK_ID_LISTS]; /* the same files */
+    struct list by_id[BLOCK_ID_LISTS]; /* the resident files, hashed by file id */
     struct pool file_pool;
     struct list open_files;
     uint32_t open_count;
     uint64_t block_count, file_count;
     bool expects_absent;        /* the last block that was looked up had no row */
     struct list hot;            /* blocks that were read again twice */
-    struct block_ghost *ghosts; /* block_mask + 1 */
+    struct block_ghost *ghosts; /* recently evicted blocks; block_mask + 1 entries */
     struct block_loop loop;
     struct {
-        uint64_t until_bytes; /* it lasts until stats.evicted_bytes reaches this */
+        uint64_t until_bytes; /* the overflow lasts until stats.evicted_bytes reaches this */
         uint64_t old_below;   /* files and segments with lower ids are the old ones */
         uint64_t aged_bytes;  /* old data has had its share of stats.evicted_bytes up to here */
-        uint64_t round_end;   /* the first id since the hand's round began */
+        uint64_t round_end;   /* the first file id allocated in this round of the eviction clock */
         uint64_t read_bytes;
-        double early; /* share of the last returning chunks that came back before a capacity was nearly read */
+        double early; /* share of the recently refetched chunks that returned before nearly one capacity was read */
     } overflow;       /* not all cached blocks fit into memory: block_use.h */
     struct block_samples samples;
     uint32_t now_s;        /* wall clock at the last maintenance */
-    struct list opened;    /* blocks with open chunks: to be sealed when writing has paused */
-    uint32_t opened_count; /* at the last maintenance, up to what that looks at */
+    struct list opened;    /* blocks with open chunks, which get checksums when writing has paused */
+    uint32_t opened_count; /* length of `opened` at the last maintenance, counted up to that scan's limit */
 
-    /* Of the mark (block_sync.c). A round that is awaited syncs the index in any case. */
+    /* The rounds that advance the sync mark (block_sync.c). A round that a block waits for always syncs the index. */
     struct {
         uint64_t begun, ended, awaited;
     } rounds;
 
-    /* Written blocks that are not in the table, though they may not be synced or sealed yet. */
+    /* Written blocks that are not in the table, though they may not be synced or checksummed yet. */
     struct {
-        uint64_t round;                  /* the last one that such a block waits for */
-        uint64_t open, open_checksummed; /* so many were open; so many of those, in order, were looked for since */
-        struct block_cursor pass; /* over the writing rows; this and the next line are block_store_maintain()'s */
-        uint64_t open_at_pass, pass_until_ns; /* `open` when it began; the end of this second's part */
-        uint64_t count, since_ns;             /* of all blocks, in the present hour */
-        bool inherited;                       /* an earlier process may have left bundles unsynced */
+        uint64_t round; /* the last sync round that an unloaded block waits for */
+        /* How many blocks were unloaded with open chunks, and how many of them the maintenance has searched for
+         * since. */
+        uint64_t open, open_checksummed;
+        /* Position of the scan of the writing rows; only block_store_maintain() uses it and the next two fields. */
+        struct block_cursor pass;
+        /* `open` when the scan began; when the scan must pause in this second. */
+        uint64_t open_at_pass, pass_until_ns;
+        uint64_t count, since_ns; /* how many blocks of any kind were unloaded in the present hour, and since when */
+        bool inherited;           /* an earlier process may have left bundles unsynced */
     } unloaded;
     bool has_neighbours;
 
-    uint64_t size;     /* the capacity that is asked for */
-    uint64_t capacity; /* below size while the disk is full; above it while the store shrinks */
+    uint64_t size; /* the requested capacity */
+    /* The effective capacity: below size while the disk is full, above it while the store shrinks. */
+    uint64_t capacity;
     uint64_t limit;    /* more than this, used and reserved, would take from options.reserve_bytes */
     uint64_t usable;   /* used, plus the file system's free space beyond the reserve */
     uint64_t writable; /* used, plus the free space that written data may take */
-    bool limit_stuck;  /* nothing more could be evicted for it, since the last look at the disk */
+    bool limit_stuck;  /* eviction could not get below `limit`, since the last check of the disk */
     uint64_t used, reserved;
-    int64_t left;             /* below 0 while a file is given back between its row and its unlink */
-    uint64_t filling;         /* part of reserved: for clean data */
-    uint64_t left_ns;         /* when left moved last */
-    uint64_t wanted;          /* written data waits for so much, which clean data may not take... */
-    uint64_t wanted_until_ns; /* ...until then */
-    uint64_t clean_news;      /* changes by which something may have become evictable */
-    struct list space_queue;  /* threads that found no room, oldest first; only the first evicts (block_reserve.c) */
+    /* Bytes of unlinked files that clients have open; negative if a release comes between a file's row and its
+     * unlink. */
+    int64_t left;
+    uint64_t filling;         /* the part of `reserved` that is for clean data */
+    uint64_t left_ns;         /* when `left` last changed */
+    uint64_t wanted;          /* bytes that a write waits for, and that clean data may not take */
+    uint64_t wanted_until_ns; /* when `wanted` expires */
+    uint64_t clean_news;      /* counts the changes that may have made data evictable */
+    struct list space_queue;  /* threads that found no space, oldest first; only the first evicts (block_reserve.c) */
 
     uint64_t checksum_seq_next, checksum_seq_limit; /* next number; numbers below the limit may be given out */
     uint64_t id_next, id_end, id_limit;             /* file ids that have their creating row: [next, end) */
     bool limit_busy;
-    struct list unsynced; /* files, each held */
-    struct list flowing;  /* files, each held: block_flow.c */
+    struct list unsynced; /* files that wait for a sync; the list holds each */
+    struct list flowing;  /* files that wait for paced writeback (block_flow.c); the list holds each */
     pthread_cond_t flow_wanted;
     uint64_t flow_eager_until_ns;
     bool flow_ended;
-    struct block_file *graveyard; /* through hash_next: to be closed and released */
-    struct block_row_dir row;     /* mark and doubts; boot id */
+    struct block_file *graveyard; /* files to be closed and freed, linked through hash_next */
+    struct block_row_dir row;     /* the directory's row: sync mark, doubtful ranges and boot id */
     uint64_t hand_inode, hand_segment;
     uint32_t hand_index;
-    uint64_t compact_next;        /* evict_lock */
-    struct block_cooling cooling; /* evict_lock */
+    uint64_t compact_next;        /* the next segment to check for compaction; guarded by evict_lock */
+    struct block_cooling cooling; /* guarded by evict_lock */
 
-    /* What the hand found when it last went round in vain: an error; for so many bytes, with clean_news as it was. evict_lock */
+    /* The last eviction that freed nothing: its error, the bytes that it needed, and clean_news at that time. Guarded
+     * by evict_lock. */
     int vain;
     uint64_t vain_bytes, vain_news, vain_until_ns;
 
     struct block_seg_writer fills, survivors; /* segments being appended to */
 
-    struct block_seg_writer bundle; /* that is being added to */
+    struct block_seg_writer bundle; /* the bundle that takes new entries */
     uint32_t bundle_entries;
-    uint64_t garbage_rows; /* in the index, or in a batch on its way there */
+    uint64_t garbage_rows; /* garbage rows in the index, or in an uncommitted batch */
 
-    struct block_generations *generations, *own_generations; /* own: NULL if the options name one */
+    /* own_generations is NULL if the options supply a table. */
+    struct block_generations *generations, *own_generations;
     _Atomic enum block_verify verify;
     bool is_tmpfs, can_query_page_cache;
     bool is_open;                    /* the recovery is over */
     uint64_t fs_file_bytes_max;      /* the largest file of the file system */
     _Atomic uint64_t file_bytes_max; /* block_store_file_bytes_max() */
 
-    struct block_key *interrupted; /* block_interrupted.c */
+    /* Sorted keys of the blocks that were being written at a power cut (block_interrupted.h). */
+    struct block_key *interrupted;
     _Atomic size_t interrupted_count;
 
     int mark_fd;
     uint64_t mark_ns;                      /* when index.mark was written last */
-    uint64_t names;                        /* given to files so far */
-    uint64_t folder_synced[BLOCK_FOLDERS]; /* names up to this one are on disk */
-    uint64_t group_names;                  /* names when block_group.c looked last */
+    uint64_t names;                        /* counts the names that were given to files */
+    uint64_t folder_synced[BLOCK_FOLDERS]; /* for each folder: the value of `names` up to which it is synced */
+    uint64_t group_names;                  /* `names` at the last check of block_group.c */
     bool group_works, group_busy;
-    uint64_t quiet_until_ns;         /* block_store_io_error() logs nothing before */
-    bool sync_failed;                /* what was not on disk before may turn into zeros at any time */
+    uint64_t quiet_until_ns;         /* block_store_io_error() logs nothing before this time */
+    bool sync_failed;                /* a sync has failed, so unsynced data may turn into zeros at any time */
     _Atomic int failed;              /* set under the lock */
-    struct block_store_status stats; /* counters only */
+    struct block_store_status stats; /* only the counters are kept here */
 };

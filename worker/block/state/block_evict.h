@@ -43,7 +43,7 @@ static inline void block_heat_read(struct block_heat *h, uint64_t chunks)
     h->high ^= carry;
 }
 
-/* Lower the warm ones of these chunks by one. */
+/* Lower the read count of each warm chunk in the mask by one. */
 static inline void block_heat_cool(struct block_heat *h, uint64_t chunks)
 {
     uint64_t warm = chunks & h->high;
@@ -52,14 +52,14 @@ static inline void block_heat_cool(struct block_heat *h, uint64_t chunks)
     h->high ^= borrow;
 }
 
-/* Lower them to 1 at once. */
+/* Lower the read counts of these chunks to 1 at once. */
 static inline void block_heat_make_cold(struct block_heat *h, uint64_t chunks)
 {
     h->low |= chunks & h->high;
     h->high &= ~chunks;
 }
 
-/* Raise the cold ones to 2. */
+/* Raise the read counts of the cold chunks in the mask to 2. */
 static inline void block_heat_make_warm(struct block_heat *h, uint64_t chunks)
 {
     h->low &= ~(chunks & ~h->high);
@@ -72,7 +72,7 @@ static inline uint64_t block_heat_cold(const struct block_heat *h, uint64_t chun
     return chunks & ~h->high;
 }
 
-/* Returns the chunks at 3, which were read again twice. */
+/* Returns the chunks whose count is 3: they were read again twice. */
 static inline uint64_t block_heat_hot(const struct block_heat *h)
 {
     return h->low & h->high;
@@ -105,13 +105,14 @@ static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
 /* ---- loops ---- */
 
 #define BLOCK_LOOP_COLD_PERCENT 3u
-#define BLOCK_LOOP_CAPACITIES   4u /* a chunk counts as returning until so much was evicted after it */
+/* A refetched chunk counts as returning until this many capacities were evicted after it. */
+#define BLOCK_LOOP_CAPACITIES 4u
 
 struct block_loop {
     double returning; /* share of returning chunks in the last fetches (a sixteenth of the store) */
     double longest;   /* longest time between two uses of a returning chunk; it decays */
-    uint64_t space;   /* bytes that may return warm in this round */
-    bool begun;       /* a loop has begun, and has not clearly ended */
+    uint64_t space;   /* bytes of refetched chunks that may start as warm in this round */
+    bool begun;       /* a loop (see the head of this file) has begun, and has not clearly ended */
 };
 
 static inline bool block_loop_is_on(const struct block_loop *l)
@@ -133,7 +134,7 @@ static inline bool block_loop_note(struct block_loop *l, double part, bool retur
     return begins;
 }
 
-/* In a loop: may these bytes return warm? */
+/* Returns whether these refetched bytes may start as warm, while the store is in a loop. */
 static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32_t away)
 {
     bool fits = bytes <= l->space;
@@ -141,15 +142,16 @@ static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32
     return fits || away < l->longest / 8;
 }
 
-/* The hand cools these chunks. In a loop it cools so few that the next round must be able to take them. */
+/* Lower the read counts of chunks that the eviction clock passes. In a loop the clock cools so few that the next round
+ * must be able to take them. */
 static inline void block_cooling_apply(const struct block_loop *l, struct block_heat *h, uint64_t chunks)
 {
     (block_loop_is_on(l) ? block_heat_make_cold : block_heat_cool)(h, chunks);
 }
 
-/* Call it when the hand has finished a round. The less it has freed, the more it cools; in a loop only half of what is
- * missing. In a loop each replacement costs a hit. So small differences change nothing, and after a round that has
- * cooled, the hand waits to see what the next one frees. */
+/* Adjust the share of warm blocks to cool, after a round of the eviction clock. The less the hand has freed, the more
+ * it cools; in a loop only half of what is missing. In a loop each replacement costs a hit. So small differences change
+ * nothing, and after a round that has cooled, the hand waits to see what the next one frees. */
 static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
     const bool loops = block_loop_is_on(l);
@@ -161,7 +163,7 @@ static inline void block_cooling_round(struct block_cooling *c, struct block_loo
     else
         c->share = BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
     if (loops && c->share && !c->cold)
-        c->owed = BLOCK_COOLING_ALL - 1; /* at least one block, however few there are */
+        c->owed = BLOCK_COOLING_ALL - 1; /* cool at least one block, however few there are */
     l->space = c->cold > 2 * aim ? c->cold / 2 - aim : 0;
     c->in_vain = c->cold ? 0 : c->in_vain + 1;
     c->warm = c->cold = 0;
@@ -190,7 +192,7 @@ static inline uint64_t block_loop_low_water(const struct block_loop *l, uint64_t
 #define BLOCK_ROUNDS_MAX  8 /* one round is partial, two find no cold chunk, two cool a chunk at 3, the next takes it */
 
 struct block_time {
-    uint32_t stamp; /* units that the store has evicted */
+    uint32_t stamp; /* the time, counted in units of evicted data */
     uint64_t capacity;
 };
 
@@ -201,9 +203,9 @@ static inline struct block_time block_time_of(uint64_t evicted_bytes, uint64_t c
 
 /* Remembers the evicted chunks of a block. */
 struct block_ghost {
-    uint32_t tag;        /* of inode and index */
+    uint32_t tag;        /* a hash of inode and block index */
     uint32_t stamp;      /* when the chunks were evicted */
-    uint32_t used_stamp; /* when their block was last used */
+    uint32_t used_stamp; /* when the block was last used */
     uint32_t read_stamp; /* units that the store had read at the eviction */
     uint64_t chunks;
 };
@@ -237,7 +239,7 @@ static inline void block_heat_cool_if_idle(struct block_heat *h, const struct bl
         block_heat_make_cold(h, UINT64_MAX);
 }
 
-/* The hand passes over these chunks of a block, and warm_bytes of them stay. */
+/* Update a block's read counts when the eviction clock passes these chunks. warm_bytes of them stay. */
 static inline void block_heat_pass(struct block_heat *h, struct block_cooling *c, const struct block_loop *l,
                                    struct block_time t, uint32_t used_stamp, uint64_t chunks, uint64_t warm_bytes)
 {

@@ -118,7 +118,7 @@ static int load(struct block_store *s, struct block_file *f)
             f->knows_size = !row.written;
             f->lost = row.lost;
         }
-    } else if (f->type == BLOCK_FILE_BUNDLE) { /* it has no row of its own */
+    } else if (f->type == BLOCK_FILE_BUNDLE) { /* a bundle has no row of its own */
         f->id = f->key;
         r = 0;
     } else {
@@ -134,9 +134,9 @@ static int load(struct block_store *s, struct block_file *f)
     return r == -ENOENT ? 0 : r;
 }
 
-/* The index finds no file by its id, so a file that is not resident misses its release. The worker may also have lost
- * its list of holders. So such a file is evicted like any other, but is never punched in this boot. Lock held, but
- * released meanwhile. */
+/* Apply a release of descriptors that came while the file was not in memory. The index finds no file by its id, so a
+ * file that is not resident misses its release. The worker may also have lost its list of holders. So such a file is
+ * evicted like any other, but is never punched in this boot. Lock held, but released meanwhile. */
 static void catch_up_on_release(struct block_store *s, struct block_file *f)
 {
     pthread_mutex_unlock(&s->lock);
@@ -162,7 +162,7 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
         r = load(s, f);
         pthread_mutex_lock(&s->lock);
         if (f->exists)
-            note_id(s, f); /* from now on a release finds it */
+            note_id(s, f); /* from now on a release finds the file by its id */
         if (block_file_out(s, f) && s->options.is_held)
             catch_up_on_release(s, f);
         f->loading = false;
@@ -333,7 +333,7 @@ static int sync_folder(struct block_store *s, unsigned number, const char *name,
     pthread_mutex_unlock(&s->lock);
     int r = done ? 0 : block_io_sync_dir(s->dir.fd, name);
     if (r < 0 || done)
-        return r == -ENOENT ? 0 : r; /* a cleaner has removed the empty folder */
+        return r == -ENOENT ? 0 : r; /* an outside cleanup program has removed the empty folder */
     pthread_mutex_lock(&s->lock);
     s->folder_synced[number] = max(s->folder_synced[number], upto);
     pthread_mutex_unlock(&s->lock);
@@ -353,12 +353,14 @@ static int sync_data(struct block_store *s, struct block_file *f, bool always)
     }
     f->syncing = true;
     f->changes +=
-        !f->changes && f->type == BLOCK_FILE_BUNDLE; /* an earlier process's writes: one sync serves all entries */
+        /* The writes are an earlier process's: one sync serves all entries. */
+        !f->changes && f->type == BLOCK_FILE_BUNDLE;
     uint32_t changes = f->changes;
     pthread_mutex_unlock(&s->lock);
     int r = block_io_sync(f->fd);
     if (r < 0)
-        block_store_fail_sync(s, r, "sync of a data file"); /* before another thread syncs and gets no error */
+        /* Fail the store before another thread syncs and gets no error. */
+        block_store_fail_sync(s, r, "sync of a data file");
     pthread_mutex_lock(&s->lock);
     if (r == 0 && s->failed)
         r = -CV_STOPPING;
@@ -394,7 +396,7 @@ static int sync_file(struct block_store *s, struct block_file *f, bool always)
             return block_store_io_error(s, r, "sync of a folder");
     }
     pthread_mutex_lock(&s->lock);
-    f->fresh &= f->named != named; /* got its second name meanwhile */
+    f->fresh &= f->named != named; /* the file stays fresh if it got its second name during the sync */
     s->stats.file_syncs += !on_disk;
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -418,7 +420,7 @@ int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, 
     int fd = -1;
     block_dir_name((enum block_file_type)f->type, id, name);
     int r = block_io_open(s->dir.fd, name, O_RDWR | O_CREAT | O_EXCL, &fd);
-    if (r == -ENOENT) /* a cleaner has removed the empty folder */
+    if (r == -ENOENT) /* an outside cleanup program has removed the empty folder */
         r = block_dir_make_folders(&s->dir) ?: block_io_open(s->dir.fd, name, O_RDWR | O_CREAT | O_EXCL, &fd);
     if (r < 0)
         return block_space_write_error(s, r, "creating a data file");
@@ -461,7 +463,7 @@ int block_file_obtain(struct block_store *s, uint64_t inode, uint32_t block_byte
     if (f->exists) {
         r = f->lost ? -CV_DATA_DAMAGED : f->shift != shift ? -EINVAL : block_file_use(s, f);
         if (r == -ENOENT || block_io_lost(r))
-            r = -CV_BUSY; /* its chunks have to be found missing first */
+            r = -CV_BUSY; /* the missing file's chunks must be dropped first */
     } else {
         uint64_t id;
         r = block_store_file_id(s, &id) ?: block_file_create(s, f, id, shift);
@@ -490,7 +492,8 @@ void block_file_put_row(struct block_store *s, struct block_batch *batch, const 
     };
     block_batch_put(batch, &key, &row, sizeof(row));
     struct block_row_key creating = block_key_u64(BLOCK_ROW_CREATING, f->id);
-    block_batch_delete(batch, &creating); /* always: a sync may come before the first row */
+    /* Always delete the creating row: a sync may come before the file's first row. */
+    block_batch_delete(batch, &creating);
 }
 
 static int link_written(struct block_store *s, struct block_file *f)
@@ -508,7 +511,7 @@ static int link_written(struct block_store *s, struct block_file *f)
     f->linked = r == 0;
     f->link_due = r < 0;
     if (r == 0)
-        block_file_named(s, f); /* its folder is synced with the data */
+        block_file_named(s, f); /* the link's folder is synced with the data */
     pthread_mutex_unlock(&s->lock);
     return r < 0 ? block_space_write_error(s, r, "second name of a written file") : 0;
 }
@@ -575,7 +578,7 @@ void block_file_gone(struct block_store *s, struct block_file *f)
     f->retired = true;
     f->exists = false;
     leave_table(s, f);
-    if (!list_empty(&f->unsynced)) { /* no need to bring it to the disk any more */
+    if (!list_empty(&f->unsynced)) { /* a deleted file needs no sync */
         list_remove(&f->unsynced);
         block_file_unhold_locked(s, f);
     }

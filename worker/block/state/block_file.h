@@ -7,50 +7,50 @@
 
 struct block_file {
     struct block_file *hash_next;
-    struct list blocks;          /* resident blocks with data in it */
-    struct list trusted;         /* of a segment or bundle: at least its blocks that are `checked` */
+    struct list blocks;          /* the resident blocks that have data in this file */
+    struct list trusted;         /* in a segment or bundle: a list that includes all its verified blocks */
     struct list unsynced;        /* on store.unsynced: changed since the sync mark */
     struct list open;            /* on store.open_files, when fd >= 0: oldest first */
-    struct list of_id;           /* on store.by_id, once it has an id */
-    struct list flowing;         /* on store.flowing */
-    struct block_around around;  /* of a segment */
-    uint64_t flow_from, flow_to; /* written in sequence, and not yet on its way to the disk */
-    uint64_t flow_bytes;         /* written bytes in that range */
+    struct list of_id;           /* link in store.by_id, once the file has an id */
+    struct list flowing;         /* link in store.flowing */
+    struct block_around around;  /* read-around state; only for a segment */
+    uint64_t flow_from, flow_to; /* the sequentially written range whose writeback has not started */
+    uint64_t flow_bytes;         /* bytes written between flow_from and flow_to */
     uint64_t named;              /* store.names when the file got its last name */
     uint64_t key;                /* inode, or id of a segment or bundle */
-    uint64_t id;                 /* file id */
-    uint64_t exported;           /* as on disk */
-    uint64_t condemned;          /* bytes that leave `used` when the file is unlinked */
-    uint32_t refs;               /* blocks and operations */
-    uint32_t users;              /* of fd */
-    uint32_t writers;            /* the users that write */
-    uint32_t changes, synced;    /* count of possible writes; that count at the last successful sync */
-    uint32_t enlisted;           /* `changes` when the last group sync began; 0: not part of it */
-    int fd;                      /* -1: not open */
-    uint8_t type;                /* enum block_file_type */
-    uint8_t shift;               /* block_shift */
-    uint8_t deferred;            /* syncs that left the file to the flow thread */
-    bool grew;                   /* as a stream, since the last of those syncs */
-    bool flows;                  /* the flow thread writes it back */
+    uint64_t id;
+    uint64_t exported;        /* as in struct block_row_file */
+    uint64_t condemned;       /* bytes that leave `used` when the file is unlinked */
+    uint32_t refs;            /* references by blocks and operations */
+    uint32_t users;           /* threads that use fd */
+    uint32_t writers;         /* the users that write */
+    uint32_t changes, synced; /* count of possible writes; that count at the last successful sync */
+    uint32_t enlisted;        /* `changes` when the last group sync began; 0: not part of it */
+    int fd;                   /* -1: not open */
+    uint8_t type;             /* enum block_file_type */
+    uint8_t shift;            /* block i begins at i << shift */
+    uint8_t deferred;         /* syncs that left this file to paced writeback (block_flow.c) */
+    bool grew;                /* the file has grown sequentially since the last deferred sync */
+    bool flows;               /* the thread of block_flow.c writes the file back */
     bool loading, busy;
     bool syncing;  /* a thread is in fdatasync */
-    bool fresh;    /* it may have a name that is not on disk */
-    bool written;  /* has, or should have, its second name */
-    bool linked;   /* this process has made or checked the second name */
-    bool link_due; /* the second name was refused, so the next fsync has to make it */
-    bool missing;  /* the index knows it, the file system does not */
+    bool fresh;    /* the file may have a name that is not synced */
+    bool written;  /* the file has, or needs, a hard link in DIR/written */
+    bool linked;   /* this process has made or checked the link in DIR/written */
+    bool link_due; /* the link in DIR/written failed, so the next fsync must make it */
+    bool missing;  /* the index has the file, but the file system does not */
     bool retired;  /* unlinked, no longer in the table */
-    /* Without the lock or the claim, these are only hints. */
-    _Atomic bool exists; /* has its row (or will have it with the batch being made) */
-    _Atomic bool lost;   /* as on disk */
-    /* For block_size.h. */
-    _Atomic bool knows_size; /* its size was checked since it was loaded, also for the blocks that are not */
-    _Atomic bool tearing;    /* a thread still marks such blocks */
+    /* Without the lock or the claim, the following flags are only hints. */
+    _Atomic bool exists; /* the file has its row, or gets it with the current batch */
+    _Atomic bool lost;   /* as in struct block_row_file */
+    /* The following fields detect a truncation by another program (block_size.h). */
+    _Atomic bool knows_size; /* the file's size was checked since loading, also against unloaded blocks */
+    _Atomic bool tearing;    /* a thread is still marking the truncated blocks as torn */
     _Atomic uint32_t losses; /* how often the file was found too short */
-    _Atomic uint32_t doubts; /* how often it may have been too short: reads that ran then do not count */
+    _Atomic uint32_t doubts; /* how often the file may have been too short; a read during a change of this is void */
     _Atomic uint64_t least_size;
-    _Atomic bool is_shortened; /* we are truncating it now, so a new fill must wait */
-    uint64_t filled_size;      /* of a file that is only cached: the size that fills saw or made; 0: no fill yet */
+    _Atomic bool is_shortened; /* the store is truncating the file now, so a new fill must wait */
+    uint64_t filled_size;      /* for a file without written data: the size that fills found or made; 0: no fill yet */
 };
 
 /* Note that the file has had this size since we last truncated it. We cannot truncate below that while the caller is
@@ -76,7 +76,8 @@ void block_file_unclaim(struct block_store *s, struct block_file *f); /* lock he
 /* Create the file on disk for an f that does not exist; the caller then has it in use. id has its creating row already.
  * The caller's batch must add the file's row, which also deletes the creating row. Claimed, lock not held, BLOCKING. */
 int block_file_create(struct block_store *s, struct block_file *f, uint64_t id, uint8_t shift);
-void block_file_put_row(struct block_store *s, struct block_batch *batch, const struct block_file *f); /* backing */
+/* Adds the row of a backing file to the batch. */
+void block_file_put_row(struct block_store *s, struct block_batch *batch, const struct block_file *f);
 
 /* The backing file of an inode: held, in use and claimed; made if there is none. Lock not held, BLOCKING.
  * Errors: -EINVAL other block size; -CV_BUSY its file is missing; -CV_DATA_DAMAGED lost. */
@@ -91,7 +92,7 @@ int block_file_link_if_due(struct block_store *s, struct block_file *f);
 /* Ends the claim, use and hold that block_file_obtain() began. Lock not held. */
 void block_file_let_go(struct block_store *s, struct block_file *f);
 
-/* Open it and count a user. Lock not held, BLOCKING. Errors: -ENOENT the file is gone. */
+/* Open the file and count a user. Lock not held, BLOCKING. Errors: -ENOENT the file is gone. */
 int block_file_use(struct block_store *s, struct block_file *f);
 void block_file_unuse_locked(struct block_store *s, struct block_file *f);
 void block_file_unuse(struct block_store *s, struct block_file *f);
@@ -110,7 +111,7 @@ void block_file_named(struct block_store *s, struct block_file *f);
  * one thread syncs at a time. */
 int block_file_sync(struct block_store *s, struct block_file *f);
 
-/* The same, without the fdatasync if this process has synced the file since its last change. */
+/* block_file_sync(), without the fdatasync if this process has synced the file since its last change. */
 int block_file_sync_changes(struct block_store *s, struct block_file *f);
 
 /* If many new files wait for a sync, sync them together (block_group.c). Lock not held, BLOCKING. */
@@ -129,7 +130,8 @@ int block_file_unlink_names(struct block_store *s, const struct block_file *f);
 /* Unlink a backing file in which no block has data any more; its condemned bytes go with it. Does nothing if one has.
  * Held, not claimed, lock not held, BLOCKING. */
 int block_file_reap(struct block_store *s, struct block_file *f);
-int block_file_reap_deleted(struct block_store *s, struct block_file *f); /* as BLOCK_REMOVE_DELETED */
+/* block_file_reap() without a sync, as for BLOCK_REMOVE_DELETED. */
+int block_file_reap_deleted(struct block_store *s, struct block_file *f);
 
 /* Close and free the files that nobody uses any more. Lock not held, BLOCKING. */
 void block_files_bury(struct block_store *s);

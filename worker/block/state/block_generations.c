@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A shared-memory table of change counters, by which local clients notice that a block's state has changed. */
 #include "worker/block/state/block_generations.h"
 
 #include <errno.h>

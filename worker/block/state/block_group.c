@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "worker/block/state/block_file.h"
 
-#define GROUP_MIN 256 /* files */
+#define GROUP_MIN 256 /* with fewer new files, each gets its own fdatasync */
 
 /* Returns how many new files wait for a sync. Such files are always open. Lock held. */
 static uint32_t enlist(struct block_store *s)
@@ -24,7 +24,7 @@ static uint32_t enlist(struct block_store *s)
     return count;
 }
 
-/* Lock held. */
+/* Mark the files that the syncfs has covered as synced. Lock held. */
 static void note_synced(struct block_store *s, uint64_t names)
 {
     list_for_each (e, &s->open_files) {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rebuilds a block store's damaged index. Written data is kept, and cached data is discarded. */
 #include "worker/block/state/block_heal.h"
 
 #include <dirent.h>
@@ -19,7 +20,7 @@
 
 struct healing {
     struct block_dir *dir;
-    struct block_index *old; /* NULL: unreadable */
+    struct block_index *old; /* the damaged index; NULL: it is unreadable */
     struct block_index *fresh;
     struct block_batch *batch;
     uint64_t file_id, checksum_seq; /* above all numbers found so far */
@@ -201,7 +202,7 @@ static bool has_data(int fd, const struct block_entry_head *head)
     return u.crc[0] == head->crc[0] && u.crc[1] == head->crc[1];
 }
 
-/* A bundled entry may have moved to that lost backing file, and changed there. */
+/* Returns whether the inode has a lost backing file. A bundled entry may have moved to that file, and changed there. */
 static bool has_lost_file(struct healing *h, uint64_t inode)
 {
     struct block_row_key key = block_key_file(inode, h->dir->identity.directory_id);
@@ -252,7 +253,7 @@ static int keep_bundle(void *arg, uint64_t id)
     int r = block_io_open(h->dir->fd, name, O_RDONLY, &fd);
     if (r < 0)
         return block_io_lost(r) ? 0 : r;
-    for (uint32_t i = BLOCK_BUNDLE_ENTRIES; r == 0 && i-- > 0;) { /* the newest first */
+    for (uint32_t i = BLOCK_BUNDLE_ENTRIES; r == 0 && i-- > 0;) { /* the newest entry comes first */
         struct block_entry_head head = {0};
         size_t n = 0;
         r = block_io_read(fd, &head, sizeof(head), i * sizeof(head), &n);
@@ -261,7 +262,8 @@ static int keep_bundle(void *arg, uint64_t id)
         else if (r == 0 && block_entry_head_check(&head) == 0 && head.length <= BLOCK_PACKED_MAX)
             r = heal_entry(h, fd, id, &head);
     }
-    struct block_row_key key = block_key_block(BLOCK_ROW_GARBAGE, id, 0); /* the sweep deletes it if it is empty */
+    /* This row makes the sweep delete the bundle if it is empty. */
+    struct block_row_key key = block_key_block(BLOCK_ROW_GARBAGE, id, 0);
     struct block_row_garbage garbage = {0};
     block_batch_clear(h->batch);
     block_batch_put(h->batch, &key, &garbage, sizeof(garbage));
@@ -287,7 +289,7 @@ static int keep_headless(struct healing *h)
     return r;
 }
 
-/* Without its role, a copy that has moved away would count as the block again. */
+/* Copy the roles (block_move.h) to the new index. Without its role, a copy that has moved away would be valid again. */
 static int keep_roles(struct healing *h)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_ROLE), key;
@@ -317,7 +319,8 @@ static int read_limits(struct healing *h)
     return 0;
 }
 
-/* Without the old index all written data counts as lost. A limit or a permission must not cause that. */
+/* Returns whether the error means that the old index is damaged. Without the old index all written data counts as lost.
+ * A limit or a permission must not cause that. */
 static bool is_damage(int r)
 {
     return r == -CV_BAD_CHECKSUM || r == -ENOENT || disk_error_condemns(r);
@@ -385,7 +388,8 @@ static int swap(struct healing *h)
     int r = block_io_unlink(h->dir->fd, "index.mark");
     if (r < 0)
         return r;
-    /* In one step, so that a crash leaves either the old index to carry over from or the new one. */
+    /* Exchange the two indexes atomically, so that a crash leaves either the old index to carry over from or the new
+     * one. */
     if (renameat2(h->dir->fd, "index.new", h->dir->fd, "index", RENAME_EXCHANGE) < 0 &&
         (errno != ENOENT || renameat(h->dir->fd, "index.new", h->dir->fd, "index") < 0))
         return -errno;

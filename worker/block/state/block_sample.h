@@ -12,14 +12,14 @@ struct block_sample {
     uint32_t index;
     uint32_t chunk : 6;
     uint32_t fetched : 1; /* the chunk was fetched since its last read */
-    uint32_t bytes : 25;  /* of the chunk */
+    uint32_t bytes : 25;  /* the chunk's size */
 };
 
 struct block_samples {
-    struct block_sample *taken; /* bound(block_samples) of them; NULL: none are wanted */
+    struct block_sample *taken; /* an array of bound(block_samples) samples; NULL: sampling is off */
     uint32_t count;
-    uint64_t mask;       /* these bits of the hash must be 0 */
-    uint64_t read_bytes; /* of all chunks, sampled or not */
+    uint64_t mask;       /* a chunk is sampled if these bits of its hash are 0 */
+    uint64_t read_bytes; /* bytes read from all chunks, sampled or not */
 };
 
 static inline uint64_t block_sample_hash(const struct block_sample *s)

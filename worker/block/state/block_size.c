@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
+ * Detects that another program has truncated a backing file.
+ *
  * The store checks the size at a write, at a sync, when it checksums, and after a short read. If the file is too short,
  * its open chunks become torn from there on, and its checksummed chunks are verified again. Writes continue once the
  * index has recorded that. A file that is only cached has CRCs for all its chunks, and a fill that finds it shorter has
@@ -23,7 +25,7 @@ uint64_t block_size_of(const struct block_file *f)
     return size < 0 ? f->least_size : (uint64_t)size;
 }
 
-/* These open chunks have lost their bytes from `from` on. Lock held. */
+/* Mark the bytes of these open chunks from `from` on as lost (torn). Lock held. */
 static void tear(struct block_store *s, struct block *b, uint64_t chunks, uint32_t from)
 {
     chunks &= from < b->length ? bits_touched(from, b->length - from, BLOCK_CHUNK_BYTES) : 0;
@@ -40,7 +42,8 @@ static void tear(struct block_store *s, struct block *b, uint64_t chunks, uint32
     block_trust_announce(s, b);
 }
 
-/* Returns false if we have changed the size ourselves, or another thread was first. *ret_kept: how much is intact. */
+/* Mark the truncated parts of the file's resident blocks as lost. Returns false if we have changed the size ourselves,
+ * or another thread was first. *ret_kept: how much is intact. */
 static bool tear_resident(struct block_store *s, struct block_file *f, uint64_t *ret_kept)
 {
     pthread_mutex_lock(&s->lock);
@@ -70,14 +73,14 @@ static int load_block(struct block_store *s, struct block_file *f, uint32_t inde
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    if (tears && b->file == f && !b->truncations) /* otherwise it was resident */
+    if (tears && b->file == f && !b->truncations) /* a resident block was torn already */
         tear(s, b, b->open, block_bytes_below(b, size));
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
     return 0;
 }
 
-/* Loading a block raises least_size. */
+/* Load the blocks that lie beyond the file's size. Loading a block raises least_size. */
 static int load_beyond(struct block_store *s, struct block_file *f, uint64_t size, bool tears)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key);
@@ -109,7 +112,7 @@ void block_size_check(struct block_store *s, struct block_file *f)
 
 /* ---- before writes ---- */
 
-/* Lock held. */
+/* Returns whether the block's row records all its torn ranges. Lock held. */
 static bool row_has_all_torn(const struct block *b)
 {
     for (const struct block_stretch *t = b->torn.at; t < b->torn.at + BLOCK_STRETCHES && t->to; t++) {

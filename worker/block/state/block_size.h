@@ -17,8 +17,8 @@ uint64_t block_size_of(const struct block_file *f);
  * again. Call it after reading bytes that no CRC covers. In use, lock not held, BLOCKING. */
 void block_size_check(struct block_store *s, struct block_file *f);
 
-/* The same before chunks of the file are opened or written, also for blocks that are not loaded.
- * Errors: -EAGAIN sync the file first, so that its rows know of a loss; those of block_hold(). */
+/* block_size_check() before chunks of the file are opened or written, also for blocks that are not loaded. Errors:
+ * -EAGAIN sync the file first, so that its rows know of a loss; those of block_hold(). */
 int block_size_before_write(struct block_store *s, struct block_file *f);
 
 /* block_size_before_write(), then the write. It reports a disk error to the store itself. Errors: those above, and

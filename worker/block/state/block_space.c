@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reserves space before it is written: used + reserved <= capacity at every moment. Room for one segment is held back
- * for what an eviction keeps, so that a full store can always make room.
+ * Reserves space before it is written: used + reserved <= capacity at every moment. Space for one segment is held back
+ * for what an eviction keeps, so that a full store can always make space.
  *
  * Clean data gives way to written data. Fills, which may hang on a slow store, reserve at most half of the capacity.
  * When an eviction was not enough for a writer, because others were faster, nothing clean takes the space that the
@@ -21,11 +21,12 @@
 #include "worker/block/state/block_commit.h"
 
 #define SEGMENTS_MIN 8ull
-#define BALLAST_MAX  (32ull << 20)     /* for the index to write out its memtables */
-#define WANTED_NS    (200 * NS_PER_MS) /* a writer who still waits asks again sooner */
-#define LEAVING_NS   (2 * NS_PER_S)    /* descriptors that were not given back by then: perhaps never */
+#define BALLAST_MAX  (32ull << 20) /* the most space that is kept for the index to write out its memtables */
+/* Lifetime of a writer's claim on free space; a waiting writer renews it sooner. */
+#define WANTED_NS  (200 * NS_PER_MS)
+#define LEAVING_NS (2 * NS_PER_S) /* descriptors that are not released within this time may never be */
 
-/* Does it fit beside what is there and a segment for survivors? Lock held. */
+/* Returns whether the bytes fit beside the stored data and one segment for an eviction's survivors. Lock held. */
 static bool fits(const struct block_store *s, uint64_t bytes)
 {
     return s->used + s->reserved + bytes + s->options.segment_bytes <= s->capacity;
@@ -113,7 +114,7 @@ void block_space_take(struct block_store *s, uint64_t bytes, enum block_space_fo
 void block_space_owe(struct block_store *s, uint64_t bytes)
 {
     s->used += bytes;
-    s->capacity = max(s->capacity, s->used + s->reserved); /* shrink() brings it back */
+    s->capacity = max(s->capacity, s->used + s->reserved); /* shrink() lowers the capacity again */
 }
 
 /* used is a sum from the index, and may have been made by an earlier version: a wrong one is not worth an abort, but in tests. */
@@ -153,7 +154,7 @@ bool block_store_full(struct block_store *s)
     return full;
 }
 
-/* What is used counts as all there is. Lock held. */
+/* Lower the capacity to the space that is in use. Lock held. */
 static void stop_growing(struct block_store *s)
 {
     s->capacity = min(s->capacity, max(s->used + s->reserved, (uint64_t)s->options.segment_bytes));
@@ -171,7 +172,7 @@ int block_space_write_error(struct block_store *s, int r, const char *what)
     return -CV_NO_SPACE;
 }
 
-/* The capacity follows what is taken down to the size that is asked for. Lock held. */
+/* Lower the capacity towards the requested size, as far as the space in use allows. Lock held. */
 static void shrink(struct block_store *s)
 {
     s->capacity = min(s->capacity, max(s->size, s->used + s->reserved + s->options.segment_bytes));

@@ -23,7 +23,7 @@ void block_space_owe(struct block_store *s, uint64_t bytes);
 /* Returns how many bytes must be freed before `bytes` fit. */
 uint64_t block_space_missing(struct block_store *s, uint64_t bytes);
 
-/* The same, if options.reserve_bytes must also stay free. */
+/* As block_space_missing(), if options.reserve_bytes must also stay free. */
 uint64_t block_space_in_reserve(struct block_store *s, uint64_t bytes);
 
 /* Bytes of unlinked files that are likely to be free soon: descriptors are still being given back. Lock held. */

@@ -62,7 +62,8 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
 /* Remove b from the table, and free it. */
 static void forget(struct block_store *s, struct block *b)
 {
-    assert(b->refs <= 1 && !b->readers && !b->writers && !b->filling && !b->busy); /* 1: it could not be loaded */
+    /* One reference remains if the block could not be loaded. */
+    assert(b->refs <= 1 && !b->readers && !b->writers && !b->filling && !b->busy);
     struct block **at = bucket(s, b->inode, b->index);
     while (*at != b)
         at = &(*at)->hash_next;
@@ -187,7 +188,7 @@ static int load_length(struct block_store *s, struct block *b, struct block_file
     struct stat st;
     block_dir_name(BLOCK_FILE_BACKING, f->id, name);
     if (fstatat(s->dir.fd, name, &st, 0) < 0)
-        return errno == ENOENT ? 0 : -errno; /* found missing when it is opened */
+        return errno == ENOENT ? 0 : -errno; /* the next open of the file reports the loss */
     uint64_t start = (uint64_t)b->index << f->shift, size = (uint64_t)st.st_size;
     if (size > start) {
         *ret_in_file = (uint32_t)min(size - start, (uint64_t)b->allocated);
@@ -225,7 +226,7 @@ static int load_chunks(struct block_store *s, struct block *b, struct block_file
     return r;
 }
 
-/* The block's row names a segment that was damaged and deleted. So the block has no data here. */
+/* Mark the block as empty, because its row names a segment that was damaged and deleted. */
 static int drop_dangling(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -402,7 +403,7 @@ void block_unhold_locked(struct block_store *s, struct block *b)
     block_check_state(b);
     b->refs--;
     if (!b->exists && !b->lost && idle(b))
-        forget(s, b); /* nothing worth remembering */
+        forget(s, b); /* an empty block is not worth keeping in memory */
 }
 
 void block_unhold(struct block_store *s, struct block *b)
@@ -463,7 +464,7 @@ uint64_t block_charge(const struct block *b, uint64_t chunks)
 {
     uint64_t sum = 0;
     if (b->packed)
-        return 0; /* its segment or bundle is charged */
+        return 0; /* the block's segment or bundle is charged instead */
     for (uint64_t left = chunks; left; left &= left - 1)
         sum += block_chunk_charge(b, (uint32_t)__builtin_ctzll(left));
     return sum;
@@ -480,7 +481,7 @@ uint64_t block_zero_chunks(const struct block *b)
 void block_put_row(struct block_store *s, struct block_batch *batch, const struct block *b)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_BLOCK, b->inode, b->index);
-    assert(!b->packed); /* block_put_packed_row() writes that row */
+    assert(!b->packed); /* block_put_packed_row() writes the row of a packed block */
     struct block_row_block row = {
         .flags = (uint8_t)((b->pinned ? BLOCK_FLAG_PINNED : 0) | (b->lost ? BLOCK_FLAG_LOST : 0) |
                            (block_stretches_any(&b->mended) ? BLOCK_FLAG_TORN : 0)),
@@ -494,7 +495,7 @@ void block_put_row(struct block_store *s, struct block_batch *batch, const struc
     };
     row.in_file = block_dirty(b) && b->file ? min(b->in_file, row.length) : 0;
     block_batch_put(batch, &key, &row, sizeof(row));
-    if (block_stretches_any(&b->mended)) { /* else an old row may stay, since nothing reads it */
+    if (block_stretches_any(&b->mended)) { /* without torn ranges an old torn row may stay, since nothing reads it */
         key = block_key_block(BLOCK_ROW_TORN, b->inode, b->index);
         struct block_row_torn torn = {.torn = b->mended};
         block_batch_put(batch, &key, &torn, sizeof(torn));

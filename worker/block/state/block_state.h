@@ -9,56 +9,57 @@ struct block {
     struct block *hash_next;
     struct list lru;
     struct list of_file;
-    struct list of_trusted;  /* file.trusted */
-    struct list of_hot;      /* store.hot */
-    struct list of_opened;   /* store.opened: has, or had, open chunks */
+    struct list of_trusted;  /* link in block_file.trusted */
+    struct list of_hot;      /* link in block_store.hot */
+    struct list of_opened;   /* link in block_store.opened, if the block has or had open chunks */
     struct block_file *file; /* NULL: no data here */
     uint64_t inode, version, base_version, epoch;
     uint64_t present, open; /* masks of chunks; open is a subset of present */
     uint64_t filling;       /* chunks that a fill owns */
     uint64_t checked;       /* chunks whose CRCs were verified or made, and are still trusted: block_trust.c */
-    uint64_t checking;      /* chunks being verified; those threads share the claim */
+    uint64_t checking;      /* chunks being verified, by threads that share the block's claim */
     uint64_t opening;       /* chunks verified for a change that will open them; until the claim ends */
     uint64_t written;       /* chunks with content newer than base_version */
-    uint64_t doubt;         /* chunks checksummed in a doubtful range (struct block_row_dir) */
+    uint64_t doubt;         /* chunks checksummed shortly before a power cut or failed sync (struct block_row_dir) */
     uint64_t damaged;       /* present chunks with a CRC mismatch */
     uint64_t fetched;       /* chunks that were fetched and not read since */
-    uint64_t round;         /* block_await_round() */
+    uint64_t round;         /* the sync round that makes the block durable: block_await_round() */
     struct block_heat heat;
     uint32_t index, length, base_length, attachment;
-    uint32_t allocated;            /* open chunks are charged up to here */
-    uint32_t durable;              /* if dirty: the bytes that are on disk, as in the row */
-    uint32_t in_file;              /* as in its row */
-    uint32_t truncations;          /* how often it, or its part of the file, became shorter */
-    struct block_stretches torn;   /* lost bytes: reads give -CV_DATA_DAMAGED */
-    struct block_stretches mended; /* torn as in the row: rewritten bytes stay in it until they are on disk */
+    uint32_t allocated;          /* open chunks are charged up to here */
+    uint32_t durable;            /* if dirty: the bytes that are on disk, as in the row */
+    uint32_t in_file;            /* as in struct block_row_block */
+    uint32_t truncations;        /* how often the block, or its part of the file, became shorter */
+    struct block_stretches torn; /* lost bytes: reads give -CV_DATA_DAMAGED */
+    /* The torn ranges as the row has them: rewritten bytes stay in them until they are on disk. */
+    struct block_stretches mended;
     struct block_stretches gaps;   /* some of the newest ranges that were never written */
     uint64_t blank;                /* chunks that were opened for a write which has not begun yet */
-    struct block_stretches filled; /* as in the writing row */
-    uint32_t entry_offset;         /* packed: as in its row */
-    uint32_t entry_crc[2];         /* likewise */
+    struct block_stretches filled; /* as in struct block_row_writing */
+    uint32_t entry_offset;         /* if packed: the entry's offset in its segment or bundle */
+    uint32_t entry_crc[2];         /* if packed: the CRC of each 64 KiB unit */
     uint32_t next_offset;          /* where the last read ended */
     struct {
         uint8_t chunk;
-        uint16_t units;  /* that were read */
-    } passes[4];         /* of readers through chunks: block_use.c */
-    uint32_t used_s;     /* when it was last fetched or read; 0: not since it is in memory */
-    uint32_t used_stamp; /* the same, in units that the store had evicted */
-    uint32_t warm_bytes; /* its part of stats.warm_bytes */
+        uint16_t units;  /* mask of the 64 KiB units that this pass has read */
+    } passes[4];         /* readers' recent passes through chunks: block_use.c */
+    uint32_t used_s;     /* when the block was last fetched or read; 0: not since it was loaded */
+    uint32_t used_stamp; /* the time of the last use, counted in units of evicted data */
+    uint32_t warm_bytes; /* the block's part of stats.warm_bytes */
     uint32_t refs, readers, writers;
     uint32_t calm;      /* passes of checksum_idle_blocks() since the last write */
     uint16_t claimants; /* threads that wait in block_claim() */
-    uint8_t shift;      /* bundled: as in its row */
-    bool exists;        /* has a row */
+    uint8_t shift;      /* if bundled: block_shift of the block's row */
+    bool exists;        /* the block has a row in the index */
     bool loading, busy, packed, pinned, lost;
     bool unsaved;       /* length or torn are newer than the row's */
-    bool watched;       /* has its writing row: may be written */
+    bool watched;       /* the block has its writing row, so it may be written */
     bool cleaning;      /* a thread is in block_write_clean() */
-    bool unread;        /* not read since its last fill */
-    bool prefetched;    /* it was fetched ahead, and neither a reader nor the hand has come since */
-    bool was_opened;    /* by a client of this host */
-    bool recent;        /* used since unload_one() last passed it */
-    uint8_t page_shift; /* of its directory */
+    bool unread;        /* the block was not read since its last fill */
+    bool prefetched;    /* the block was prefetched, and no reader or eviction has visited it since */
+    bool was_opened;    /* a local client has opened the block */
+    bool recent;        /* the block was used since unload_one() last passed it */
+    uint8_t page_shift; /* page_shift of the directory's identity */
 };
 
 static inline uint32_t block_pages(uint32_t end, uint32_t chunk)
@@ -83,7 +84,7 @@ static inline uint32_t block_chunk_charge(const struct block *b, uint32_t chunk)
 }
 uint64_t block_charge(const struct block *b, uint64_t chunks);
 
-/* Lock held. NULL: not resident. */
+/* Returns the block, or NULL if it is not in memory. Lock held. */
 struct block *block_find(struct block_store *s, uint64_t inode, uint32_t index);
 
 /* The block, loaded if need be; exists says whether there is anything. Lock not held, BLOCKING. Ends with
@@ -92,7 +93,7 @@ int block_hold(struct block_store *s, uint64_t inode, uint32_t index, struct blo
 void block_unhold(struct block_store *s, struct block *b);
 void block_unhold_locked(struct block_store *s, struct block *b);
 
-/* b may have open chunks now. Lock held. */
+/* Note that b may have open chunks now. Lock held. */
 void block_note_open(struct block_store *s, struct block *b);
 
 /* Call it when the rows of b are committed, and its file is synced or queued for the sync mark. The next sync round
@@ -108,10 +109,10 @@ void block_unclaim(struct block_store *s, struct block *b);
 int block_take(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_give_back(struct block_store *s, struct block *b);
 
-/* Call it after the heat of b has changed. block_attach() includes this. Lock held. */
+/* Update the store's sum of warm bytes after b's read counts have changed. block_attach() includes this. Lock held. */
 void block_count_warm(struct block_store *s, struct block *b);
 
-/* b may have verified chunks in f now. block_attach() includes this. Lock held. */
+/* Note that b may have verified chunks in f now. block_attach() includes this. Lock held. */
 void block_note_checked(struct block *b, struct block_file *f);
 
 /* Say that the block's data is in f from now on (NULL: nowhere). Lock held. */
@@ -122,7 +123,7 @@ static inline bool block_dirty(const struct block *b)
     return b->exists && b->version != b->base_version;
 }
 
-/* Written data that is packed lies in a bundle, clean data in a segment. */
+/* Returns whether the block lies in a bundle. Written data that is packed lies in a bundle, clean data in a segment. */
 static inline bool block_bundled(const struct block *b)
 {
     return b->packed && block_dirty(b);

@@ -16,7 +16,7 @@
  * - A page leaves the cache between the query and the read. Consecutive reads below 64 KiB in one chunk share a query
  *   for 10 ms.
  * - A page leaves while the block is open in a client that cannot ask. That is a client of another user than the worker's without CAP_FOWNER,
- *   or a program on libcurvine under a seccomp filter. The worker asks for such clients when they open the block.
+ *   or a program on libcurvine under a seccomp filter. The worker checks for such clients when they open the block.
  * On tmpfs, and where mincore shows nothing, worker.verify=disk acts as once. Readers on tmpfs still notice a hole in cached data, unless they
  * read by passthrough or curvine_extents. A chunk is also verified before a part of it changes. If written data is damaged, a write then
  * fails, and a truncation leaves the rest of the chunk torn.
@@ -41,7 +41,7 @@
 static bool can_query_page_cache(const struct block_store *s)
 {
     char byte;
-    if (s->is_tmpfs) /* no disk, and holes have no pages */
+    if (s->is_tmpfs) /* tmpfs has no disk, and its holes have no pages */
         return false;
     int fd cleanup(closep) = openat(s->dir.fd, "identity", O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && pread(fd, &byte, 1, 0) == 1 && page_cache_has(fd, 0, 1, NULL))
@@ -118,7 +118,8 @@ void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunk
     b->checked &= ~chunks;
 }
 
-/* Each cold read of a small file comes here. So it visits only the entries that were verified since the last one. */
+/* Stop trusting the verified blocks of a file. Each cold read of a small file calls this, so in a segment it visits
+ * only the entries that were verified since the last call. */
 void block_trust_withdraw_file(struct block_store *s, struct block_file *f)
 {
     for (struct list *e; (e = list_pop_front(&f->trusted));)
@@ -135,7 +136,7 @@ void block_trust_doubt_file(struct block_store *s, struct block_file *f)
     f->doubts++;
 }
 
-/* Lock held, but released during the system call. */
+/* Returns whether the range is in the page cache. Lock held, but released during the system call. */
 static bool is_in_memory(struct block_store *s, int fd, uint64_t at, uint32_t n)
 {
     pthread_mutex_unlock(&s->lock);

@@ -14,7 +14,8 @@ uint32_t block_trust_generation(const struct block_store *s, const struct block 
 void block_trust_announce(struct block_store *s, const struct block *b);
 void block_trust_withdraw(struct block_store *s, struct block *b, uint64_t chunks);
 void block_trust_withdraw_file(struct block_store *s, struct block_file *f);
-void block_trust_doubt_file(struct block_store *s, struct block_file *f); /* also what is being read or verified */
+/* Also stops trusting chunks that are being read or verified. */
+void block_trust_doubt_file(struct block_store *s, struct block_file *f);
 
 /* Withdraw the trust in chunks that have left the page cache. The first checks these chunks; the second checks these
  * bytes and what the kernel may read ahead. b is held and its file in use. Lock held, but released during the system

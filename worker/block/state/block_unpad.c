@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Migrates the backing files that a worker of 0.5 extended with a huge hole: truncates them to their true sizes. */
 #include "worker/block/state/block_unpad.h"
 
 #include <fcntl.h>
@@ -25,8 +26,8 @@ static int find_end_of_rows(struct block_store *s, uint64_t inode, const struct 
     return r;
 }
 
-/* Writes that were not synced may lie beyond the rows. If they ended in a zero, a row has their reach. The file only shrinks, so
- * one that another program has truncated stays too short. */
+/* Truncate a padded file to its true size. Writes that were not synced may lie beyond the rows. If they ended in a
+ * zero, a row has their reach. The file only shrinks, so one that another program has truncated stays too short. */
 static int shrink(struct block_store *s, uint64_t file_id, uint64_t end)
 {
     char name[BLOCK_NAME_MAX];
@@ -51,7 +52,7 @@ static int unpad(struct block_store *s, uint64_t inode, uint64_t file_id)
     int r = block_index_get(s->index, &key, false, &file, sizeof(file));
     if (r == 0 && file.file_id == file_id)
         r = find_end_of_rows(s, inode, &file, &end) ?: shrink(s, file_id, end);
-    return r == -ENOENT ? 0 : r; /* it was deleted, or its readers will find it missing */
+    return r == -ENOENT ? 0 : r; /* the file was deleted, or its readers will find it missing */
 }
 
 int block_unpad_all(struct block_store *s)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts the reads of blocks and remembers recent evictions, as input for the eviction policy (block_evict.h). */
 #include "worker/block/state/block_use.h"
 
 #include <sys/stat.h>
@@ -11,7 +12,8 @@
 
 /* ---- reads ---- */
 
-/* For block_curve.h. While the sample is full, no read counts, so the share of misses stays true. */
+/* Add a read to the sample for block_curve.h. While the sample is full, no read counts, so the share of misses stays
+ * true. */
 static void sample(struct block_store *s, struct block *b, uint64_t chunks)
 {
     struct block_samples *all = &s->samples;
@@ -46,7 +48,8 @@ static void count_read(struct block_store *s, struct block *b, uint64_t chunks)
         list_push_back(&s->hot, &b->of_hot);
 }
 
-/* One pass through a chunk counts once, also when its pieces come out of order. It ends when a unit is read again. */
+/* Returns whether this read begins a new pass through the chunk. One pass through a chunk counts once, also when its
+ * pieces come out of order. It ends when a unit is read again. */
 static bool begins_pass(struct block *b, uint32_t chunk, uint32_t from, uint32_t to, bool goes_on)
 {
     typeof(b->passes[0]) *pass = &b->passes[chunk % array_size(b->passes)];
@@ -107,7 +110,8 @@ static uint32_t read_stamp_of(const struct block_store *s)
     return (uint32_t)(s->overflow.read_bytes / BLOCK_UNIT_BYTES);
 }
 
-/* When most chunks return early, the data in use fits into the store, and unused old data is in its way. */
+/* Count an evicted chunk that is fetched again. When most chunks return early, the data in use fits into the store, and
+ * unused old data is in its way. */
 static void note_return(struct block_store *s, const struct block_ghost *g, uint64_t bytes)
 {
     const double part = (double)bytes / (double)(s->capacity + 1);
@@ -138,7 +142,7 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
                               (g->tag == tag ? block_ghost_chunks(g, t, 1) : 0) | chunks};
 }
 
-/* The chunks that have returned already are needed last, but they are few. */
+/* Mark all cached chunks as warm. That includes the refetched ones, which are needed last, but they are few. */
 static void warm_all(struct block_store *s)
 {
     s->overflow.old_below = s->id_next;
@@ -210,7 +214,7 @@ void block_use_round(struct block_store *s)
 {
     s->overflow.round_end = s->id_next;
     block_cooling_round(&s->cooling, &s->loop);
-    if (s->loop.space) /* too much is cold */
+    if (s->loop.space) /* the store has too much cold data */
         s->overflow.old_below = s->id_next;
 }
 

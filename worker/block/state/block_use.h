@@ -24,19 +24,20 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
 /* Note that these chunks are being fetched. */
 void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks);
 
-/* The hand comes to b. Returns whether b stays for one more round, in which the older cold data goes. evict_lock held too. */
+/* The eviction clock calls this for b. Returns whether b stays for one more round, in which the older cold data goes.
+ * evict_lock held too. */
 bool block_use_keeps_prefetched(struct block_store *s, struct block *b);
 
 /* Returns whether b stays for its first reader. In a loop the hand comes round so fast that it would evict fresh data.
  * Lock held. */
 bool block_use_awaits_reader(const struct block_store *s, const struct block *b);
 
-/* The hand comes to clean data that is not in memory, in the file or segment with this id. Returns whether the data
- * stays. evict_lock held too. */
+/* The eviction clock calls this for clean data that is not in memory, in the file or segment with this id. Returns
+ * whether the data stays. evict_lock held too. */
 bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes);
 
 /* Does this segment wait for the next round? Otherwise the hand would follow the newest segments, and never return to the old ones. */
 bool block_use_is_beyond_round(const struct block_store *s, uint64_t id);
 
-/* Call it when the hand has finished a round. evict_lock held too. */
+/* Call it when the eviction clock has finished a round. evict_lock held too. */
 void block_use_round(struct block_store *s);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A copy is a fill. For a written block it commits no chunk on its way, but all of them in one batch at its end. */
+/*
+ * Copies one block from another volume into a store. A copy is a fill. For a written block it commits no chunk on its
+ * way, but all of them in one batch at its end.
+ */
 #include "worker/block/store/block_copy.h"
 
 #include "worker/block/read/block_fill.h"
@@ -12,14 +15,14 @@
 struct block_copy {
     struct block_store *s;
     struct block_copy_plan plan;
-    struct block_fill *fill; /* NULL: bundled, or no chunks */
-    uint8_t *small;          /* bundled: its bytes */
-    uint32_t small_bytes;    /* received so far */
+    struct block_fill *fill; /* NULL: the copy is bundled, or has no chunks */
+    uint8_t *small;          /* the bytes of a bundled copy */
+    uint32_t small_bytes;    /* the bytes of `small` that have arrived */
 };
 
 /* ---- the source ---- */
 
-/* Lock held. */
+/* Describe the block's state as a plan for a copy. Lock held. */
 static struct block_copy_plan plan_of(const struct block *b)
 {
     uint64_t chunks = b->present & ~b->damaged & bits_run(0, block_chunk_count(b->length));
@@ -70,7 +73,8 @@ int block_copy_read(struct block_store *s, const struct block_copy_plan *plan, u
     assert(plan->chunks >> chunk & 1);
     uint32_t n = chunk_length(plan, chunk);
     int r = block_read_with(s, &plan->grant.key, chunk * BLOCK_CHUNK_BYTES, p, n, BLOCK_READ_UNCOUNTED);
-    return r < 0 || (uint32_t)r == n ? r : -ENODATA; /* truncated meanwhile */
+    /* A short read means that the block was truncated after the plan. */
+    return r < 0 || (uint32_t)r == n ? r : -ENODATA;
 }
 
 bool block_copy_plans_equal(const struct block_copy_plan *a, const struct block_copy_plan *b)
@@ -83,7 +87,7 @@ bool block_copy_plans_equal(const struct block_copy_plan *a, const struct block_
 
 /* ---- the source of another worker's copy ---- */
 
-/* Lock held. */
+/* Returns whether the grant leaves the content of a bundled block as it is. Lock held. */
 static bool only_renews(const struct block *b, const struct block_renewal *n)
 {
     const struct block_grant *g = &n->grant;
@@ -92,7 +96,7 @@ static bool only_renews(const struct block *b, const struct block_renewal *n)
            b->base_version == g->base_version;
 }
 
-/* It never waits for a block, since it has claimed others. */
+/* Claim a bundled block for a new epoch. This never waits, since the thread has claimed other blocks. */
 static struct block *claim_renewable(struct block_store *s, const struct block_renewal *n)
 {
     struct block *b;
@@ -250,7 +254,7 @@ static int put_chunks(struct block_copy *c, struct block_batch *batch)
     return 0;
 }
 
-/* Lock held. */
+/* Set the target block's state in memory from the plan. Lock held. */
 static void apply_plan(struct block *b, const struct block_copy_plan *p)
 {
     b->version = p->grant.key.version;
@@ -266,7 +270,7 @@ static void apply_plan(struct block *b, const struct block_copy_plan *p)
     b->filling = 0;
 }
 
-/* Block and file claimed. */
+/* Commit all rows of a copied written block. The caller has claimed the block and the file. */
 static int commit_written(struct block_copy *c, struct block_batch *batch)
 {
     struct block_store *s = c->s;
@@ -294,12 +298,12 @@ static int commit_written(struct block_copy *c, struct block_batch *batch)
     pthread_mutex_unlock(&s->lock);
     r = block_file_link_written(s, f);
     pthread_mutex_lock(&s->lock);
-    block_store_unsynced(s, f); /* for its second name */
+    block_store_unsynced(s, f); /* the file's link in DIR/written needs a sync */
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-/* The bytes are on disk before the rows that say so. */
+/* Finish the copy of a written block. Its bytes reach the disk before the rows that describe them. */
 static int finish_written(struct block_copy *c)
 {
     struct block_store *s = c->s;
@@ -337,7 +341,7 @@ static int finish_bundled(struct block_copy *c)
     return r < 0 ? r : finish_written(c);
 }
 
-/* A block that was written once refuses lower epochs in its new place, too. */
+/* Finish the copy of a clean block. A block that was written once refuses lower epochs in its new place, too. */
 static int finish_clean(struct block_copy *c)
 {
     struct block_store *s = c->s;

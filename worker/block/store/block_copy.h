@@ -20,7 +20,7 @@ struct block_copy;
 struct block_copy_plan {
     struct block_grant grant; /* place.length is the block's. Written if key.version differs from base_version */
     uint64_t chunks;          /* chunks to copy, each up to its own end or the block's */
-    uint64_t written;         /* of them, those that the under file system does not have */
+    uint64_t written;         /* the copied chunks that the under file system lacks */
     bool pinned;
     bool bundled; /* a small written file that may go into a bundle; only if the cluster allows bundles */
 };
@@ -42,7 +42,7 @@ int block_copy_read(struct block_store *s, const struct block_copy_plan *plan, u
  * Errors: -EEXIST it has written data of the block; -CV_STALE_EPOCH it has seen a higher epoch; -CV_BUSY; -CV_NO_SPACE; -EINVAL. */
 int block_copy_begin(struct block_store *s, const struct block_copy_plan *plan, struct block_copy **ret);
 
-/* As block_fill_write(). */
+/* Write bytes of the copy, with the rules of block_fill_write(). */
 int block_copy_write(struct block_copy *c, uint32_t offset, const void *p, uint32_t n);
 
 /* Call it when all bytes are written. The block is then readable. Errors: -EAGAIN bytes are missing. */

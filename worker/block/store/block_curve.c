@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Estimates the cache's miss ratio at other sizes, by simulating the eviction policy on a sample of the reads. */
 #include "worker/block/store/block_curve.h"
 
 #include <errno.h>
@@ -11,14 +12,14 @@
 #include "worker/block/state/block_evict.h"
 
 #define HOUR_NS     (3600 * NS_PER_S)
-#define HOURLY_FADE 0.9715 /* a half in 24 steps */
+#define HOURLY_FADE 0.9715 /* the figures halve in 24 hourly steps */
 #define RESIZE_PART 8      /* a change of the capacity by this part makes the figures void */
-#define TODAY_INDEX 2      /* of four quarters */
-#define THIN_PART   32     /* of the table. A sample of fewer chunks is not thinned for its rate of reads */
+#define TODAY_INDEX 2      /* index of the present size (four quarters) in block_curve_quarters */
+#define THIN_PART   32 /* a sample that fills less than this part of the table is not thinned for its rate of reads */
 
 const uint8_t block_curve_quarters[BLOCK_CURVE_SIZES] = {1, 2, 4, 6, 8, 12, 16, 32};
 
-/* To the policy it is a block of one chunk. */
+/* A sampled chunk. The eviction policy treats it as a block of one chunk. */
 struct chunk {
     struct block_sample id;
     struct chunk_state {
@@ -27,26 +28,26 @@ struct chunk {
     } states[BLOCK_CURVE_SIZES];
 };
 
-/* These are small, because hands pass many that they do not have. */
+/* A chunk's slot in the simulated clock. Slots are small, because each size's hand passes many chunks that it lacks. */
 struct place {
     uint16_t chunk;
-    uint8_t cached; /* a bit for each size */
+    uint8_t cached; /* a bit for each simulated size that has the chunk */
 };
 
 /* A cache of one size. */
 struct model {
     uint64_t capacity, used, evicted;
-    uint64_t taken; /* by what cannot be evicted */
+    uint64_t taken; /* bytes that cannot be evicted */
     uint32_t hand;
     struct block_cooling cooling;
     struct block_loop loop;
 };
 
 struct block_curve {
-    pthread_mutex_t lock; /* guards all */
+    pthread_mutex_t lock; /* guards all fields */
     unsigned shift;       /* one chunk in 2^shift is sampled */
     struct chunk *chunks;
-    struct place *places; /* `count` in the order of the hand; then the free chunks */
+    struct place *places; /* `count` slots in the order of the eviction clock, then the free ones */
     uint32_t count;
     struct model models[BLOCK_CURVE_SIZES];
     struct block_curve_figures figures;
@@ -138,7 +139,7 @@ static void warm_all(struct block_curve *c, unsigned size)
     }
 }
 
-/* Returns whether it was cached. */
+/* Simulate a read of the chunk at one cache size. Returns whether the chunk was cached. */
 static bool read_chunk(struct block_curve *c, unsigned size, struct place *p)
 {
     struct model *m = &c->models[size];

@@ -11,7 +11,7 @@
 #include "worker/block/state/block_sample.h"
 
 #define BLOCK_CURVE_SIZES 8
-extern const uint8_t block_curve_quarters[BLOCK_CURVE_SIZES]; /* of the capacity */
+extern const uint8_t block_curve_quarters[BLOCK_CURVE_SIZES]; /* the simulated sizes, in quarters of the capacity */
 
 struct block_curve; /* opaque */
 
@@ -21,15 +21,15 @@ struct block_curve *block_curve_free(struct block_curve *c);
 /* Call it each second. written_bytes cannot be evicted. The figures begin again when the capacity changes much. */
 void block_curve_tick(struct block_curve *c, uint64_t capacity, uint64_t written_bytes, uint64_t now_ns);
 
-/* For block_samples.mask. It only gains bits. */
+/* Returns the value for block_samples.mask. The mask only gains bits. */
 uint64_t block_curve_mask(struct block_curve *c);
 void block_curve_feed(struct block_curve *c, const struct block_samples *samples);
 
-/* The reads of a day ago count half. */
+/* The simulation's results. Old reads fade: those of a day ago count half. */
 struct block_curve_figures {
     uint64_t capacity, read_bytes, samples;
     uint64_t missed_bytes[BLOCK_CURVE_SIZES]; /* at most read_bytes */
-    uint64_t fetched_bytes; /* of read_bytes: those that the worker has really fetched, by the sample */
+    uint64_t fetched_bytes; /* the part of read_bytes that the worker has really fetched, by the sample */
 };
 struct block_curve_figures block_curve_figures(struct block_curve *c);
 

@@ -13,7 +13,8 @@
 #include "worker/block/state/block_file.h"
 #include "worker/block/state/block_space.h"
 
-/* Not synced: the row outlasts this process, and no descriptor outlasts this boot. */
+/* Record the export in the file's row. That needs no sync: the row outlasts this process, and no descriptor outlasts
+ * this boot. */
 static int put_exported(struct block_store *s, struct block_file *f, uint64_t exported)
 {
     if (block_store_index_is_full(s)) /* readers must not wait for space */
@@ -26,7 +27,7 @@ static int put_exported(struct block_store *s, struct block_file *f, uint64_t ex
         const uint64_t on_disk = f->exported;
         f->exported = exported;
         block_file_put_row(s, batch, f);
-        f->exported = on_disk; /* until the commit */
+        f->exported = on_disk; /* memory keeps the old value until the commit */
         pthread_mutex_unlock(&s->lock);
     } else {
         struct block_row_key key = block_key_u64(BLOCK_ROW_SEGMENT, f->key);
@@ -60,7 +61,7 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     bool out = block_file_out(s, f), gone = f->retired && !out;
     pthread_mutex_unlock(&s->lock);
     if (gone)
-        r = -ENODATA; /* removed meanwhile, and no longer charged */
+        r = -ENODATA; /* the file was removed during the export, and is no longer charged */
     else if (!out)
         r = put_exported(s, f, block_file_exported(s, f) ? f->exported ^ BLOCK_EXPORT_IDLE : s->boot);
     pthread_mutex_lock(&s->lock);
@@ -187,7 +188,8 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     }
     if (!gone)
         return r;
-    r = forget_left(s, file_id); /* unlinked since the first try; its row is written before it leaves the table */
+    /* The file was unlinked since the first try; its row is written before it leaves the table. */
+    r = forget_left(s, file_id);
     return r == -ENOENT ? 0 : r;
 }
 

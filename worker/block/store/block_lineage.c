@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores a written block's lineage: the earlier versions that had the same content as the present one. */
 #include "worker/block/store/block_lineage.h"
 
 #include "wire/data_flags.h"

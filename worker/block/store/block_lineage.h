@@ -10,10 +10,12 @@
 #include "wire/message.h"
 #include "worker/block/block_store.h"
 
-/* All zero if none is stored for this version. Errors: of the index. */
+/* Read the block's lineage (see the head of this file). It is all zero if none is stored for this version. Errors:
+ * those of the index. */
 int block_lineage_get(struct block_store *s, const struct block_key *key, struct rec_lineage *ret);
 
-/* It reaches the disk with the next sync of the index. Without it, a restore takes the block for changed. */
+/* Store the block's lineage. It reaches the disk with the next sync of the index. Without it, a restore takes the block
+ * for changed. */
 int block_lineage_put(struct block_store *s, const struct block_key *key, struct rec_lineage lineage);
 
 /* The lineage that the block will have when a repair has given it the version of `next`. */

@@ -17,7 +17,8 @@
 #include "worker/block/write/block_interrupted.h"
 #include "worker/block/write/block_sync.h"
 
-#define SHRINK_STEP       (1ull << 30) /* of a resize, in one round: writers wait while the hand evicts */
+/* The most that one round evicts for a resize: writers wait during an eviction. */
+#define SHRINK_STEP       (1ull << 30)
 #define COMPACT_AT_A_TIME 8
 #define CALM_AT_A_TIME    65536
 #define UNLOADED_NS       (NS_PER_S / 4) /* time per round for checksumming blocks that were unloaded */
@@ -102,7 +103,7 @@ static int checksum_idle_blocks(struct block_store *s, uint32_t calm_max)
     return r;
 }
 
-/* Errors: -CV_BUSY try again later. */
+/* Checksum a block that was unloaded with open chunks. Errors: -CV_BUSY try again later. */
 static int checksum_if_unloaded(struct block_store *s, uint64_t inode, uint32_t index,
                                 const struct block_row_writing *row)
 {
@@ -177,7 +178,7 @@ int block_store_maintain(struct block_store *s)
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->evict_lock);
-    r = block_sweep(s); /* first, or garbage would cost cached data */
+    r = block_sweep(s); /* sweep before evicting, or garbage would displace cached data */
     if (r == 0)
         r = compact(s);
     pthread_mutex_unlock(&s->evict_lock);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A block store's part in moving a block between volumes: records which copy is valid, and drops the other. */
 #include "worker/block/store/block_move.h"
 
 #include "base/bytes.h"

@@ -9,23 +9,23 @@
 #include "worker/block/block_store.h"
 
 enum block_role {
-    BLOCK_HOME = 0,     /* no row */
-    BLOCK_ARRIVING = 1, /* counts only if the source has left */
-    BLOCK_LEFT = 2,     /* never counts; it stays while clients may still read it by descriptor */
+    BLOCK_HOME = 0,     /* the normal state, which has no row */
+    BLOCK_ARRIVING = 1, /* the copy is valid only if the source is BLOCK_LEFT */
+    BLOCK_LEFT = 2,     /* the copy is invalid, but stays while clients may read it by descriptor */
 };
 
 struct block_found {
     uint64_t version, epoch;
-    uint32_t chunks; /* how many it has */
+    uint32_t chunks; /* the number of chunks that the store has */
     uint32_t length;
     enum block_role role;
     bool bundled;
-    bool known;   /* the store has a row of it, fills it, or has lost it */
-    bool written; /* dirty, or lost */
+    bool known;   /* the store has a row of the block, is filling it, or has lost it */
+    bool written; /* the block is dirty or lost */
 };
 int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struct block_found *ret);
 
-/* Not synced. BLOCK_LEFT makes local clients ask the worker about the block again. */
+/* Set the copy's role, without a sync. BLOCK_LEFT makes local clients query the worker about the block again. */
 int block_move_set_role(struct block_store *s, uint64_t inode, uint32_t index, enum block_role role);
 
 /* block_move_list() lists the blocks that have a role, in pages like block_store_list(). */

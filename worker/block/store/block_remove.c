@@ -195,7 +195,7 @@ int block_store_forget(struct block_store *s, const struct block_key *key, uint6
     return r;
 }
 
-/* Claimed. */
+/* Flag a claimed block as lost. */
 static int mark_lost(struct block_store *s, struct block *b)
 {
     pthread_mutex_lock(&s->lock);

@@ -8,7 +8,7 @@
 
 #define PAGE 16
 
-/* Claimed. */
+/* Give a claimed, packed block its new base version. */
 static int rebase_packed(struct block_store *s, struct block *b, uint64_t version)
 {
     const struct block after = {.inode = b->inode, .version = version, .base_version = version, .epoch = b->epoch};

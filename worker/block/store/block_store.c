@@ -98,7 +98,7 @@ static void set_defaults(struct block_store_options *o)
 static int make_tables(struct block_store *s)
 {
     uint64_t most = max(s->options.memory_bytes / (sizeof(struct block) + sizeof(struct block_file) / 2 + 16), 64ull);
-    uint32_t buckets = 1024; /* fewer ghosts would be too small a sample */
+    uint32_t buckets = 1024; /* fewer entries would remember too few evicted blocks */
     while (buckets < most && buckets < 1u << 30)
         buckets *= 2;
     s->blocks = block_io_alloc(buckets * sizeof(*s->blocks));
@@ -107,7 +107,8 @@ static int make_tables(struct block_store *s)
     s->block_mask = buckets - 1;
     s->file_mask = buckets / 2 - 1;
     pool_init(&s->block_pool, sizeof(struct block), 64 << 10, most);
-    pool_init(&s->file_pool, sizeof(struct block_file), 64 << 10, 0); /* one a block at most, and its writers */
+    /* At most one file for each block, plus those being appended to. */
+    pool_init(&s->file_pool, sizeof(struct block_file), 64 << 10, 0);
     s->samples.taken = s->options.curve ? malloc(bound(block_samples) * sizeof(*s->samples.taken)) : NULL;
     return s->blocks && s->files && s->ghosts ? 0 : -ENOMEM;
 }
@@ -123,7 +124,7 @@ static int check_index_owner(struct block_store *s)
     return ours ? 0 : -CV_WRONG_CLUSTER;
 }
 
-/* Does the index reach as far as it once did? */
+/* Check that the index reaches the sequence number in index.mark, and so has lost no rows. */
 static int check_mark(struct block_store *s)
 {
     struct block_index_mark m;
@@ -136,7 +137,7 @@ static int check_mark(struct block_store *s)
     if (n == sizeof(m))
         r = block_mark_check(&m);
     if (n != sizeof(m) || r == -CV_BAD_CHECKSUM || r == -CV_BAD_FORMAT)
-        return 0; /* torn by a power cut: says nothing */
+        return 0; /* a mark that a power cut has damaged proves nothing */
     if (r == 0 && block_index_sequence(s->index) < m.sequence)
         return -CV_BAD_CHECKSUM;
     return r;
@@ -181,7 +182,7 @@ static bool has_second_name(const struct block_store *s, uint64_t id)
     return fstatat(s->dir.fd, name, &st, 0) == 0 && st.st_nlink > 1;
 }
 
-/* Names that may exist and that nothing else in the index knows. */
+/* Unlink the files that have a creating row: nothing else in the index refers to them. */
 static int recover_names(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_CREATING), key;
@@ -198,7 +199,7 @@ static int recover_names(struct block_store *s)
         if (row.inode) {
             block_dir_written_name(row.inode, id, name);
             r = block_io_unlink(s->dir.fd, name);
-        } else if (has_second_name(s, id)) { /* one search finds those of all others, too */
+        } else if (has_second_name(s, id)) { /* one search finds the links of all other files too */
             r = block_dir_each_written(&s->dir, recover_written_name, s);
         }
         for (int type = BLOCK_FILE_BACKING; r == 0 && type <= BLOCK_FILE_BUNDLE; type++) {
@@ -212,7 +213,7 @@ static int recover_names(struct block_store *s)
     return r;
 }
 
-/* Unlinked files whose descriptors may still be out: not after another boot. */
+/* Charge the unlinked files that clients may still have open. After a reboot there are none. */
 static int recover_left(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_LEFT), key;
@@ -238,7 +239,8 @@ static int recover_left(struct block_store *s)
     return r;
 }
 
-/* A sync saves the lengths of resident blocks only, so none may be left out. */
+/* Load the blocks that were being written when the last process ended. A sync saves the lengths of resident blocks
+ * only, so none may be left out. */
 static int resume_writes(struct block_store *s)
 {
     struct block_cursor at = {0};
@@ -313,7 +315,7 @@ static struct block_store *make_store(const struct block_store_options *o)
     return s;
 }
 
-/* Everything but the lock on the directory. */
+/* Open all parts of the store. The caller has locked the directory. */
 static int try_open(const struct block_store_options *o, struct block_dir *dir, struct block_store **ret)
 {
     struct block_store *s = make_store(o);
@@ -337,7 +339,7 @@ static int try_open(const struct block_store_options *o, struct block_dir *dir, 
         return 0;
     }
     s->dir = BLOCK_DIR_NONE;
-    s->failed = s->failed ? s->failed : r; /* closes without syncing */
+    s->failed = s->failed ? s->failed : r; /* a failed store closes without syncing */
     block_store_free(s);
     return r;
 }
@@ -351,7 +353,8 @@ int block_store_open(const struct block_store_options *o, struct block_store **r
     int r = block_dir_open(o->dirs[0].path, o->cluster, o->worker_id, &dir);
     if (r < 0)
         return r;
-    (void)block_dir_make_folders(&dir); /* a cleaner may have removed empty ones; a write tries again */
+    /* A cleanup program may have removed empty folders; after an error a write retries. */
+    (void)block_dir_make_folders(&dir);
     bool heal = block_heal_wanted(&dir);
     r = heal ? 0 : try_open(o, &dir, ret);
     if (heal || r == -CV_BAD_CHECKSUM || r == -CV_BAD_FORMAT || r == -ENOENT) {
@@ -434,7 +437,7 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     *ret = s->stats;
     ret->capacity_bytes = s->capacity;
     ret->size_bytes = s->size;
-    /* Never 0, which tells cv that a worker has not reported yet. */
+    /* The value is never 0, because 0 means to cv that a worker has not reported yet. */
     ret->usable_bytes = min(s->capacity, max(s->usable, max(s->used, (uint64_t)BLOCK_PAGE)));
     ret->writable_bytes = min(s->capacity, max(s->writable, ret->usable_bytes));
     ret->used_bytes = s->used;

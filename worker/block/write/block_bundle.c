@@ -23,7 +23,7 @@
 #include "worker/block/write/block_change.h"
 #include "worker/block/write/block_unpack.h"
 
-/* *ret is held and in use. */
+/* Create a new bundle. *ret is held and in use. */
 static int begin_bundle(struct block_store *s, struct block_file **ret)
 {
     uint64_t id;
@@ -42,7 +42,7 @@ static int begin_bundle(struct block_store *s, struct block_file **ret)
         struct block_row_key creating = block_key_u64(BLOCK_ROW_CREATING, id);
         block_batch_delete(batch, &creating);
         pthread_mutex_lock(&s->lock);
-        f->writers++; /* until the bundle is full */
+        f->writers++; /* the store counts as a writer until the bundle is full */
         block_sweep_put(s, batch, id, 0, 0, 0);
         pthread_mutex_unlock(&s->lock);
         *ret = f;
@@ -52,7 +52,7 @@ static int begin_bundle(struct block_store *s, struct block_file **ret)
     return r;
 }
 
-/* Lock held. */
+/* Stop adding entries to the current bundle. Lock held. */
 static void leave_bundle(struct block_store *s, struct block_file *f)
 {
     f->writers--;
@@ -84,11 +84,11 @@ static int want_bundle(struct block_store *s)
 /* One file on its way into a bundle. */
 struct entry {
     struct block_whole *whole;
-    struct block *old; /* claimed; NULL: not yet */
+    struct block *old; /* the present block, claimed; NULL: not claimed yet */
     uint32_t reserved;
     uint64_t checksum_seq;
     struct block block; /* the block's future state; we are a writer of its file */
-    uint32_t number;    /* in the table */
+    uint32_t number;    /* the entry's index in the bundle's table */
     struct block_units units;
 };
 
@@ -128,7 +128,7 @@ static int write_entry(struct block_store *s, const struct entry *e, const void 
     return r < 0 ? block_space_write_error(s, r, "write of a bundle") : 0;
 }
 
-/* Lock held. */
+/* Apply the entry's new state to the block in memory. Lock held. */
 static void install(struct block_store *s, const struct entry *e)
 {
     struct block *b = e->old;
@@ -157,7 +157,7 @@ static bool may_replace(const struct block *b, const struct block_grant *g)
     return !b->lost && !b->filling && (!b->exists || (older && (b->packed || !b->file)));
 }
 
-/* It never waits for a block, since it has claimed others. */
+/* Claim the entry's block. This never waits, since the thread has claimed other blocks. */
 static int claim(struct block_store *s, struct entry *e)
 {
     const struct block_grant *g = &e->whole->grant;
@@ -240,7 +240,7 @@ static void end_entry(struct block_store *s, const struct entry *e, int r)
     if (r == 0) {
         install(s, e);
         block_space_take(s, e->reserved, BLOCK_SPACE_WRITTEN);
-        r = s->failed ? -CV_STOPPING : 0; /* its losses may have been listed already */
+        r = s->failed ? -CV_STOPPING : 0; /* a failed store may have listed its losses already */
     } else {
         block_space_unreserve(s, e->reserved, BLOCK_SPACE_WRITTEN);
     }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Applies one change to a written block: reserves space, commits the index rows, then updates memory and disk. */
 #include "worker/block/write/block_change.h"
 
 #include "base/clock.h"
@@ -48,7 +49,7 @@ void block_change_cover(const struct block *b, uint32_t length, struct block_cha
     uint64_t open = b->open | x->opened;
     if (!open)
         return;
-    uint32_t last = 63 - (uint32_t)__builtin_clzll(open); /* earlier chunks may be written anywhere */
+    uint32_t last = 63 - (uint32_t)__builtin_clzll(open); /* a write may land anywhere in the earlier open chunks */
     if (x->opened || length > b->allocated)
         x->allocated = max(b->allocated, block_change_allocated(b, min((last + 1) * BLOCK_CHUNK_BYTES, length)));
 }
@@ -115,7 +116,7 @@ static int64_t charge_delta(const struct block *b, const struct block_change *x)
     return (int64_t)open_charge(b, after, x->allocated) - (int64_t)block_charge(b, leaves);
 }
 
-/* Lock held. */
+/* Add the rows of the change to the batch. Lock held. */
 static void put_rows(struct block_store *s, struct block_batch *batch, const struct block *b,
                      const struct block_change *x, int64_t delta)
 {
@@ -154,7 +155,8 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     block_add_charge(s, batch, x->attachment, delta);
 }
 
-/* block_size_check() does not wait for the claim, so it may have torn more since the change was planned. Lock held. */
+/* Returns the block's torn ranges after the change. block_size_check() does not wait for the claim, so it may have torn
+ * more since the change was planned. Lock held. */
 static struct block_stretches torn_after(const struct block *b, const struct block_change *x)
 {
     struct block_stretches torn = x->torn;
@@ -166,7 +168,7 @@ static struct block_stretches torn_after(const struct block *b, const struct blo
 /* Apply the change in memory. It leaves alone the fields that readers and fills change meanwhile. Lock held. */
 static void install(struct block_store *s, struct block *b, const struct block_change *x)
 {
-    assert(x->epoch >= b->epoch || !b->exists); /* a fence never moves back */
+    assert(x->epoch >= b->epoch || !b->exists); /* a block's epoch never decreases */
     if (x->retorn)
         b->torn = torn_after(b, x);
     b->truncations += x->length < b->length;
@@ -237,7 +239,7 @@ void block_change_join_writers(struct block_store *s, struct block_file *f)
 void block_change_leave_writers(struct block_store *s, struct block_file *f)
 {
     pthread_mutex_lock(&s->lock);
-    f->changes++; /* also after a call that failed half way */
+    f->changes++; /* count the change even if the call failed half way */
     if (--f->writers == 0)
         pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->lock);

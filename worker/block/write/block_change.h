@@ -15,7 +15,7 @@ struct block_change {
     uint64_t opened; /* chunks that become open */
     uint64_t gone;   /* chunks that become absent */
     uint32_t length, base_length, allocated, durable, in_file;
-    uint32_t truncations; /* of the block when this was planned */
+    uint32_t truncations; /* block.truncations when the change was planned */
     struct block_stretches torn, mended, filled;
     uint64_t version, base_version, epoch;
     uint32_t attachment;
@@ -23,11 +23,11 @@ struct block_change {
     bool row;        /* the block's own row changes */
     bool all_clean;  /* all present content becomes the base */
     bool watch;      /* the block is going to be written, so it gets a writing row */
-    bool retorn;     /* `torn` changes; the block has no writer */
+    bool retorn;     /* the change alters `torn`; the block has no writer */
     bool sync;
     bool no_past;            /* the first rows of an empty block: the caller syncs them if it has to */
     struct block_file *file; /* NULL: unchanged; else a claimed file, whose row is written too */
-    int64_t delta;           /* of the charge, once reserved */
+    int64_t delta;           /* the change of the block's charge, once it is reserved */
     bool reserved;
     /* Opened chunks whose content is absent or damaged. They get their bytes of this write before a reader can see them. */
     uint64_t replaced;
@@ -35,7 +35,7 @@ struct block_change {
     uint32_t data_offset, data_end;
 };
 
-/* No change yet. Lock held. */
+/* Returns a change that keeps the block as it is. Lock held. */
 struct block_change block_change_none(const struct block *b);
 
 /* Returns how far open chunks are charged when the block reaches end. That is whole chunks, except in a small file,
@@ -73,17 +73,18 @@ uint64_t block_change_short_tail(const struct block *b, uint32_t length);
 /* Reserve the change's space. Call it before claiming a file. The block must not change until block_change(). Lock not
  * held, BLOCKING. Errors: -CV_NO_SPACE, -CV_BUSY as block_reserve_space(). */
 int block_change_reserve(struct block_store *s, const struct block *b, struct block_change *x);
-void block_change_unreserve(struct block_store *s, struct block_change *x); /* for an abandoned change */
+/* Releases the space of an abandoned change. */
+void block_change_unreserve(struct block_store *s, struct block_change *x);
 
 /* Apply the change, and reserve its space if needed. Lock not held, BLOCKING. Errors: as block_change_reserve(). */
 int block_change(struct block_store *s, struct block *b, struct block_change *x);
 
-bool block_grant_ok(const struct block_grant *g); /* do its numbers make sense? */
+bool block_grant_ok(const struct block_grant *g); /* returns whether the grant's numbers are consistent */
 
 /* May [offset, end) be written under this epoch now? Lock held. Errors: as block_write_start(). */
 int block_write_allowed(const struct block *b, const struct block_key *key, uint64_t epoch, uint32_t offset,
                         uint32_t end);
 
-/* Count as a writer of the file: it is neither truncated nor exported meanwhile. */
+/* Count as a writer of the file: the file is neither truncated nor exported while it has writers. */
 void block_change_join_writers(struct block_store *s, struct block_file *f);
 void block_change_leave_writers(struct block_store *s, struct block_file *f);

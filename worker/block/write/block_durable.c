@@ -29,7 +29,7 @@
 /* ---- saving ---- */
 
 struct saving {
-    struct block *block; /* held */
+    struct block *block; /* the list holds a reference to the block */
     uint32_t length, in_file, truncations;
     struct block_stretches torn, filled;
 };
@@ -102,7 +102,8 @@ static int capture_unsaved(struct block_store *s, struct block_file *f, bool pat
     return r;
 }
 
-/* Claimed. A block that was truncated meanwhile is saved next time. */
+/* Record the synced length of a claimed block in its row. A block that was truncated during the sync is saved next
+ * time. */
 static int save(struct block_store *s, struct block_file *f, const struct saving *it, bool *ret_all)
 {
     struct block *b = it->block;
@@ -172,7 +173,7 @@ static int tear(struct block_store *s, const struct block_row_key *at, struct bl
     row->flags |= BLOCK_FLAG_TORN;
     block_batch_put(batch, &key, &torn, sizeof(torn));
     block_batch_put(batch, at, row, sizeof(*row));
-    return block_store_commit(s, batch, false); /* synced at the end of the recovery */
+    return block_store_commit(s, batch, false); /* the end of the recovery syncs the index */
 }
 
 /* Where the file's next block after index begins. UINT64_MAX: it has none. */

@@ -22,7 +22,7 @@
 #define STEP_BYTES   (4u << 20)
 #define BEHIND_BYTES (32u << 20)
 #define BURST_BYTES  (256u << 20)
-#define DEFERRED_MAX 30 /* one-second syncs; as long as the kernel leaves a page dirty */
+#define DEFERRED_MAX 30 /* one-second syncs that may skip a file: as long as the kernel leaves a page dirty */
 #define BURST_SYNCS  5
 #define EAGER_NS     (30 * NS_PER_S)
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tracks the ranges of a block that were never written, so that a lost write there is not mistaken for a hole. */
 #include "worker/block/write/block_gaps.h"
 
 #include "worker/block/state/block_core.h"
@@ -26,7 +27,8 @@ bool block_gaps_note(struct block *b, uint32_t from, uint32_t to)
 {
     struct block_stretch gap;
     const uint64_t chunks = block_chunks_of(from, to);
-    block_gaps_opened(b, b->blank & chunks); /* other pieces of its stream may have pushed its gap out */
+    /* Other writes of the stream may have displaced this chunk's gap from the list. */
+    block_gaps_opened(b, b->blank & chunks);
     if (from < b->durable && block_stretches_any(&b->gaps)) {
         struct block_stretches gaps = unfilled(b);
         if (block_stretches_find(&gaps, from, min(to, b->durable), &gap))
@@ -53,7 +55,8 @@ bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct b
         uint32_t end = min((gap.to + BLOCK_CHUNK_BYTES - 1) / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES, b->durable);
         (void)block_stretches_find(&gaps, gap.from, end, &gap);
         if (none)
-            block_stretches_force(filled, gap.from, gap.to); /* what lies between is written as well */
+            /* A merge is safe: the bytes between two ranges are written as well. */
+            block_stretches_force(filled, gap.from, gap.to);
         else
             fits = block_stretches_add(filled, gap.from, gap.to);
         (void)block_stretches_sub(&gaps, gap.from, gap.to);

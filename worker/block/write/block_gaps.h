@@ -10,7 +10,8 @@
 /* Note that a write of [from, to) begins. Returns false if it has to be prepared first. */
 bool block_gaps_note(struct block *b, uint32_t from, uint32_t to);
 
-/* Prepare that write: add its gaps to *filled. Returns false if a sync has to come first. */
+/* Prepare a write that block_gaps_note() has refused: add its gaps to *filled. Returns false if a sync has to come
+ * first. */
 bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled);
 
 /* Note that these chunks, which were absent, have been opened. */

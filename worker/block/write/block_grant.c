@@ -27,7 +27,7 @@ static int check_grant(const struct block *b, const struct block_grant *g)
     if (b->exists && (g->epoch < b->epoch || g->key.version < b->version))
         return -CV_STALE_EPOCH;
     if (b->exists && g->key.version == b->version && !block_dirty(b))
-        return -CV_STALE_EPOCH; /* the under file system has this version: it is not to change any more */
+        return -CV_STALE_EPOCH; /* this version is uploaded, so it must not change any more */
     if (b->exists && g->epoch == b->epoch && g->key.version == b->version && g->place.length <= b->length)
         return 1;
     /* The block was truncated in a part of the log that a recovery has discarded, so the master does not know. The rest
@@ -57,7 +57,7 @@ static void end_allocation_at(const struct block *b, uint32_t length, struct blo
     x->allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
 }
 
-/* Lock held. */
+/* Plan the change that the first contact under a new epoch makes. Lock held. */
 static struct block_change plan_begin(const struct block *b, const struct block_grant *g)
 {
     struct block_change x = block_change_none(b);
@@ -65,18 +65,20 @@ static struct block_change plan_begin(const struct block *b, const struct block_
     x.row = x.sync = x.watch = x.retorn = true;
     x.version = g->key.version;
     x.epoch = g->epoch;
-    if (!b->exists || (!block_dirty(b) && b->version != g->base_version)) { /* nothing carries over */
+    if (!b->exists || (!block_dirty(b) && b->version != g->base_version)) { /* no old content carries over */
         x.base_version = g->base_version;
         x.base_length = min(g->base_length, length);
         x.length = x.durable = length;
         x.attachment = g->place.attachment;
-        if (!b->exists && !length && g->first_bytes) { /* saves the write a batch of its own */
+        /* Opening the chunks now saves the first write a batch of its own. */
+        if (!b->exists && !length && g->first_bytes) {
             x.opened = 1;
             x.allocated = block_change_allocated(b, min(g->first_bytes, BLOCK_CHUNK_BYTES));
         }
         return x;
     }
-    if (!block_dirty(b) || g->base_version == b->version) { /* clean, even if we were not notified */
+    /* The block is clean, even if no notice of the upload came. */
+    if (!block_dirty(b) || g->base_version == b->version) {
         x.base_version = b->version;
         x.base_length = b->length;
         x.all_clean = true;
@@ -95,7 +97,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         if ((b->open | x.opened) & ~x.gone) /* allocate nothing ahead: truncating must work in a full store */
             x.allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
     } else if (length > b->length) {
-        if (!x.all_clean) { /* we acknowledged it, the master committed it, and a power cut lost it */
+        if (!x.all_clean) { /* bytes that the worker acknowledged and the master committed were lost in a power cut */
             block_stretches_force(&x.torn, b->length, length);
             block_stretches_force(&x.mended, b->length, length);
             x.durable = b->durable == b->length ? length : b->durable;
@@ -141,7 +143,8 @@ static int save_hole_at_end(struct block_store *s, const struct block *b, struct
     return block_file_sync(s, x->file);
 }
 
-/* An empty block has no past to protect. Its rows need no sync if the next start finds its bytes without them. */
+/* Apply the first contact to a block in a backing file. An empty block has no past to protect. Its rows need no sync if
+ * the next start finds its bytes without them. */
 static int begin_in_file(struct block_store *s, struct block *b, struct block_change *x)
 {
     struct block_file *f = x->file;
@@ -156,7 +159,7 @@ static int begin_in_file(struct block_store *s, struct block *b, struct block_ch
     pthread_mutex_lock(&s->lock);
     x->no_past = !b->exists && !x->length;
     f->written = true;
-    while (x->truncating && f->writers) /* writers of other blocks; new ones wait for the claim */
+    while (x->truncating && f->writers) /* wait for the writers of other blocks; new writers wait for the claim */
         pthread_cond_wait(&s->changed, &s->lock);
     pthread_mutex_unlock(&s->lock);
     r = block_change(s, b, x);
@@ -175,7 +178,8 @@ static bool builds_on_missing_file(struct block_store *s, const struct block *b,
     return missing && g->place.length > g->base_length;
 }
 
-/* The content stays where it is. Repairs bring new epochs too, and they must not need space. */
+/* Give a bundled block a new epoch without moving its content. Repairs bring new epochs too, and they must not need
+ * space. */
 static int renew_bundled(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     const struct block after = {
@@ -204,7 +208,7 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
 {
     pthread_mutex_lock(&s->lock);
     int r = check_grant(b, g);
-    while (r == 0 && b->writers) /* writers of the earlier epoch; new ones wait for the claim */
+    while (r == 0 && b->writers) /* wait for the earlier epoch's writers; new writers wait for the claim */
         pthread_cond_wait(&s->changed, &s->lock);
     bool packed = b->packed;
     pthread_mutex_unlock(&s->lock);
@@ -236,7 +240,7 @@ static int begin(struct block_store *s, struct block *b, const struct block_gran
     return r;
 }
 
-/* Errors: -EAGAIN sync the file first. */
+/* One attempt of block_write_begin(). Errors: -EAGAIN sync the file first. */
 static int begin_once(struct block_store *s, const struct block_grant *g)
 {
     struct block *b;
@@ -275,7 +279,7 @@ int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, 
                                   .base_version = b->base_version};
     pthread_mutex_unlock(&s->lock);
     r = truncates ? begin(s, b, &g) : 0;
-    r = r == -EAGAIN ? -CV_BUSY : r; /* until the sync mark advances */
+    r = r == -EAGAIN ? -CV_BUSY : r; /* the block is busy until the sync mark advances */
     block_give_back(s, b);
     return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest; the next writer truncates it */
 }
@@ -340,7 +344,7 @@ static int checksum_chunks(struct block_store *s, struct block *b)
         r = checksum_chunk(s, b, (uint32_t)__builtin_ctzll(left), buffer, batch);
     if (r < 0)
         return r;
-    block_size_check(s, b->file); /* or the CRCs might be those of zeros */
+    block_size_check(s, b->file); /* detect a truncated file, or the CRCs might be those of zeros */
     for (uint64_t left = beyond; left; left &= left - 1) {
         struct block_row_key key = block_key_chunk(b->inode, b->index, (uint8_t)__builtin_ctzll(left));
         block_batch_delete(batch, &key);
@@ -361,7 +365,7 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     b->present &= ~beyond;
     b->written &= ~beyond;
     b->checked |= open;
-    block_trust_announce(s, b); /* clients must watch these chunks' pages */
+    block_trust_announce(s, b); /* clients must now check that these chunks stay in the page cache */
     b->allocated = 0;
     b->durable = b->length;
     b->in_file = checksummed.in_file;

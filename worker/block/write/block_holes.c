@@ -89,7 +89,7 @@ static int change_on_disk(struct block_store *s, const struct block *b, enum blo
     return r < 0 && r != -EOPNOTSUPP ? block_space_write_error(s, r, "fallocate of a data file") : r;
 }
 
-/* Claimed, no writers, the file in use. */
+/* Allocate, zero or punch the range. The block is claimed and has no writers, and its file is in use. */
 static int change(struct block_store *s, struct block *b, enum block_space how, uint32_t offset, uint32_t end,
                   struct block_change *x)
 {
@@ -100,7 +100,7 @@ static int change(struct block_store *s, struct block *b, enum block_space how, 
         return r;
     r = change_on_disk(s, b, how, offset, whole && end == b->length ? block_chunk_count(end) * BLOCK_CHUNK_BYTES : end);
     if (r < 0) {
-        int gone = give_chunks_back(s, b, fresh); /* nothing was written there */
+        int gone = give_chunks_back(s, b, fresh); /* nothing was written to the newly opened chunks */
         return gone < 0 && r == -CV_NO_SPACE ? gone : r;
     }
     pthread_mutex_lock(&s->lock);
@@ -134,7 +134,7 @@ static int change_claimed(struct block_store *s, struct block *b, const struct b
     r = plan(b, how, offset, end, &x);
     pthread_mutex_unlock(&s->lock);
     if (r == 0)
-        r = block_change_reserve(s, b, &x); /* evicts, so before the file is in use */
+        r = block_change_reserve(s, b, &x); /* reserving may evict, so it comes before the file is in use */
     if (r < 0)
         return r;
     struct block_file *f = b->file;
@@ -150,7 +150,7 @@ static int change_claimed(struct block_store *s, struct block *b, const struct b
     return r == -ENOENT ? -CV_DATA_DAMAGED : r;
 }
 
-/* Errors: -EAGAIN sync the file first. */
+/* One attempt of block_space_change(). Errors: -EAGAIN sync the file first. */
 static int change_once(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
                        uint32_t offset, uint32_t n)
 {
@@ -210,8 +210,8 @@ static bool has_crcs_of_zeros(struct block_store *s, const struct block_key *key
     return r == 0;
 }
 
-/* A checksummed chunk that was truncated looks like a hole once the file has grown again. Errors: -EOPNOTSUPP only a
- * read can tell. */
+/* Check that a hole is real. A checksummed chunk that was truncated looks like a hole once the file has grown again.
+ * Errors: -EOPNOTSUPP only a read can tell. */
 static int check_hole(struct block_store *s, struct block *b, const struct block_key *key, uint32_t from, uint32_t end)
 {
     for (uint32_t to; from < end; from = to) {

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keys are sorted. They are listed and ended from the last one on, so none has to move. */
+/*
+ * Lists the blocks that were being written at a power cut, until the leader knows of them. Their keys are sorted, and
+ * are listed and removed from the last one on, so none has to move.
+ */
 #include "worker/block/write/block_interrupted.h"
 
 #include <stdlib.h>
@@ -23,7 +26,7 @@ int block_interrupted_add(struct block_store *s, uint64_t inode, uint32_t index)
 
 bool block_interrupted_has(struct block_store *s, uint64_t inode)
 {
-    const size_t count = s->interrupted_count; /* the keys themselves never change */
+    const size_t count = s->interrupted_count; /* no lock is needed: only the count changes, never the sorted keys */
     const size_t at = search_first(i, count, s->interrupted[i].inode >= inode);
     return at < count && s->interrupted[at].inode == inode;
 }
@@ -36,7 +39,8 @@ uint32_t block_interrupted_list(struct block_store *s, struct block_key *out, ui
     return n;
 }
 
-/* A block that is being written again has a writing row of this boot. Not synced: a row that comes back is only reported again. */
+/* Delete the writing row of an earlier boot. A block that is being written again has a writing row of this boot. Not
+ * synced: a row that comes back is only reported again. */
 static int delete_row(struct block_store *s, const struct block_key *key)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();

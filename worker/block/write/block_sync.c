@@ -67,7 +67,8 @@ static int write_dir_row(struct block_store *s, const struct block_row_dir *row)
     return block_store_commit_cleanup(s, b, true);
 }
 
-/* Numbers from first to last are in doubt from now on. */
+/* Record that chunks with a checksum_seq from first to last may not be on disk, so that they are verified before each
+ * use. */
 static void add_doubt(struct block_row_dir *row, uint64_t first, uint64_t last)
 {
     if (first > last)
@@ -75,7 +76,7 @@ static void add_doubt(struct block_row_dir *row, uint64_t first, uint64_t last)
     int at = 0;
     while (at < BLOCK_DOUBTS - 1 && row->doubt[at].last)
         at++;
-    if (row->doubt[at].last) /* all in use: widen the last one */
+    if (row->doubt[at].last) /* all slots are in use: widen the last range */
         first = min(first, row->doubt[at].first);
     row->doubt[at].first = first;
     row->doubt[at].last = last;
@@ -92,7 +93,7 @@ static int sync_file(struct block_store *s, struct block_file *f)
     bool all = true;
     int r = block_file_use(s, f);
     if (r == -ENOENT)
-        return 0; /* gone meanwhile, or found missing when somebody reads */
+        return 0; /* the file was deleted, or a reader will find it missing */
     if (r == 0) {
         r = block_durable_save(s, f, false, &all);
         block_file_unuse(s, f);
@@ -162,7 +163,7 @@ static int sync_all(struct block_store *s, bool streams_too)
         block_file_unhold(s, f);
     }
     if (r < 0 && !is_loss(s, r))
-        return r; /* the mark stays */
+        return r; /* the sync mark does not advance */
     pthread_mutex_lock(&s->lock);
     row = s->row;
     if (r < 0)
@@ -210,7 +211,7 @@ int block_store_sync_most(struct block_store *s)
 void block_sync_inherited(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
-    bool due = s->unloaded.inherited && s->has_neighbours; /* the only volume never leaves service */
+    bool due = s->unloaded.inherited && s->has_neighbours; /* a worker's only volume never leaves service */
     pthread_mutex_unlock(&s->lock);
     if (!due)
         return;

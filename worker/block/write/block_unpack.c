@@ -102,7 +102,7 @@ int block_unpack(struct block_store *s, struct block *b, uint32_t block_bytes)
         return block_drop(s, b, 1);
     if (r == 0 || damaged)
         r = block_reserve_space(s, bytes, BLOCK_SPACE_WRITTEN);
-    if (r == -CV_NO_SPACE && block_dirty(b)) /* the sweep will free as much */
+    if (r == -CV_NO_SPACE && block_dirty(b)) /* the sweep will free as much space from the bundle */
         r = block_space_reserve_survivor(s, bytes);
     if (r < 0)
         return r;

@@ -66,7 +66,7 @@ int block_write_start(struct block_store *s, const struct block_key *key, uint64
     return r;
 }
 
-/* Errors: result; -EAGAIN another program has truncated the file. */
+/* Finish a write that block_write_start() began. Errors: `result`; -EAGAIN another program has truncated the file. */
 static int end_write(struct block_store *s, const struct block_write *w, int result)
 {
     struct block *b = w->block;
@@ -76,7 +76,7 @@ static int end_write(struct block_store *s, const struct block_write *w, int res
     b->writers--;
     if (result >= 0)
         b->unsaved |= block_stretches_sub(&b->torn, w->offset, w->offset + w->length);
-    block_store_unsynced(s, w->file); /* again: it may have been synced since the write started */
+    block_store_unsynced(s, w->file); /* queue the file again: it may have been synced since the write started */
     if (--w->file->writers == 0 || b->writers == 0)
         pthread_cond_broadcast(&s->changed);
     if (result >= 0) {
@@ -111,13 +111,14 @@ static int plan(const struct block *b, uint32_t offset, uint32_t end, struct blo
     return block_gaps_fill(b, offset, end, &x->filled) ? 0 : -EAGAIN;
 }
 
-/* Claimed. */
+/* Apply the change that opens the write's chunks. The block is claimed. */
 static int open_chunks(struct block_store *s, struct block *b, struct block_change *x, const void *data)
 {
     struct block_file *f = b->file;
     x->data = data;
     x->replaced = data ? x->replaced : 0;
-    int r = x->replaced ? block_change_reserve(s, b, x) : 0; /* it may evict, so it comes before we count as a writer */
+    /* Reserving may evict, so it comes before we count as a writer. */
+    int r = x->replaced ? block_change_reserve(s, b, x) : 0;
     if (r < 0)
         return r;
     if (x->replaced)
@@ -165,14 +166,14 @@ int block_write_prepare(struct block_store *s, const struct block_key *key, uint
     pthread_mutex_lock(&s->lock);
     b->blank |= r == 0 ? blank : 0;
     block_unclaim(s, b);
-    while (r == 0 && b->file && b->file->busy) /* being truncated, or exported */
+    while (r == 0 && b->file && b->file->busy) /* the file is being truncated or exported */
         pthread_cond_wait(&s->changed, &s->lock);
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-/* Errors: -CV_NOT_PREPARED; -EAGAIN sync the file first. */
+/* Write to chunks that are open already. Errors: -CV_NOT_PREPARED; -EAGAIN sync the file first. */
 static int write_ready(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset,
                        const void *p, uint32_t n)
 {
