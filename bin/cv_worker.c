@@ -151,7 +151,8 @@ static int format(const struct config *config, int count, char **arguments)
     return DAEMON_OK;
 }
 
-/* The masters may boot after this host. systemd starts us again after a failure, unless we fail ten times in a minute. */
+/* Waits for the masters. The masters may boot after this host. systemd starts us again after a failure, unless we fail
+ * ten times in a minute. */
 static int await_masters(const char *masters, struct curvine **ret)
 {
     const uint64_t end_ns = clock_ns() + 30 * NS_PER_S;

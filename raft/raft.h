@@ -130,8 +130,8 @@ int raft_conf_check(const struct raft_conf *conf);
  * returns how many. */
 size_t raft_conf_encode(const struct raft_conf *conf, uint8_t out[RAFT_CONF_ENCODED_MAX]);
 
-/* The exact inverse: consumes all n bytes. Errors: -CV_BAD_FORMAT malformed, or not a valid configuration;
- * -CV_FORMAT_TOO_NEW a later version's. */
+/* The exact inverse of raft_conf_encode(). It consumes all n bytes. Errors: -CV_BAD_FORMAT malformed, or not a valid
+ * configuration; -CV_FORMAT_TOO_NEW a later version's. */
 int raft_conf_decode(const uint8_t *p, size_t n, struct raft_conf *ret);
 
 /* ---- Messages ------------------------------------------------------------------------------------------------------ */
@@ -220,12 +220,13 @@ struct raft_run {
  * (the same on every founding member), or a snapshot's record; a node that waits to be added ("join") starts with
  * term 0, everything empty, and conf_count 0. Copied; nothing is kept. */
 struct raft_restart {
-    uint64_t now_ms;             /* the same clock as in inputs */
-    uint64_t term, vote;         /* hard state; vote 0: none in this term */
-    uint64_t first;              /* first index retained (1: nothing compacted) */
-    uint64_t last;               /* last index; first - 1: none retained */
-    uint64_t base_term;          /* term of entry first - 1; 0 when first is 1 */
-    const struct raft_run *runs; /* of entries first..last, ascending; the first starts at or before first */
+    uint64_t now_ms;     /* the same clock as in inputs */
+    uint64_t term, vote; /* hard state; vote 0: none in this term */
+    uint64_t first;      /* first index retained (1: nothing compacted) */
+    uint64_t last;       /* last index; first - 1: none retained */
+    uint64_t base_term;  /* term of entry first - 1; 0 when first is 1 */
+    /* The runs of equal terms in entries first..last, ascending; the first starts at or before `first`. */
+    const struct raft_run *runs;
     uint32_t run_count;
     uint64_t commit;     /* hint: known committed; clamped to [first - 1, last] */
     uint64_t applied;    /* the index that the application has applied, if known; otherwise 0 */
@@ -418,7 +419,7 @@ struct raft_output {
     enum raft_role role;
     uint64_t term;
     uint64_t leader;         /* the leader of this term; 0: unknown */
-    uint64_t start_index;    /* leader: its first entry (the no-op); it serves when that is applied */
+    uint64_t start_index;    /* the leader's first entry (the no-op); the leader serves once that is applied */
     uint64_t last;           /* last index of the log, durable or not */
     uint64_t durable;        /* our disk has the log up to here ("local" acks) */
     uint64_t commit;         /* a majority's disks have the log up to here ("quorum" acks, side effects) */
@@ -466,7 +467,7 @@ struct raft_peer_status {
     uint64_t flushed;         /* the index that the peer's application has flushed */
     uint64_t last_contact_ms; /* when the peer last responded in this term; 0: never */
     uint64_t snapshot_index;  /* in state SNAPSHOT: the offered index; 0 while none is ready */
-    uint64_t disk_wait_ms;    /* as raft_status.disk_wait_ms, by its responses to heartbeats */
+    uint64_t disk_wait_ms;    /* as raft_status.disk_wait_ms, measured by the peer's responses to heartbeats */
     bool can_lead, caught_up;
 };
 

@@ -150,7 +150,7 @@ int raft_message_check(const struct raft_message *m)
     }
 }
 
-/* The entries after the fixed part: all headers, then all payloads, and nothing more. */
+/* Decode the entries after the fixed part: all headers, then all payloads, and nothing more. */
 static int decode_entries(struct reader *in, struct raft_entry *entries, uint32_t count)
 {
     if (count > RAFT_APPEND_ENTRIES_MAX || (size_t)(in->end - in->p) < (size_t)count * RAFT_ENTRY_HEADER_SIZE)

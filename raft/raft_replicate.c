@@ -243,7 +243,7 @@ void raft_leader_commit(struct raft *r)
             matches[at] = matches[at - 1];
         matches[at] = match;
     }
-    uint64_t index = n ? matches[n / 2] : 0; /* descending: n / 2 + 1 voters have it */
+    uint64_t index = n ? matches[n / 2] : 0; /* matches is descending, so n / 2 + 1 voters have this index */
     /* Counting commits only entries of our own term; older ones commit with them (3.6.2, figure 3.7). */
     if (index <= r->commit || raft_log_term(&r->log, index) != r->term)
         return;

@@ -79,8 +79,9 @@ struct raft_peer {
     uint64_t offered_ms;                      /* when the offer was last sent */
     uint64_t want_after_ms;                   /* request no snapshot before this time */
 
-    uint64_t leaving_ms;        /* when the peer's removal was committed; 0: it is a member */
-    uint64_t target, target_ms; /* catch-up round (4.2.1): the last index when it began, and when */
+    uint64_t leaving_ms; /* when the peer's removal was committed; 0: it is a member */
+    /* The peer's catch-up round (4.2.1): our last index when the round began, and that time. */
+    uint64_t target, target_ms;
     bool caught_up;
 };
 
@@ -92,7 +93,7 @@ struct raft_conf_at {
 /* A read that waits: for a heartbeat round (leader), or for the leader's reply (follower). */
 struct raft_waiting {
     uint64_t context;
-    uint64_t from; /* the follower that sent it; 0 our own application */
+    uint64_t from; /* the follower that sent the read; 0: our own application */
     uint64_t index, round;
     uint64_t since_ms;
     bool is_served;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handing leadership over (3.10): take no more proposals, bring the successor to the end of the log, tell it to
- * campaign at once. This happens on request, when this node leads but should not (it is journal-only, its
- * application cannot lead, or its disk stalls), and when its own removal is committed.
+ * Handing leadership over (3.10): take no more proposals, bring the successor to the end of the log, have it campaign
+ * at once. This happens on request, when this node leads but should not (it is journal-only, its application cannot
+ * lead, or its disk stalls), and when its own removal is committed.
  *
  * A leader's disk stalls if it still lacks an entry stall_ms (2 s) after the others have committed it. After four times
  * as long it counts as hung, and the leader also accepts a successor whose writes were slow.

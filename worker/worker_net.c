@@ -96,7 +96,7 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
     return 0;
 }
 
-/* The peer's running requests keep their own references to the shared memory. */
+/* Free the state of a closed connection. The peer's running requests keep their own references to the shared memory. */
 static void on_gone(struct rpc_peer *peer, void *user)
 {
     struct worker_peer *p = rpc_peer_user(peer);

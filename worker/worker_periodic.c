@@ -181,8 +181,8 @@ static void begin_sweep(struct worker_periodic *c)
     c->sweeping_in = c->core->incarnation;
 }
 
-/* Only the worker that uploads a file learns at once that it is saved. No worker learns that its replica has moved, and
- * a failover loses drops. */
+/* Returns whether the worker is nearly full, and so must sweep its written blocks. Only the worker that uploads a file
+ * learns at once that it is saved. No worker learns that its replica has moved, and a failover loses drops. */
 static bool is_short_of_space(const struct worker_periodic *c)
 {
     struct block_store_status status;

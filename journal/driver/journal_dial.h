@@ -43,7 +43,7 @@ struct journal_dial {
     char reason[DIAL_REASON_SIZE];
     char digest[DIAL_DIGEST_SIZE]; /* JSON; "": not requested, or the other end is too old */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     enum dial_state state;
     bool stopping;
     int fd, result;

@@ -38,7 +38,7 @@ struct journal_digest_job {
     struct journal_digest digest;
     void (*done)(struct journal_digest_job *job, int result);
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct io_op op;
     const struct journal_store *store;
 };

@@ -24,7 +24,7 @@ struct journal_write {
     uint64_t seq;           /* the Raft core's number of this write; 0 for a compaction */
     uint64_t compact_first; /* not 0: delete the entries below this index instead of writing the unit */
     struct journal_unit unit;
-    struct journal_install *install; /* malloc'ed with all it points to, or NULL */
+    struct journal_install *install; /* a snapshot to install, or NULL; one allocation with all that it points to */
     /* The entries of ring records that the caller has pinned. */
     struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
 

@@ -90,7 +90,7 @@ struct link_session {
     uint8_t unfit; /* why the master cannot lead: enum link_unfit */
     /* The core was told that the master can and should lead; cleared only when no lease is left. */
     bool core_can_lead;
-    bool install_reported; /* the master knows that it must use another state: journal_link_installed() */
+    bool install_reported; /* the master was told to use another state: journal_link_installed() */
 };
 
 /* An operator's command that would end our leadership. It waits until no lease is left. */
@@ -107,7 +107,7 @@ struct journal_link {
     struct journal_driver *driver;
     int fd;
     struct io_op accept;
-    struct loop_timer poll_timer; /* for silent connections, health and held proposals */
+    struct loop_timer poll_timer; /* checks for silent connections, the master's health and held proposals */
     uint64_t checked_ns;
     struct list peers;
     uint32_t peer_count;
@@ -131,7 +131,7 @@ struct journal_link {
     } disk;
     struct list identifies; /* struct link_identify: requests to other journals that are under way */
     uint32_t identify_count;
-    struct { /* linearizable reads; the core knows each by its place here */
+    struct { /* linearizable reads; the Raft core knows each by its slot in this array */
         uint64_t context, generation;
     } reads[LINK_READS_MAX];
     uint64_t read_next;

@@ -124,7 +124,7 @@ static void disk_done(struct io_op *op, int result)
         if (l->stopping)
             link_finish_stop(l);
         else
-            link_notify(l); /* a newer master may be waiting for its read */
+            link_notify(l); /* a master that attached since may be waiting for its own disk read */
         return;
     }
     if (r < 0) {

@@ -58,7 +58,7 @@ struct peer {
     char address[RAFT_ADDRESS_SIZE]; /* empty: not known */
     bool member;
     uint64_t leave_ns;                  /* for a former member: when its connections end */
-    struct peer_out out[PEER_SNAPSHOT]; /* by channel, 0 unused */
+    struct peer_out out[PEER_SNAPSHOT]; /* the outgoing connections, by channel; index 0 is unused */
     struct peer_in *in[PEER_SNAPSHOT];
 
     /* APPENDs without their entries yet, in order. */

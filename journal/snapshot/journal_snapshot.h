@@ -25,7 +25,7 @@
  * removed when nobody has requested it for LEASE_S. Bounds: one checkpoint, one fetch, 8 connections, 16 MiB under way
  * per receiver. While a peer fetches, the core keeps the log after its snapshot, up to a cap (journal_driver.h).
  *
- * Journal-only members fetch the manifest alone: it tells where the log continues.
+ * Journal-only members fetch the manifest alone: it says where the log continues.
  *
  * Owner: the loop; files are read, written and checked on its file threads.
  */

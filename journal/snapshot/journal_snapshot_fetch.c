@@ -510,7 +510,7 @@ void fetch_offer(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
     if (!f->again || f->working)
-        return; /* the running step notices the offer when it ends */
+        return; /* the running step notices the new offer when that step ends */
     if (f->state == FETCH_IDLE || f->state == FETCH_WAIT || f->state == FETCH_RUN || f->state == FETCH_OPEN)
         start(s);
 }

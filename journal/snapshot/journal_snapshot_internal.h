@@ -127,7 +127,7 @@ struct fetch {
     struct list pieces; /* received pieces that wait to be written */
     struct piece *writing;
     uint64_t progress_ns; /* when data last arrived */
-    uint64_t none_ns;     /* since when the source says that it has no snapshot; 0: it does not */
+    uint64_t none_ns;     /* since when the source has reported no snapshot; 0: it has one */
     uint64_t began_ns;
     uint32_t damaged;                 /* how often the fetched files failed their verification */
     uint64_t total, reused, received; /* bytes: of all files; that were there; that came over the wire */

@@ -37,7 +37,7 @@ static bool report_if_gone(const struct journal_store *s)
     return true;
 }
 
-/* The result of a write to the database. A log that has vanished counts as a failed disk, not as damage. */
+/* Convert the result of a write to the database. A log that has vanished counts as a failed disk, not as damage. */
 static int write_result(const struct journal_store *s, int r)
 {
     return r < 0 && report_if_gone(s) ? -EIO : r;

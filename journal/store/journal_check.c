@@ -3,9 +3,9 @@
  * Checks entries against their checksums, the hash chain, their neighbours and the table of terms. See journal_state.h.
  *
  * A start checks the checksums, hash chain and terms of the entries that recovery read, at least 16 MiB. RocksDB tolerates a torn end on each
- * of its log files, so it also looks for a hole between two of them. The log must not end before durable.mark, nor have an older term or
- * another vote. Read-only tools skip a torn record in the write-ahead log. In the MANIFEST, they report it as damage until the journal has
- * started once.
+ * of its log files, so it also checks for a hole between two of them. The log must not end before durable.mark, nor
+ * have an older term or another vote. Read-only tools skip a torn record in the write-ahead log. In the MANIFEST, they
+ * report it as damage until the journal has started once.
  */
 #include <stdarg.h>
 #include <stdio.h>

@@ -147,7 +147,7 @@ static rocksdb_readoptions_t *scan_options(void)
     return o;
 }
 
-/* These two return RocksDB's error, or NULL. */
+/* These two functions open the database. They return RocksDB's error, or NULL. */
 static char *open_to_write(const char *dir, struct journal_db *d)
 {
     char *error = NULL;

@@ -45,7 +45,7 @@ enum journal_family { JOURNAL_DEFAULT, JOURNAL_LOG, JOURNAL_CONF, JOURNAL_FAMILI
 /* The log's cluster and node. format or join writes it last, so a directory without it was never formatted. */
 struct journal_ident_row {
     uint32_t version;     /* JOURNAL_FORMAT_VERSION */
-    uint32_t incarnation; /* of the cluster, from 1; counts up with force-new-cluster */
+    uint32_t incarnation; /* the cluster's incarnation, from 1; force-new-cluster raises it */
     struct uuid cluster;
     uint64_t node;       /* the node's id: random, never 0, never reused */
     uint64_t created_ns; /* wall clock */

@@ -31,7 +31,7 @@ bool journal_state_is_further(const struct journal_state *a, const struct journa
     return a->last > b->last;
 }
 
-/* The chain of an entry, first - 1 included. */
+/* Get the hash chain of an entry, first - 1 included. */
 static int chain_at(const struct journal_store *s, uint64_t index, struct journal_read *scratch, uint64_t *ret)
 {
     const struct journal_state *t = journal_store_state(s);

@@ -63,7 +63,7 @@ void journal_state_fini(struct journal_state *s)
     *s = (struct journal_state){.node = 0};
 }
 
-/* One row of `default` into row. Errors: -ENOENT; damaged: reported in why. */
+/* Read one row of `default` into row. Errors: -ENOENT; damaged: reported in why. */
 static int load_row(const struct journal_db *d, const char *key, void *row, size_t size, struct buf *why)
 {
     rocksdb_pinnableslice_t *slice cleanup(rocksdb_pinnableslice_destroy_p) = NULL;

@@ -108,8 +108,8 @@ struct journal_store *journal_store_free(struct journal_store *s)
 
 /* ---- format ---- */
 
-/* The first unit of a new log, with ident, in one batch: a crash before it leaves a directory that may be formatted
- * again. */
+/* Write the first unit of a new log, with ident, in one batch: a crash before it leaves a directory that may be
+ * formatted again. */
 static int write_founding(struct journal_store *s, const struct journal_format *format, uint64_t node)
 {
     struct journal_ident_row ident = {.version = JOURNAL_FORMAT_VERSION,
@@ -380,7 +380,8 @@ static int read_one(struct journal_read *out, uint64_t index, const char *value,
     return 0;
 }
 
-/* An iterator found nothing at index, which may be missing or unreadable. See scan_live in journal_db.h. */
+/* Read one entry by its key, after an iterator found nothing at index. The entry may be missing or unreadable. See
+ * scan_live in journal_db.h. */
 static int read_point(const struct journal_store *s, uint64_t index, struct journal_read *ret, size_t *offset)
 {
     uint8_t key[8];

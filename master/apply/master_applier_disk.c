@@ -35,8 +35,8 @@ static uint64_t names_max_of(const struct master_applier *s, const struct statvf
     return s->options->names_max ?: (uint64_t)fs->f_blocks * fs->f_frsize / DISK_BYTES_A_NAME;
 }
 
-/* A follower calls its disk slow at half the leader's threshold. So when all disks become slow, no successor seems
- * better than the leader. */
+/* Checks the disk's latency. A follower calls its disk slow at half the leader's threshold. So when all disks become
+ * slow, no successor seems better than the leader. */
 static void check_speed(struct master_applier *s)
 {
     const uint64_t wait_ms = master_probe_wait_ms(&s->probe);

@@ -160,7 +160,7 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
         s->stalled = s->batches.count > 0 || meta_batch_now(s->core->meta).op_count > 0;
         if (s->stalled || s->inner_busy)
             return false;
-        q->meta.error = -CV_BUSY; /* no commit is pending that could unblock it */
+        q->meta.error = -CV_BUSY; /* no pending commit could unblock the request */
         applier_give_back(s, q);
         return true;
     }

@@ -37,8 +37,8 @@ static bool every_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
-/* A version before 0.5 cannot start on a migrated cluster. So the level stays as long as such a daemon runs, and the
- * administrator can still go back to it. */
+/* Returns whether the cluster's migration may begin. A version before 0.5 cannot start on a migrated cluster. So the
+ * level stays as long as such a daemon runs, and the administrator can still go back to it. */
 static bool may_migrate(struct master_applier *s)
 {
     const uint64_t met_ns = rpc_hello_old_daemon_ns(), led_ns = s->core->led_since_ns;

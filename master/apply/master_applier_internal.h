@@ -99,7 +99,7 @@ struct master_applier {
     uint32_t unhurried_ops;
     uint64_t provisional_ns; /* when the last provisional change was acknowledged */
     _Atomic uint64_t wanted; /* any thread, atomic: the highest batch that a read has waited for */
-    bool stalled;            /* the core needs a commit before it executes more */
+    bool stalled;            /* the core needs a commit before it executes more requests */
     bool purge_allowed;
     bool serves_anew;                                      /* serving has begun, and the loops are not yet woken */
     bool attachments_change;                               /* an uncommitted batch changes an attachment */

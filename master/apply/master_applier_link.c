@@ -160,8 +160,8 @@ void applier_report_applied(struct master_applier *s)
     master_link_applied(s->link, s->applied_reported, flushed, applier_unfit(s));
 }
 
-/* A master whose state differs from the leader's must not lead, respond or supply snapshots. So it stops, and never
- * uses that state again. */
+/* Compares the leader's digest with ours. A master whose state differs from the leader's must not lead, respond or
+ * supply snapshots. So it stops, and never uses that state again. */
 static int compare_digest(struct master_applier *s, struct text payload)
 {
     struct master_digest_pair d;

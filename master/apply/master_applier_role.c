@@ -8,7 +8,7 @@
  * A waiting request gets "outcome unknown", or "not the leader" when surely nothing happened. A retry with the same
  * slot gets the outcome.
  *
- * A follower with over 4,096 entries left to apply lets the others stand for election first. When a client asks who
+ * A follower with over 4,096 entries left to apply lets the others stand for election first. When a client queries who
  * leads, a follower holds the request for up to 100 ms, in case it learns of a leader. A master exits at a log entry
  * that it cannot apply. It refuses the journal of another cluster, or of an earlier incarnation.
  *
@@ -38,8 +38,9 @@ static void confirm_later(struct master_applier *s)
     loop_timer_start(s->loop, &s->confirm_again, clock_ns() + CONFIRM_AGAIN_MS * NS_PER_MS);
 }
 
-/* The journal responds once a majority has followed it after our request. That proves that all earlier reads were
- * current. A leader ignores the index in the response, because its memory is ahead of the commits. */
+/* Requests a confirmation of the leadership. The journal responds once a majority has followed it after our request.
+ * That proves that all earlier reads were current. A leader ignores the index in the response, because its memory is
+ * ahead of the commits. */
 static void confirm(struct master_applier *s)
 {
     if (s->confirming || applier_state(s) != APPLIER_LEADING || !atomic_exchange(&s->confirm_wanted, false))

@@ -56,9 +56,9 @@ static bool is_needed(struct text param, bool for_worker)
 {
     if (text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* every worker at its feature level knows this parameter */
         return true;
-    if (text_equal(param, TEXT("attributes"))) /* only listings need it */
+    if (text_equal(param, TEXT("attributes"))) /* only listings need this parameter */
         return !for_worker;
-    if (attachment_is_cache_param(param)) /* only the workers' volumes use these */
+    if (attachment_is_cache_param(param)) /* only the workers' volumes use the cache parameters */
         return for_worker;
     for (size_t i = 0; i < array_size(params); i++)
         if (text_equal(param, text_of(params[i].name)))

@@ -470,7 +470,8 @@ struct probe {
     bool may_be_empty;
 };
 
-/* The message of a failed request stays for a while after a successful probe, because its user may query it. */
+/* Handles the end of a probe. The message of a failed request stays for a while after a successful probe, because its
+ * user may query it. */
 static void probe_ended(struct ufs_op *op)
 {
     struct probe *p cleanup(freep) = container_of(op, struct probe, op);

@@ -48,7 +48,7 @@ struct master_ufs_check {
     void (*done)(struct master_ufs_check *c); /* on the thread ufs; the caller owns c again, and frees it */
     void *arg;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct master_ufs *u;
     struct loop_job job;
     struct list link;
@@ -61,7 +61,7 @@ struct master_ufs_check {
     unsigned open_uploads;
     char conditions[64];
     struct host_settings host; /* the leader's settings, which are appended to params */
-    int host_result;           /* not 0: the store has refused these settings, with host_message */
+    int host_result;           /* not 0: the store has refused the leader's settings, and host_message says why */
     char host_message[800];
     struct buf amended;
     /* The following fields belong to master_versions.c. */

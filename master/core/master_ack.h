@@ -41,7 +41,8 @@ struct master_ack_book {
 };
 void master_ack_fini(struct master_ack_book *b);
 
-/* Both functions consume the notes. */
+/* These record that the acknowledged changes of a batch are lost, or have an unknown outcome. Both consume the
+ * notes. */
 void master_ack_lost(struct master_ack_book *b, struct buf *notes);
 void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t term, uint32_t crc, uint32_t n);
 

@@ -32,10 +32,10 @@ struct master_admin {
     struct list link;    /* link in the applier's list of requests */
     struct master_net *net;
     struct loop *home;                  /* the loop of net, which sends the response */
-    void (*back)(struct loop_job *job); /* runs on home */
+    void (*back)(struct loop_job *job); /* runs on the loop `home` */
     struct master_applier *applier;
     struct rpc_request *rpc;
-    struct msg_raft_admin message; /* its strings point into the request */
+    struct msg_raft_admin message; /* the decoded message; its strings point into the request */
     uint64_t received_ns;
     uint64_t context; /* the id of the link_admin message; 0: the request waits for a flush */
     uint64_t flushed_to;

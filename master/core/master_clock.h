@@ -72,7 +72,7 @@ struct clock_date {
 };
 struct clock_date master_clock_date(struct master_clock *c, uint64_t now_ns);
 
-/* A follower uses its host's clock. */
+/* Returns the cluster's date. A follower uses its host's clock. */
 static inline uint64_t master_clock_wall_ns(const struct master_clock *c)
 {
     return c->leads ? clock_ns() + (uint64_t)c->wall_ns : clock_wall_ns();

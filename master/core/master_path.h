@@ -5,7 +5,7 @@
 
 #include "master/core/master_core.h"
 
-#define MASTER_PATH_SIZE 1000 /* a longer path keeps its end */
+#define MASTER_PATH_SIZE 1000 /* a longer path is truncated at its beginning */
 
 /* Reads an inode. An inode that does not exist has the mode 0. Errors: of master_core_read(). */
 int master_path_inode(struct master_core *c, struct meta_request *q, uint64_t inode, struct rec_fsck_inode *ret);

@@ -17,7 +17,7 @@
 #include "master/history/master_history.h"
 #include "master/records/master_records.h"
 
-#define HISTORY_PATH_SIZE 4096 /* a longer path keeps its end */
+#define HISTORY_PATH_SIZE 4096 /* a longer path is truncated at its beginning */
 #define HISTORY_SOURCES   256
 #define NOTE_BUCKETS      4096
 
@@ -34,7 +34,7 @@ struct history_source {
     uint64_t id;
     enum history_stream stream;
     uint64_t rested_ns;           /* when the source may add a whole burst again */
-    struct buf merged;            /* the encoded entry that merges those beyond the burst; may be empty */
+    struct buf merged;            /* the encoded entry that merges the entries beyond the burst; may be empty */
     uint64_t began_ns, latest_ns; /* the first and the last merged entry */
 };
 
@@ -86,6 +86,6 @@ void history_floods_end(struct master_history *h, bool all);
 void history_pages_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
 /* Stores the changed pages, and deletes those that are too old or too many. */
 void history_pages_save(struct master_history *h);
-/* Errors: -ENOMEM. */
+/* Reads entries from the stored pages. Errors: -ENOMEM. */
 int history_pages_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
                        struct msg_slow_log_response *ret);

@@ -29,7 +29,7 @@ struct master_history *master_history_free(struct master_history *h);
 /* Copies the entry into the inbox, without taking the namespace's lock. */
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
 
-/* The response includes all entries up to now, and points into texts. The call may block. Errors: -EINVAL;
- * -CV_NOT_LEADER; -ENOMEM. */
+/* Serves a query of the history. The response includes all entries up to now, and points into texts. The call may
+ * block. Errors: -EINVAL; -CV_NOT_LEADER; -ENOMEM. */
 int master_history_read(struct master_history *h, const struct msg_slow_log *m, struct buf *texts,
                         struct msg_slow_log_response *ret);

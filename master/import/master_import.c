@@ -447,7 +447,8 @@ static bool is_progress_report_due(const struct master_import_wait *w, const str
            now - w->began_ns >= min((w->deadline_ns - w->began_ns) / 2, PROGRESS_NS);
 }
 
-/* An error just before the deadline is more informative than a timeout. */
+/* Returns whether the request's deadline is near. An error just before the deadline is more informative than a
+ * timeout. */
 static bool is_nearly_over(const struct master_import_wait *w, uint64_t now)
 {
     return w->deadline_ns - now <= min((w->deadline_ns - w->began_ns) / 8, 3 * NS_PER_S);
@@ -489,7 +490,7 @@ static void supervise_wait(struct master_import_wait *w, uint64_t now)
         }
         import_wait_end(w, -CV_STORE_WORKS);
     } else if (!l || l->requesting) {
-        const bool has_page = l && l->page_ns; /* a flat listing has none until its response */
+        const bool has_page = l && l->page_ns; /* a flat listing has no page time until its response */
         master_ufs_awaited(ufs, w->attachment, has_page ? max(l->moved_ns, l->page_ns) + l->slowest_ns : w->began_ns);
     }
 }

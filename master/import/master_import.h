@@ -67,7 +67,7 @@ struct master_import_batch {
     void *sink;
     uint32_t count;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     uint32_t capacity;
     struct list link;
     struct import_directory *of;
@@ -91,7 +91,7 @@ struct master_import_sweep {
     struct loop_job job; /* this and the next field belong to the sink */
     void *sink;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct import_directory *of;
 };
 
@@ -104,7 +104,7 @@ struct master_import_place {
     struct loop_job job; /* this and the next field belong to the sink */
     void *sink;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct import_directory *of;
 };
 
@@ -169,7 +169,7 @@ struct master_import_wait {
     int result;
     bool store_is_down; /* set together with the result -CV_UFS_FAILED */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct list link, all;
     struct master_import *import;
     struct loop_job request_job;
@@ -189,7 +189,7 @@ DEFINE_CLEANUP(struct master_import *, master_import_free)
  * and the job. */
 struct meta_request;
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns);
-/* Any thread. The import owns the wait until its job runs. */
+/* Any thread. Starts the import of the names that a request lacks. The import owns the struct until its job runs. */
 void master_import_want(struct master_import *m, struct master_import_wait *w);
 /* Any thread. Evaluates a finished wait. Returns 0 to run the request again, or the error for its response. */
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q);

@@ -35,7 +35,8 @@ struct search {
 struct dating {
     struct list link;
     struct import_lookup
-        *lookup; /* holds the waits; its name is their list of directories, and its `extra` has the results */
+        /* Holds the waiting requests; its name is their list of directories, and its `extra` has the results. */
+        *lookup;
     uint64_t oldest_ns;
     uint32_t count, running;
     int error;

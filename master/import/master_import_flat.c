@@ -306,7 +306,7 @@ struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, 
 {
     struct flat_account *a = account_of(f, attachment, now);
     const bool descends =
-        import_is_below(prefix, import_text(&a->previous)); /* one path is no walk, however deep it is */
+        import_is_below(prefix, import_text(&a->previous)); /* a single path is not a tree walk, however deep it is */
     a->credit = min(a->credit + (found ? FOUND_CREDIT : !descends), CREDIT_MAX);
     if (found || !prefix.n)
         return NULL;

@@ -82,7 +82,7 @@ struct listing {
     /* The following fields let an interrupted listing resume (master_import_bookmark.c). */
     uint64_t names_before; /* names imported by the listing that this one resumes; `seen` lacks them */
     uint64_t mark_names;   /* the number of seen names up to mark_key */
-    struct buf mark_key;   /* the next bookmark, until its names are imported */
+    struct buf mark_key;   /* the key of the next bookmark, until the names before it are imported */
 };
 
 struct import_lookup {
@@ -244,7 +244,8 @@ const struct flat_page *import_dating_preview_of(const struct import_directory *
 /* Ends a wait. After a store's failure, a wait with an expired result stays until it is known whether the store is
  * down. */
 void import_wait_end(struct master_import_wait *w, int result);
-/* A job would rather wait for a whole listing than pay for its name twice. */
+/* Returns whether the request waits for the whole listing. A job would rather wait for a whole listing than pay for its
+ * name twice. */
 static inline bool import_waits_for_all(const struct master_import_wait *w)
 {
     return w->job_names >= IMPORT_PAGE_HEADS;

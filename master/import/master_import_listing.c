@@ -224,7 +224,7 @@ static int listing_name(void *arg, struct text name, struct text component, cons
     struct listing *l = arg;
     const struct text folder = import_marked_folder(l->of, name, e);
     if (folder.n && text_equal(name, component)) {
-        if (import_seen_has(&l->seen, folder)) /* "a/" sorts before its marker */
+        if (import_seen_has(&l->seen, folder)) /* the key "a/" sorts before the marker "a_$folder$" */
             return 0;
         name = component = folder;
         e = &directory;
@@ -370,7 +370,7 @@ static void flat_request_page(struct listing *l, struct ufs *u)
              true, flat_each, flat_done);
 }
 
-/* If a flat page has the directory, the listing is as old as that page. */
+/* Serves the listing from a cached flat page. If a flat page has the directory, the listing is as old as that page. */
 static int flat_take(struct listing *l, const struct flat_page *p)
 {
     l->from_flat = false;

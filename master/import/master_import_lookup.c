@@ -176,7 +176,7 @@ static int lookup_take_target(struct ufs_op *op, const void *p, size_t n)
     return buf_append(&container_of(op, struct import_lookup, op)->extra, p, n);
 }
 
-/* As in a listing, an unreadable object is shown without its attributes. */
+/* Maps the error of a request for attributes. As in a listing, an unreadable object is shown without its attributes. */
 static int lookup_forgive(int r)
 {
     return r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY ? 0 : import_said(r);
@@ -219,8 +219,8 @@ static void lookup_described(struct ufs_op *op)
     lookup_continue(k, r);
 }
 
-/* The HEAD that found an object has returned all attributes except xattrs and a symlink's target. An empty object may
- * have a target. */
+/* Fetches the found entry's remaining attributes. The HEAD that found an object has returned all attributes except
+ * xattrs and a symlink's target. An empty object may have a target. */
 static int lookup_describe(struct import_lookup *k)
 {
     struct ufs *u;
@@ -389,7 +389,8 @@ static void object_listed(struct ufs_op *op)
     lookup_on_response(k);
 }
 
-/* A policy may allow listing an object, but not reading it. Its name then shows, as it does in a listing. */
+/* Looks the name up by a LIST, after a refused HEAD. A policy may allow listing an object, but not reading it. Its name
+ * then shows, as it does in a listing. */
 static void lookup_by_list(struct import_lookup *k)
 {
     struct ufs *u;

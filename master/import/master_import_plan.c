@@ -107,7 +107,8 @@ static bool is_large(const struct import_account *a)
     return !a->listed && a->names >= IMPORT_PAGE_KEYS;
 }
 
-/* The first listing may send a HEAD for the metadata of each object. */
+/* Returns the credit that one page of a listing costs. The first listing may send a HEAD for the metadata of each
+ * object. */
 static uint32_t page_price_of(const struct import_facts *f)
 {
     const bool describes =
@@ -128,8 +129,9 @@ static bool has_earned_listing(const struct import_facts *f)
     return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
 }
 
-/* Without the cache, a new file costs a HEAD and a GET, and we allow twice that. So a lookup by a HEAD leaves two for
- * the listing. It earns one if the file is known, or if the listing may never end. */
+/* Returns the credit that a lookup earns. Without the cache, a new file costs a HEAD and a GET, and we allow twice
+ * that. So a lookup by a HEAD leaves two for the listing. It earns one if the file is known, or if the listing may
+ * never end. */
 static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
 {
     const bool previewed = f->previewing || f->has_preview;
@@ -207,8 +209,8 @@ static enum import_action without_guesses(struct import_facts *f, const struct m
     return previews ? PLAN_PREVIEW : PLAN_LOOKUP;
 }
 
-/* A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and looks up the rest one
- * by one. So it pays at most twice as much as the cheaper way. */
+/* Plans a job's lookup. A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and
+ * looks up the rest one by one. So it pays at most twice as much as the cheaper way. */
 static enum import_action for_job(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
 {
     struct import_account *a = &f->account;

@@ -64,7 +64,7 @@ struct import_plan {
     } action;
     /* Where a new listing gets its keys. */
     enum import_source { FROM_STORE, FROM_PAGE, FROM_BOUGHT_PAGE, FROM_TREE_PAGE, FROM_RENEWAL } source;
-    bool by_preview; /* a lookup may use the directory's preview, and fetch that of its name */
+    bool by_preview; /* a lookup may use the directory's preview, and fetch the preview of the name itself */
     /* The cost of the plan. */
     struct import_account account; /* the account after the charge */
     uint32_t page_price;           /* the credit that a speculative listing pays for each page */

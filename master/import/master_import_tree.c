@@ -69,7 +69,8 @@ struct renewal {
     struct ufs_op op;
     struct ufs_cursor cursor;
     bool requesting;
-    struct list open, closed; /* levels: the deepest first; those that wait for their import */
+    /* The open directories, the deepest first; the closed ones, which wait for their import. */
+    struct list open, closed;
     uint32_t closed_count;
 };
 

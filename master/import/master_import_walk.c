@@ -30,7 +30,8 @@
 #define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a separate walk */
 #define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger directory saturate the connection anyway */
 #define AHEAD_MIN          8u                     /* the fewest directories that are imported together */
-#define SPAN_NS            (3 * NS_PER_S)         /* a span's timeout; its directories are then listed alone */
+/* Timeout of a listing ahead of a walk; its directories are then listed alone. */
+#define SPAN_NS (3 * NS_PER_S)
 
 struct span {
     struct list link;

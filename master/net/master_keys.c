@@ -10,7 +10,8 @@
 
 /* ---- keys ---- */
 
-/* Without a key of its own, the principal gets the holder's newest. id_map may be NULL. */
+/* Determines the principal's key and rights. Without a key of its own, the principal gets the holder's newest. id_map
+ * may be NULL. */
 static int settle(struct master_core *core, struct auth_principal *p, struct buf *id_map)
 {
     char holder[HOLDER_TEXT_SIZE];

@@ -524,7 +524,8 @@ static int check_before_preflight(struct net_request *q)
 
 /* ---- from the network --------------------------------------------------------------------------------------------- */
 
-/* A writer may retry and flush its files, but not hold up an attachment. */
+/* Returns whether only an administrator's key may send the request. A writer may retry and flush its files, but not
+ * hold up an attachment. */
 static bool needs_administrator(const struct net_request *q)
 {
     const struct msg_writeback_control *m = &q->base.meta.message.writeback_control;
@@ -539,7 +540,7 @@ static bool is_administrative(const struct net_request *q)
     case MASTER_OP_writeback_control:
     case MASTER_OP_job_put:
     case MASTER_OP_job_list:
-    case MASTER_OP_job_page: return true; /* other users may send these too, for their own files and jobs */
+    case MASTER_OP_job_page: return true; /* other users may send these requests too, for their own files and jobs */
     default: return auth_has_admin_row(q->rpc->header.type);
     }
 }

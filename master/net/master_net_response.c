@@ -264,7 +264,8 @@ static void release_idle(struct master_net *n)
     n->counter_news = counter_news;
 }
 
-/* A client must get the notices of a listing before it learns that the directory is fresh. */
+/* Returns whether pending notices must be sent before this response. A client must get the notices of a listing before
+ * it learns that the directory is fresh. */
 static bool follows_notices(const struct net_request *q)
 {
     return q->base.meta.changed || q->op == MASTER_OP_catalog_page || q->op == MASTER_OP_catalog_renew ||

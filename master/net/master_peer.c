@@ -95,7 +95,7 @@ int master_peer_new(struct master_peers *all, struct rpc_peer *p, const struct m
     gid_t groups[GROUPS_MAX];
     bool trusted = !auth_is_plain_user(who);
     int n = trusted ? 0 : rpc_conn_groups(rpc_peer_conn(p), groups, GROUPS_MAX);
-    uint32_t count = n > 0 ? (uint32_t)n : 0; /* after an error, only its primary group counts */
+    uint32_t count = n > 0 ? (uint32_t)n : 0; /* after an error, only the peer's primary group counts */
     struct master_peer *peer = malloc(sizeof(*peer) + count * sizeof(gid_t));
     if (!peer)
         return -ENOMEM;

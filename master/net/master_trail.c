@@ -246,7 +246,8 @@ static const char *job_event(const struct meta *m, const struct rec_job *job)
     return job_has_ended(&before) ? "retry" : before.state == JOB_PAUSED ? "resume" : NULL;
 }
 
-/* Only the response, which lies encoded in n->out, has the id of a new job. */
+/* Describes a job's event for the audit log. Only the response, which lies encoded in n->out, has the id of a new
+ * job. */
 static void describe_event(const struct master_net *n, const char *event, int error, struct buf *out)
 {
     struct msg_job_put_response a;
@@ -331,7 +332,7 @@ static bool is_refusal(const struct rpc_request *rpc, int error)
            rpc->header.type != MSG_access && rpc->header.type != MSG_capability;
 }
 
-/* Some responses carry their error in a field, beside a message. */
+/* Returns the error inside a response. Some responses carry their error in a field, beside a message. */
 static int error_in(const struct wire_desc *desc, const void *response)
 {
     for (uint16_t i = 0; desc && i < desc->field_count; i++)

@@ -58,7 +58,7 @@ static int add_line(struct buf *lines, struct text members)
 
 /* ---- writing ------------------------------------------------------------------------------------------------------- */
 
-/* A full disk or a power cut may have left half a line. */
+/* Ends the file's last line if it lacks a newline. A full disk or a power cut may have left half a line. */
 static int end_last_line(int fd)
 {
     off_t size = lseek(fd, 0, SEEK_END);

@@ -16,7 +16,7 @@
 #include "rpc/rpc_hello.h"
 #include "wire/membership.h"
 
-#define MS_PER_PROCESS    10u   /* so the leader gets 100 check-ins a second at most */
+#define MS_PER_PROCESS    10u   /* check-in interval per process, so the leader gets 100 check-ins a second at most */
 #define SILENT_AFTER_MS   5000u /* a process counts as silent when its check-in is this late */
 #define PROCESS_BYTES_MAX 16384
 

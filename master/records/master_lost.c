@@ -276,7 +276,7 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     struct file *f = arg;
     if (!is_below(f, row))
         return true;
-    f->removed = eviction_limit_of(row); /* a worker is about to delete it */
+    f->removed = eviction_limit_of(row); /* in an attachment that evicts, a worker is about to delete the file */
     f->is_frozen = row->freeze_state;
     return false;
 }

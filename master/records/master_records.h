@@ -18,8 +18,9 @@ struct master_records {
 /* Call before the apply thread starts. There is nothing to free. Errors: as master_applier_add_home(). */
 int master_records_init(struct master_records *r, struct master_applier *applier, struct loop *loop);
 
-/* The message is copied; leave its head zero. done may be NULL. It gets the message's errors, -CV_NOT_LEADER or
- * -CV_UNKNOWN_OUTCOME, and after a put the new revision. Errors, without a call of done: -CV_BUSY, -CV_STOPPING, -ENOMEM. */
+/* Stores or deletes a record. The message is copied; leave its head zero. done may be NULL. It gets the message's
+ * errors, -CV_NOT_LEADER or -CV_UNKNOWN_OUTCOME, and after a put the new revision. Errors, without a call of done:
+ * -CV_BUSY, -CV_STOPPING, -ENOMEM. */
 int master_records_put(struct master_records *r, const struct msg_record_put *m,
                        void (*done)(void *arg, int error, uint64_t revision), void *arg);
 int master_records_delete(struct master_records *r, const struct msg_record_delete *m,

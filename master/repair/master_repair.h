@@ -30,7 +30,7 @@ uint32_t master_repair_copies(struct master_repair *r);
 
 /* Fills in the repair's fields in the response to a heartbeat. */
 void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct msg_worker_heartbeat_response *a);
-/* These serve their messages. Responses borrow from texts. Errors: -ENOMEM. */
+/* These functions serve the repair's messages. Responses borrow from texts. Errors: -ENOMEM. */
 int master_repair_take(struct master_repair *r, const struct msg_repair_take *m, struct msg_repair_take_response *ret,
                        struct buf *texts);
 int master_repair_status(struct master_repair *r, struct text inodes, struct msg_repair_status_response *ret,

@@ -154,7 +154,8 @@ static void task_add(struct repair_queue *q, struct file *f, const struct rec_re
     q->tasks++;
 }
 
-/* The first check after a file's tasks comes at once, because it usually finds the file repaired. */
+/* Schedules the file's next check when its tasks have ended. The first check after a file's tasks comes at once,
+ * because it usually finds the file repaired. */
 static void tasks_end(struct repair_queue *q, struct list *tasks, uint64_t now_ns)
 {
     for (struct list *e; (e = list_pop_front(tasks));) {

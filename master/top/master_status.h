@@ -39,11 +39,11 @@ struct master_status {
 /* Fills in the response to cluster_status. Its strings are stored in texts, which must be empty. */
 void master_status_fill_response(void *arg, struct msg_cluster_status_response *ret, struct buf *texts);
 
-/* For metrics_set_gauges(). */
+/* Fills in the master's gauges, for metrics_set_gauges(). */
 void master_status_gauges(void *arg, void *gauges);
 
-/* For /readyz. 0, or -CV_NOT_LEADER and so on, with the reason in why. */
+/* Checks the readiness for /readyz. Returns 0, or -CV_NOT_LEADER and so on, with the reason in why. */
 int master_status_ready(const struct master_status *s, char *why, size_t why_size);
 
-/* For /status: one JSON object. */
+/* Writes the status as one JSON object, for /status. */
 int master_status_json(struct master_status *s, struct buf *out);

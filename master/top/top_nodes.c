@@ -235,7 +235,7 @@ static void take_event(struct top_nodes *t, const struct top_node *n, struct row
     top_events_add(&t->events, &event);
 }
 
-/* A mount that waits for a worker or a bucket still reports every second. */
+/* Updates a client's state from its report. A mount that waits for a worker or a bucket still reports every second. */
 static void update_client_state(struct top_nodes *t, struct top_node *n, uint64_t at_ns)
 {
     if (row_number(top_half(&n->figures), F_wait) >= STALLED_MS)

@@ -22,7 +22,7 @@ struct top_window {
 void top_window_init(struct top_window *win, uint64_t now_ns);
 void top_window_fini(struct top_window *win);
 
-/* These add one row of a report. */
+/* These functions add one row of a report. */
 void top_window_op(struct top_window *win, struct row row);
 void top_window_heat(struct top_window *win, struct row row);
 

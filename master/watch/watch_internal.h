@@ -33,7 +33,7 @@
 // clang-format on
 
 struct findings {
-    struct buf nodes; /* REC node_info. A quota's has its percentage in `used` */
+    struct buf nodes; /* REC node_info; a quota's node has its percentage in `used` */
     uint32_t count;
 #define X(name) int64_t name;
     WATCH_COUNTS_(X)

@@ -41,7 +41,8 @@ int master_workers_new(const struct master_options *options, struct master_worke
 struct master_workers *master_workers_free(struct master_workers *w);
 DEFINE_CLEANUP(struct master_workers *, master_workers_free)
 
-/* Before any other call: the cluster's time, which is borrowed. Without one it is this host's. */
+/* Sets the cluster's clock, which is borrowed. Call it before any other function. Without one, the table uses this
+ * host's clock. */
 void master_workers_use_clock(struct master_workers *w, struct master_clock *clock);
 
 /* Resets the table when this master begins to lead in this term: no worker has registered, and no deletions are
@@ -91,7 +92,8 @@ struct master_worker_row {
     char address[256], socket[256], host[256], boot[256];
 };
 
-/* The next row that differs from what is stored. It counts as stored from then on. Cheap when there is none. */
+/* Gets the next worker's row that differs from the stored one. The row counts as stored from then on. Cheap when there
+ * is none. */
 bool master_workers_next_row(struct master_workers *w, struct master_worker_row *ret);
 /* Marks all rows as not stored, because those from master_workers_next_row() may not have been committed. */
 void master_workers_store_again(struct master_workers *w);

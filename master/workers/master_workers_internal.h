@@ -82,7 +82,8 @@ struct master_workers {
     _Atomic bool to_store; /* some workers' rows are not stored; any thread may read this */
 };
 
-/* Only unsaved data takes space from writers, because the worker can evict all other data. A sixteenth stays for reads. */
+/* Returns the space that writers may still use. Only unsaved data takes space from writers, because the worker can
+ * evict all other data. A sixteenth stays for reads. */
 static inline uint64_t worker_free_space_within(const struct worker *k, uint64_t capacity)
 {
     uint64_t most = capacity - capacity / 16;

@@ -36,7 +36,7 @@ static void receive_report(struct master_workers *w, struct worker *sender, stru
     }
 }
 
-/* All sessions from one address are one witness. */
+/* Returns the id under which a client's reports count. All sessions from one address are one witness. */
 static struct text witness_of(const char *peer)
 {
     const char *port = strrchr(peer, ':');
@@ -50,7 +50,7 @@ void master_workers_receive_client_report(struct master_workers *w, const char *
 {
     struct text rest = report;
     struct row first;
-    if (!row_next(&rest, &first) || first.kind != ROW_FROM_WORKER) /* these rows come first */
+    if (!row_next(&rest, &first) || first.kind != ROW_FROM_WORKER) /* a report's rows about workers come first */
         return;
     pthread_mutex_lock(&w->lock);
     receive_report(w, NULL, witness_of(peer), report, now_ns);

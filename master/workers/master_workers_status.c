@@ -67,7 +67,7 @@ static enum service_verdict verdict_of(const struct worker *k, uint64_t now_ns)
     return k->up ? master_service_verdict(&k->service, now_ns) : SERVICE_GOOD;
 }
 
-/* The first standing complaint about a store that others can read, or that nobody can. attachment 0: any. */
+/* Returns the first standing complaint about a store that others can read, or that nobody can. attachment 0: any. */
 static const struct complaint *store_complaint(const struct master_workers *w, const struct worker *k,
                                                uint32_t attachment, bool alone)
 {

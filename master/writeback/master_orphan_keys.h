@@ -16,7 +16,7 @@ struct master_orphan_keys {
     struct master_ufs *ufs;
     struct thread *thread; /* is woken when the store has responded */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct orphan_key_count {
         _Atomic uint32_t attachment; /* 0: unused */
         _Atomic uint64_t keys;

@@ -15,7 +15,7 @@ struct master_staged {
     int result;
     struct msg_writeback_strays_response page; /* the listed or deleted keys; valid until the next call */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct ufs_op op;
     struct ufs_cursor cursor; /* with a cursor, even an unsorted store's keys arrive sorted */
     struct text directory, after;
@@ -25,7 +25,7 @@ struct master_staged {
     bool full;
 };
 
-/* The strings must stay valid until done(). */
+/* Lists one page of staging keys. The strings must stay valid until done(). */
 void master_staged_list(struct master_staged *s, struct text directory, struct text after);
 /* keys is a list of rec_listed_object, which must stay valid until done(). A key that has changed is skipped. */
 void master_staged_delete(struct master_staged *s, const struct wire_list *keys);

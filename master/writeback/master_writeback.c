@@ -41,7 +41,7 @@ struct master_writeback {
     bool db_current;    /* sync.db has the summary, and nothing is pending */
     struct meta_request request;
     struct master_orphan_keys orphan_keys;
-    struct pass passes[META_ATTACHMENTS_MAX]; /* in the order of the summary */
+    struct pass passes[META_ATTACHMENTS_MAX]; /* one pass for each attachment, in the order of the summary */
 
     pthread_mutex_t lock;        /* guards what follows */
     struct buf reports, summary; /* lists of msg_writeback_report and of rec_writeback_attachment */

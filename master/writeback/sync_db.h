@@ -26,8 +26,8 @@ int sync_db_commit(struct sync_db *db);
 
 /* Call this for each attachment in each transaction. The commit removes all others. */
 void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachment *m, uint64_t oldest_ns);
-/* A pass over the objects of an attachment may take several transactions. Its end removes the objects of other
- * passes. */
+/* Records one pending object. A pass over the objects of an attachment may take several transactions. Its end removes
+ * the objects of other passes. */
 void sync_db_object(struct sync_db *db, uint32_t attachment, uint64_t pass, const struct rec_writeback_entry *e);
 void sync_db_pass_end(struct sync_db *db, uint32_t attachment, uint64_t pass);
 /* Records a worker's report. Its parts stay as long as an object has their upload. */

@@ -210,7 +210,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
 
 /* Space that cannot be evicted. */
 struct block_unevictable {
-    uint64_t dirty;  /* what is charged for written chunks: data that is nowhere else */
+    uint64_t dirty;  /* bytes charged for written chunks, whose data exists nowhere else */
     uint64_t pinned; /* the length of pinned blocks */
     /* Called for each amount that is added to `dirty`; may be NULL. */
     int (*each_dirty)(struct block_unevictable *sum, uint32_t attachment, uint64_t bytes);
@@ -345,7 +345,8 @@ bool block_read_is_untruncated(struct block_store *s, const struct block_read *r
 /* Stop trusting chunks of r's block that have left the page cache (gone). For chunks that only may have left, this
  * queries the kernel. */
 void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps);
-/* An unchecked read at this offset is about to bring in pages, which nobody may take for verified ones. BLOCKING: it may read around. */
+/* Note that an unchecked read at this offset is about to bring in pages, which nobody may take for verified ones.
+ * BLOCKING: it may read around. */
 void block_read_from_disk(struct block_store *s, const struct block_read *r, uint32_t offset);
 /* Note that the reader has found all of a small block in the page cache, with the right checksum. */
 void block_read_matched(struct block_store *s, const struct block_read *r);
@@ -386,7 +387,7 @@ int block_discard(struct block_store *s, const struct block_key *key, uint64_t c
 
 /* ---- descriptors for local clients ---- */
 
-/* The table of generations (block_presence). Clients map one for each worker, so its stores share it. */
+/* Create the table of generations (block_presence). Clients map one for each worker, so its stores share it. */
 int block_generations_new(struct block_generations **ret);
 struct block_generations *block_generations_free(struct block_generations *g);
 DEFINE_CLEANUP(struct block_generations *, block_generations_free)
@@ -417,8 +418,8 @@ int block_export_until_boot(struct block_store *s, uint64_t file_id);
 /* Limit of the space of open files that are exported until the next boot. */
 uint64_t block_export_whole_max(struct block_store *s);
 
-/* All descriptors of this file that were given out are closed (sessions closed them or ended), and no block_export() of it
- * is under way. BLOCKING. */
+/* End a file's export. Call it when all its descriptors that were given out are closed (sessions closed them or ended),
+ * and no block_export() of it is under way. BLOCKING. */
 int block_export_release(struct block_store *s, uint64_t file_id);
 
 /* Files whose descriptors are out and that are unlinked already (after a restart: query the sessions). Up to max ids
@@ -430,7 +431,7 @@ int block_export_left(struct block_store *s, uint64_t after, uint64_t *out, int 
 struct block_shape {
     uint32_t block_bytes; /* power of two, BLOCK_BYTES_MIN to BLOCK_BYTES_MAX, the same for all blocks of an inode */
     uint32_t length;      /* bytes of this block that are part of the file, 1..block_bytes */
-    uint64_t file_bytes;  /* size of the whole file; up to BLOCK_PACKED_MAX it is packed */
+    uint64_t file_bytes;  /* size of the whole file; a file of up to BLOCK_PACKED_MAX is packed */
     uint32_t attachment;
 };
 
@@ -461,8 +462,8 @@ uint32_t block_fill_bytes(const struct block_fill *f);
  * BLOCKING. Errors: -EINVAL not in a chunk of this fill or not in order; -CV_NO_SPACE, -EIO the chunk is lost. */
 int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint32_t n);
 
-/* All bytes of the chunk are written: readable from now on. crc: what the source says the units are (checked,
- * -CV_BAD_CHECKSUM), or NULL. BLOCKING (one index write, no sync). Errors: -EAGAIN bytes are missing. */
+/* Checksum a chunk whose bytes are all written, which makes it readable. crc: what the source says the units are
+ * (checked, -CV_BAD_CHECKSUM), or NULL. BLOCKING (one index write, no sync). Errors: -EAGAIN bytes are missing. */
 int block_fill_checksum(struct block_fill *f, uint32_t chunk, const uint32_t *crc);
 
 /* Write and checksum fills of one store that go to a segment. They share one write of it, and one of the index.
@@ -576,8 +577,8 @@ int block_write_rebase(struct block_store *s, const struct block_key *key, uint6
                        uint64_t base_version);
 int block_write_outdate(struct block_store *s, uint64_t inode, uint32_t index, uint64_t base_version);
 int block_store_outdate(struct block_store *s, uint64_t inode, uint64_t base_version);
-/* The content of this version begins with that of all older ones. Their whole chunks count for it from now on. BLOCKING.
- * Errors: -CV_BUSY an older version is in use. */
+/* Declare that the content of this version begins with that of all older ones. Their whole chunks count for this
+ * version from now on. BLOCKING. Errors: -CV_BUSY an older version is in use. */
 int block_store_grow(struct block_store *s, const struct block_key *key, uint32_t length);
 
 /* Change the capacity; any thread. The store grows at once. It shrinks as block_store_maintain() evicts, and never below

@@ -47,7 +47,8 @@ int worker_dir_format(const struct worker_dir *d, struct uuid cluster, uint64_t 
     return r;
 }
 
-/* The store wants 5 % of the file system free (it notices when others fill it). */
+/* Returns the capacity for a directory without a configured size. The store wants 5 % of the file system free (it
+ * notices when others fill it). */
 static uint64_t default_capacity(const char *path, uint64_t reserve)
 {
     struct statvfs v;

@@ -33,7 +33,7 @@ struct attachment_wait {
      * operations run on it. early: a get of a changed object fails before its first byte. Errors: -ENOENT no such
      * attachment; -CV_STOPPING; those of ufs_open() and the master. */
     void (*done)(struct attachment_wait *w, int result, struct ufs *u, bool early);
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct list link;
     uint32_t attachment;
 };

@@ -32,7 +32,7 @@
 #include "worker/block/disk/block_io.h"
 
 #define RECORD      24    /* bytes of a record: u64 session, u64 file, u32 added, u32 crc */
-#define REWRITE_MIN 65536 /* records in the file before it is written anew */
+#define REWRITE_MIN 65536 /* the file is written anew above this many records, if most are obsolete */
 #define BATCH       64    /* files that are released in one pause of the exports */
 
 struct held {

@@ -39,7 +39,7 @@ uint64_t worker_exports_number(struct worker_exports *x);
 struct worker_exporter {
     const struct worker_route *route;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct list link;
     uint64_t file; /* 0: not known yet */
 };
@@ -62,7 +62,7 @@ bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint
 struct worker_release {
     uint64_t order;    /* the session's block_open calls up to this number have ended */
     struct text files; /* ids of the closed files, as packed u64 */
-    bool others;       /* all other files are closed too, except `held` */
+    bool others;       /* all the session's other files are closed too, except `held` */
     struct text held;  /* ids of the files that are still open, as packed u64 */
 };
 int worker_exports_release(struct worker_exports *x, uint64_t session,

@@ -57,7 +57,7 @@ struct worker_master {
     struct rpc_leader_calls calls;
     char host[65], boot[UUID_STRING];
     struct reporter reporter;
-    _Atomic uint32_t latest_incarnation; /* the incarnation to be noted; a file thread reads it */
+    _Atomic uint32_t latest_incarnation; /* the incarnation to be stored on disk; a file thread reads it */
 
     /* Carries out removals, one batch at a time. */
     struct io_op drop_op;
@@ -96,7 +96,7 @@ static void forget(struct worker_master *m, int error)
     m->state = SEEKING;
     m->pause_ms = PAUSE_MIN_MS;
     m->o.core->registered = 0;
-    m->o.core->expires = false; /* the TTLs may change meanwhile */
+    m->o.core->expires = false; /* the TTLs may change while the worker has no leader */
     loop_timer_stop(m->loop, &m->timer);
 }
 
@@ -191,8 +191,7 @@ static void on_timer(struct loop_timer *timer)
     struct worker_master *m = container_of(timer, struct worker_master, timer);
     if (m->state == SEEKING)
         seek(m);
-    /* Silence sends clients to other workers. */
-    else if (m->state == KNOWN && worker_volumes_stalled(m->o.core->volumes))
+    else if (m->state == KNOWN && worker_volumes_stalled(m->o.core->volumes)) /* so clients use other workers */
         loop_timer_start(m->loop, timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
     else if (m->state == KNOWN)
         beat(m);
@@ -446,8 +445,7 @@ static void beat(struct worker_master *m)
         .misplaced_bytes = worker_volumes_misplaced_bytes(c->volumes),
         .fullest = worker_volumes_fullest(c->volumes),
         .report = worker_report_next(c, &s, &m->reporter),
-        /* A failed disk may come back. */
-        .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost),
+        .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost), /* the disk may come back */
     };
     if (m->o.describe)
         m->o.describe(m->o.arg, &h);

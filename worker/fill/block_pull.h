@@ -21,7 +21,7 @@ struct block_pull {
     void (*arrived)(struct block_pull *p, struct ufs_piece *piece, uint64_t missed);
     void (*ended)(struct block_pull *p, int result); /* result is the first error; the callback may free p */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct pull_call {
         struct peer_call call;
         struct block_pull *pull; /* NULL: this call slot is free */

@@ -51,12 +51,12 @@ struct block_sources {
     bool has_skipped;  /* slow workers were not queried */
     bool store_failed; /* set by the caller: the skipped workers must be queried */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct block_source list[SOURCES_MAX]; /* the best source comes first */
     struct source_question {
         struct peer_call call;
         struct block_sources *all;
-    } * questions; /* one for each entry of the list, while they are queried */
+    } * questions; /* one query for each entry of `list`, while the queries run */
     unsigned count, open, failed_count, searched;
     bool queried_twins;
     uint64_t failed_owners[OWNERS_TRIED];

@@ -136,7 +136,8 @@ static struct fetch *next_of_stores(struct fetch_queue *q, unsigned priority)
     return f;
 }
 
-/* If the rate allows no fetch now, the timer checks again later. */
+/* Returns whether the bandwidth limit allows a fetch now. If the rate allows no fetch now, the timer checks again
+ * later. */
 static bool rate_allows(struct fetch_queue *q)
 {
     uint64_t now = loop_now(q->loop);
@@ -147,7 +148,8 @@ static bool rate_allows(struct fetch_queue *q)
     return false;
 }
 
-/* The last eighth of the slots is for waiting readers. Now and then the order is reversed, so no load starves. */
+/* Returns the next fetch to start. The last eighth of the slots is for waiting readers. Now and then the order is
+ * reversed, so no load starves. */
 static struct fetch *next_fetch(struct fetch_queue *q)
 {
     const uint32_t slots = q->stopping ? UINT32_MAX : slots_of(q);

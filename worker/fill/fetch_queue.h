@@ -20,7 +20,7 @@ struct fetch {
     bool from_peer;
     uint32_t *of_block; /* counts the started fetches of the same block; NULL: the data is not cached */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct list link;
     struct fetch_source *source;
     bool started, takes_share;

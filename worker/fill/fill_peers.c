@@ -233,7 +233,7 @@ static int take_map(struct fill_peers *p, const struct msg_workers_response *a)
     return r;
 }
 
-/* After a failure, the next heartbeat repeats the request. */
+/* Applies the leader's map of workers. After a failure, the next heartbeat repeats the request. */
 static void on_map_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct fill_peers *p = container_of(call, struct fill_peers, map_call);

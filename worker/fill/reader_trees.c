@@ -81,7 +81,8 @@ bool reader_trees_read(struct reader_trees *t, const struct rec_block *b, uint64
     return crowded;
 }
 
-/* A parent has always joined before its child, so no two wait for each other. */
+/* Returns the member's parent in the tree. A parent has always joined before its child, so no two wait for each
+ * other. */
 static uint64_t parent_of(struct tree *tree, uint64_t worker, uint64_t now_ns)
 {
     if (now_ns > tree->joined_ns + IDLE_NS)

@@ -2,7 +2,7 @@
 /*
  * Distributes a popular clean block through a tree of workers. The block's owner serves two hosts itself. When a third
  * reads the same chunk within some seconds, the block is *crowded*: readers go to their own workers, and those form a
- * tree in the order in which they ask.
+ * tree in the order in which they join.
  *
  *      owner --> 1st --+--> 2nd --> 4th, 5th           So no worker sends a block more than three times,
  *                      +--> 3rd --> 6th, 7th           and 500 hosts are nine steps deep.

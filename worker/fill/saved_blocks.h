@@ -2,7 +2,7 @@
 /*
  * Written blocks that were uploaded lately, and their *holders*: the workers that have the uploaded bytes. The leader
  * notifies the worker that uploads, and that one notifies the holders and each block's owner. A holder keeps its
- * replica as cache. The owner asks the holders before the under file system. It is only in memory, and whatever is
+ * replica as cache. The owner queries the holders before the under file system. It is only in memory, and whatever is
  * missed costs one fetch. Any thread, unless noted.
  */
 #pragma once

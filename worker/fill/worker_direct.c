@@ -9,7 +9,8 @@
  *
  * Distant means 10 ms or more, and such a read has up to 512 KiB. With prefetch=no, a chunk is cached once readers have fetched a third of it.
  *
- * A range that cannot be cached comes from the peers that have it, as in a flight. If the store has lost a frozen block, all workers are asked.
+ * A range that cannot be cached comes from the peers that have it, as in a flight. If the store has lost a frozen
+ * block, all workers are queried.
  */
 #include <errno.h>
 #include <stdio.h>

@@ -126,7 +126,8 @@ static struct scattered *scattered_of(struct worker_fill *f, const struct rec_bl
     return recent_blocks_get(&f->scattered, &key, sizeof(struct scattered), bound(worker_flights));
 }
 
-/* With prefetch=no a chunk is cached when a third of it was read. So readers pay at most four times their bytes. */
+/* Returns whether caching the chunks would cost too much. With prefetch=no a chunk is cached when a third of it was
+ * read. So readers pay at most four times their bytes. */
 static bool costs_too_much(struct flight *f, const struct fill_wait *w)
 {
     const uint64_t unrequested = w->left & ~f->taken & ~block_sources_chunks(&f->sources);

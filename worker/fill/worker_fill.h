@@ -20,7 +20,7 @@ struct fill_wait {
     bool ahead;      /* read-ahead: the chunks are fetched after those that readers need */
     bool guess;      /* a prefetch of a file that nobody has requested; it ends at once if the block is being fetched */
     bool random;     /* the request has the flag BLOCK_RANDOM */
-    uint32_t range_chunks; /* with ahead: at most so many chunks in a range; 0: no limit */
+    uint32_t range_chunks; /* with `ahead`: the most chunks in one range; 0: no limit */
     bool pin;              /* pin the fetched chunks */
     bool load;             /* a job's fetch, which waits while other fetches take half of the cache */
     bool host_copy;        /* the request has the flag BLOCK_HOST_COPY */
@@ -35,10 +35,10 @@ struct fill_wait {
     /* With `into`, nothing is cached: only n bytes of the block from offset are fetched, into this memory. */
     uint8_t *into;
     uint32_t offset, n;
-    bool is_silent;     /* with into: do not notify the master if the object has changed */
+    bool is_silent;     /* with `into`: do not notify the master if the object has changed */
     bool check;         /* only check that we may list and read block.attachment's store; into gets the reason */
     bool check_writing; /* with `check`: also check that we may write to the store */
-    bool or_peers;      /* with into: other workers may give the bytes. After -EAGAIN, begin again without random */
+    bool or_peers;      /* with `into`: other workers may supply the bytes. After -EAGAIN, retry without `random` */
 
     struct loop *home;
     /* Runs once, on the loop `home`. Results: 0 the chunks were readable; -CV_NO_SPACE they cannot be cached: retry
@@ -51,9 +51,11 @@ struct fill_wait {
     uint64_t fetched;  /* bytes that this worker fetched from the under file system for the request */
     uint64_t missed;   /* bytes that any worker fetched from the under file system, and that no other request counts */
     uint64_t peer;     /* a worker that supplied some chunks; 0: none */
-    uint8_t *copy;     /* not NULL: the block, which is not readable yet. The caller frees it with rpc_buffer_free() */
+    /* If not NULL: a copy of the block, which is not readable from the store yet. The caller frees it with
+     * rpc_buffer_free(). */
+    uint8_t *copy;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct loop_job job;
     struct worker_fill *fill;
     struct list link;

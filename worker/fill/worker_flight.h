@@ -52,7 +52,7 @@ struct flight {
 };
 
 struct run_kind {
-    bool ahead, pin, load; /* load: only jobs wait for it */
+    bool ahead, pin, load; /* load: only jobs wait for this fetch */
     bool host_copy;        /* the fetched chunks count as a host copy (host_copies.h) */
     uint8_t tiers;
     uint32_t purpose; /* as in struct fill_wait */

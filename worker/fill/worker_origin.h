@@ -27,7 +27,7 @@ struct origin_wait {
     /* Runs once, perhaps from inside worker_origins_get(). Errors: -ENOENT; -ENODATA; -CV_STALE_EPOCH the master has
      * another version; -CV_DEADLINE; -CV_STOPPING. */
     void (*done)(struct origin_wait *w, int result, const struct origin *o);
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct list link;
     uint64_t version;
 };
@@ -47,7 +47,7 @@ struct origin_notice {
      * truncated and uploaded after the reader got its layout. */
     int result;
     uint64_t end; /* the end of the requested bytes; the caller sets it */
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct worker_call call;
     struct worker_origins *all;
 };

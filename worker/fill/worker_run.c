@@ -48,7 +48,7 @@ static bool advances(struct ufs_watch *watch)
     return watch->progress_ns && clock_ns() < watch->progress_ns + RESPONSE_MS * NS_PER_MS * 2;
 }
 
-/* The first error counts. Chunks that are complete by then are kept. */
+/* Fail the range fetch. The first error counts. Chunks that are complete by then are kept. */
 static void run_fail(struct run *r, int error)
 {
     if (r->result == 0)
@@ -416,7 +416,8 @@ static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t mis
     run_advance(r);
 }
 
-/* The owner's error from the under file system is final. Otherwise every reader's host would try a store that fails. */
+/* Returns whether a peer's error ends the search for a source. The owner's error from the under file system is final.
+ * Otherwise every reader's host would try a store that fails. */
 static bool is_final(const struct run *r, int e)
 {
     return r->source.kind == SOURCE_OWNER && e != -CV_UNREACHABLE && e != -CV_CLOSED && e != -CV_STOPPING &&

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-#define ALLOWED_MS 20 /* between two checks of the bandwidth limit */
+#define ALLOWED_MS 20 /* the interval between two checks of the bandwidth limit */
 
 /* ---- on the loop: wait for the limit, then read ----------------------------------------------------------------------------------- */
 

@@ -12,7 +12,7 @@ struct copy_reader {
     struct job_watch watch;
     struct ufs_source source;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct copy_task *task;
     const struct job_end *end;
     const struct curvine_caller *caller;

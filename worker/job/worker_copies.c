@@ -55,7 +55,7 @@ struct slot {
     struct list link;
     struct thread_task run;
     struct copy_job *job;
-    struct copy_requester requester; /* respond NULL: nobody waits */
+    struct copy_requester requester; /* the waiting driver; `respond` is NULL if none waits */
     uint64_t requested_ms;
     bool upload_reported; /* a driver knows the upload, and will continue or abort it */
     bool abort, ended;

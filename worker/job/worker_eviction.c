@@ -29,9 +29,9 @@ struct space {
     uint32_t attachment;
     uint64_t inode;
     _Atomic uint64_t limit; /* 0: the attachment is gone or no longer evicts, and the thread frees this struct */
-    /* Owned by the thread. */
+    /* Only this module's thread uses the following fields. */
     struct victims victims;
-    bool freed;                /* deleting these victims has freed space */
+    bool freed;                /* deleting the current victims has freed space */
     uint64_t walk_ns, rest_ns; /* how long the last walk for victims took; no walk begins before rest_ns */
     bool requested;            /* `used` and `wanted` are known */
     uint64_t used, wanted;     /* bytes, from the leader's last response */
@@ -48,7 +48,7 @@ struct worker_eviction {
     struct thread thread; /* starts under the lock, with the first attachment that evicts */
     pthread_mutex_t lock; /* guards the list. Only the thread removes from it */
     struct list spaces;
-    /* Owned by the thread. */
+    /* Only this module's thread uses the following fields. */
     struct curvine *cv;
     uint64_t losses_ns;
 };
@@ -94,8 +94,9 @@ static int find_victims(struct worker_eviction *e, struct space *s)
     return r;
 }
 
-/* A file that is too large to stay goes before all others. When it is closed, the bytes that count jump by more than
- * half of the limit. Returns 1 if it has found one: the other files then stay in this round. */
+/* Delete the files that are too large to stay. A file that is too large to stay goes before all others. When it is
+ * closed, the bytes that count jump by more than half of the limit. Returns 1 if it has found one: the other files then
+ * stay in this round. */
 static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t used_before)
 {
     struct victims large cleanup(victims_fini) = {.min_bytes = target_of(s) + 1};

@@ -14,7 +14,7 @@ struct worker_eviction;
 
 /* Both arguments are borrowed. Its thread starts with the first attachment that evicts. Errors: -ENOMEM. */
 int worker_eviction_new(const struct worker_core *core, const char *masters, struct worker_eviction **ret);
-struct worker_eviction *worker_eviction_free(struct worker_eviction *e); /* after stop; NULL is fine */
+struct worker_eviction *worker_eviction_free(struct worker_eviction *e); /* call it after the stop; NULL is fine */
 void worker_eviction_stop(struct worker_eviction *e);
 
 /* Pass the list of all attachments (REC attachment). */

@@ -15,7 +15,7 @@ struct worker_expiry;
 /* Both arguments are borrowed. Its thread starts with the first attachment that has a TTL. */
 int worker_expiry_new(const struct worker_core *core, const struct cluster_options *cluster,
                       struct worker_expiry **ret);
-struct worker_expiry *worker_expiry_free(struct worker_expiry *e); /* after stop; NULL is fine */
+struct worker_expiry *worker_expiry_free(struct worker_expiry *e); /* call it after the stop; NULL is fine */
 void worker_expiry_stop(struct worker_expiry *e);
 
 /* Pass the list of all attachments (REC attachment). */

@@ -51,7 +51,7 @@ struct worker_forgetting {
     const char *masters;
     struct thread thread; /* starts under the lock */
     pthread_mutex_t lock;
-    /* Owned by the thread. */
+    /* Only this module's thread uses the following fields. */
     struct curvine *cv;
     struct position at;
     unsigned round_pages;         /* at most ROUND_PAGES */

@@ -12,7 +12,8 @@ struct worker_forgetting;
 
 /* Both arguments are borrowed. Its thread starts with the first attachment in mode cache. */
 int worker_forgetting_new(const struct worker_core *core, const char *masters, struct worker_forgetting **ret);
-struct worker_forgetting *worker_forgetting_free(struct worker_forgetting *f); /* after stop; NULL is fine */
+/* Call it after the stop; NULL is fine. */
+struct worker_forgetting *worker_forgetting_free(struct worker_forgetting *f);
 void worker_forgetting_stop(struct worker_forgetting *f);
 
 /* Pass the list of all attachments (REC attachment). */

@@ -107,7 +107,8 @@ static struct part *source_of(struct copy *c, uint32_t chunk)
     return NULL;
 }
 
-/* A stale replica may have missed a truncation, so a chunk that it leaves to the bucket need not be content. */
+/* Returns whether the replica's chunk differs from the source's. A stale replica may have missed a truncation, so a
+ * chunk that it leaves to the bucket need not be content. */
 static bool differs(const struct copy *c, const struct part *p, const struct part *source, uint32_t chunk)
 {
     return p != source && (p->sums[chunk] != source->sums[chunk] || (p == c->target && p->sums[chunk] == SUM_BASE));
@@ -176,7 +177,8 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
         if (!is_read && read_piece(c, at, min(CHUNK_BYTES, c->plan->block.valid_length - at)) < 0)
             return -EIO;
         is_read = true;
-        if (p != c->target && send_lineage(c, p) < 0) /* the replica may get newer bytes than it had */
+        /* Send the lineage (block_lineage.h) first: the replica may get newer bytes than it had. */
+        if (p != c->target && send_lineage(c, p) < 0)
             continue;
         if (write_piece(c, p, at) == 0)
             p->sums[chunk] = source->sums[chunk];

@@ -41,7 +41,8 @@ bool copy_here(struct worker_core *c, uint16_t type, const void *message, const 
     if (type == MSG_block_sync) {
         const struct msg_block_sync *m = message;
         return m->boot &&
-               worker_volumes_confirm(c->volumes, m->inode, m->boot) == 0; /* the request would fail too, by its boot */
+               /* After a change of the boot id, the request would fail too. */
+               worker_volumes_confirm(c->volumes, m->inode, m->boot) == 0;
     }
     const struct msg_block_sums *m = type == MSG_block_sums ? message : NULL;
     return m && m->target && copy_target_is_empty(c->volumes, &m->block) &&

@@ -11,7 +11,7 @@
 struct copy_thread {
     struct loop *loop; /* the background loop */
     struct worker_master *master;
-    struct thread base; /* join it after worker_master_stop(), while the background loop still runs */
+    struct thread base; /* join this thread after worker_master_stop(), while the background loop still runs */
 };
 
 /* `bytes` were moved since began_ns. Sleep until that is at most rate() bytes a second. The rate may change meanwhile;

@@ -14,7 +14,7 @@ struct worker_audit {
     _Atomic bool requested;
     bool running;
     struct rec_block_id at;
-    uint64_t losses, missing; /* losses_of() when the audit began; missing blocks that it has found */
+    uint64_t losses, missing; /* losses_of() when the audit began, and the missing blocks that the audit has found */
 };
 
 static int report(struct worker_audit *a, enum replica_cause cause, const struct rec_lost_block *blocks, uint32_t count)
@@ -107,7 +107,7 @@ static int audit_page(struct worker_audit *a)
             continue;
         missing[n] = (struct rec_lost_block){b.inode, b.index, b.version};
         if (!awaited && !worker_volumes_await_disk(a->core->volumes))
-            worker_lost_report(&a->core->lost, missing[n]); /* in case it was the only replica */
+            worker_lost_report(&a->core->lost, missing[n]); /* report the block, in case this was its only replica */
         n++;
         a->missing++;
         r = n == REPLICA_BATCH_MAX ? report(a, REPLICA_MISSING, missing, n) : 0;
@@ -130,7 +130,7 @@ static uint64_t losses_of(const struct worker_audit *a)
     return s.lost_blocks + (worker_volumes_changes(a->core->volumes) << 32);
 }
 
-/* A step that fails is tried again after the next heartbeat. */
+/* The audit's thread. A step that fails is tried again after the next heartbeat. */
 static void *run(void *arg)
 {
     struct worker_audit *a = arg;

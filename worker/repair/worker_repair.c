@@ -191,7 +191,7 @@ static uint64_t rate(void *arg)
     return ((const struct worker_repair *)arg)->core->options->repair_rate;
 }
 
-/* It rests for the rate limit only after the batch, since writers may be waiting. */
+/* Run one batch of repairs. The thread rests for the rate limit only after the batch, since writers may be waiting. */
 static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
 {
     struct buf plans cleanup(buf_fini) = {0};

@@ -19,7 +19,7 @@ struct worker_scrub {
     struct worker_core *core;
     struct worker_audit *audit;
 
-    /* Owned by the thread. */
+    /* Only this module's thread uses the following fields. */
     struct block_cursor cursor;
     uint64_t since_ns; /* wall clock: the end of the last pass, or the making of the directory */
     uint64_t saved_ns;

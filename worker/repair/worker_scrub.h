@@ -20,6 +20,6 @@ int worker_scrub_start(struct worker_scrub *s);
 struct copy_thread *worker_scrub_thread(struct worker_scrub *s);
 struct worker_scrub *worker_scrub_free(struct worker_scrub *s);
 
-/* Any thread. The scrub does nothing before the leader's first order. */
+/* Pass on the leader's order for the scrub. Any thread. The scrub does nothing before the leader's first order. */
 void worker_scrub_order(struct worker_scrub *s, const struct rec_scrub_order *order);
 struct rec_scrub_state worker_scrub_state(struct worker_scrub *s);

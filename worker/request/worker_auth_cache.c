@@ -53,7 +53,7 @@ struct role {
 
 /* What all connections of one key, or of one user with the same groups, share. Any thread. */
 struct reader {
-    struct list link; /* in `readers`, whose lock also guards refs */
+    struct list link; /* link in `readers`, whose lock also guards refs */
     uint32_t refs;
     struct buf identity;
     pthread_mutex_t lock; /* guards the rest */
@@ -384,8 +384,9 @@ static uint64_t page_at(const char *inodes, uint32_t at)
     return get_le64(inodes + at) / CATALOG_PAGE_INODES;
 }
 
-/* A command on a tree sends the same lists of neighbouring files to every worker. The leader reads their page once for all workers if
- * they request its span. A page for which the last response had no span gets no second try. */
+/* Returns whether to request the rights to a whole span of inodes. A command on a tree sends the same lists of
+ * neighbouring files to every worker. The leader reads their page once for all workers if they request its span. A page
+ * for which the last response had no span gets no second try. */
 static bool is_worth_a_span(struct text inodes, const struct question *fresh)
 {
     uint32_t neighbours = 0;
@@ -594,7 +595,8 @@ static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
     return 0;
 }
 
-/* The identity has all that the leader learns of the client, except its session. No shared right depends on that. */
+/* Attach the connection to the shared state of its key or user. The identity has all that the leader learns of the
+ * client, except its session. No shared right depends on that. */
 static int join_reader(struct worker_auth_cache *g, uint32_t span_count)
 {
     struct buf identity cleanup(buf_fini) = {0};

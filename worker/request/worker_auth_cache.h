@@ -23,7 +23,7 @@ struct worker_master;
 
 struct worker_auth_cache_options {
     struct loop *loop, *background;
-    struct worker_master *master; /* on the background loop */
+    struct worker_master *master; /* use it only on the background loop */
     void (*serve)(struct rpc_request *rpc, void *user);
     void *user;
     uint64_t bytes; /* worker.rights_bytes */

@@ -32,8 +32,8 @@ static void note(struct worker_request *q, enum fsck_damage damage, uint64_t chu
     a->damage = (uint8_t)damage;
 }
 
-/* The version that the store has. It may be older than the layout's, since a grant gives a new version before the
- * worker learns of it. */
+/* Returns the key with the version that the store has. It may be older than the layout's, since a grant gives a new
+ * version before the worker learns of it. */
 static struct block_key held_key(const struct worker_request *q)
 {
     return (struct block_key){.inode = q->block.inode, .index = q->block.index, .version = q->presence.version};
@@ -91,7 +91,8 @@ static int disk_work(struct worker_request *q)
         note(q, DAMAGE_DATA_MISSING, all);
         return 0;
     }
-    if (p->dirty && p->version > b->version) /* it has just changed, or a restored master has not decided on it yet */
+    /* The block has just changed, or a restored master has not decided on it yet. */
+    if (p->dirty && p->version > b->version)
         return -CV_STALE_EPOCH;
     if (b->epoch && !(q->flags & INSPECT_CHECKSUMS) && block_inspect_file(s, b->inode, b->index) == -CV_DATA_DAMAGED)
         note(q, DAMAGE_DATA_MISSING, all);
@@ -106,7 +107,8 @@ static int disk_work(struct worker_request *q)
 
 /* ---- the under file system: q->missing is what is left to compare --------------------------------------------------- */
 
-/* Of a chunk that was truncated, or that has grown by zeros, the last unit cannot be compared. */
+/* Returns whether the fetched chunk differs from the stored checksums. Of a chunk that was truncated, or that has grown
+ * by zeros, the last unit cannot be compared. */
 static bool differs(const uint8_t *data, uint32_t n, const uint32_t *crc, uint32_t crc_bytes)
 {
     uint32_t end = n == crc_bytes ? n : min(n, crc_bytes) / BLOCK_UNIT_BYTES * BLOCK_UNIT_BYTES;
@@ -124,7 +126,7 @@ static int compare_work(struct worker_request *q)
     for (uint32_t at = 0; at < q->length; at += BLOCK_CHUNK_BYTES) {
         uint32_t crc[BLOCK_CHUNK_UNITS], crc_bytes, chunk = (q->offset + at) / BLOCK_CHUNK_BYTES;
         int r = block_read_crcs(s, &key, chunk, true, crc, &crc_bytes);
-        if (r < 0 && r != -ENODATA) /* evicted meanwhile */
+        if (r < 0 && r != -ENODATA) /* -ENODATA: the chunk was evicted since it was read */
             return r;
         if (r == 0 && differs(q->buffer + at, min(q->length - at, BLOCK_CHUNK_BYTES), crc, crc_bytes))
             wrong |= 1ull << chunk;

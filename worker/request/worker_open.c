@@ -74,7 +74,8 @@ static int hold_file(struct worker_request *q)
     return -CV_BUSY;
 }
 
-/* The session holds the file only if it is still the block's. Otherwise the client never gets the descriptor. */
+/* Export the block's file to the session. The session holds the file only if it is still the block's. Otherwise the
+ * client never gets the descriptor. */
 static int export_file(struct worker_request *q)
 {
     struct worker_core *c = q->net->core;
@@ -106,7 +107,7 @@ static int hold_verified_file(struct worker_request *q)
     block_read_doubt(store, &q->read, q->gone, unwatched(q));
     if (q->content > VERIFY_NOW_MAX || (check_presence(q) == 0 && q->presence.checked == q->presence.checksummed))
         return 0;
-    block_read_end(store, &q->read); /* a damaged chunk is not dropped while it is read */
+    block_read_end(store, &q->read); /* end the read first: a damaged chunk is not dropped while it is read */
     r = block_read_prepare(store, &key, 0, max(q->content, 1u), 0);
     return r < 0 && r != -ENODATA ? r : hold_file(q);
 }
@@ -117,7 +118,8 @@ static void count_use(const struct worker_request *q)
     block_store_opened(q->store, q->block.inode, q->block.index, q->flags & BLOCK_OPEN_AGAIN);
 }
 
-/* A client of an earlier release would keep reading the old place of a written block that has moved. */
+/* Returns whether this client may get the block's descriptor. A client of an earlier release would keep reading the old
+ * place of a written block that has moved. */
 static bool may_give(const struct worker_request *q)
 {
     return !q->block.epoch || q->flags & BLOCK_FOLLOWS_MOVES || !worker_route_may_move(q->route);
@@ -138,7 +140,8 @@ static int open_work(struct worker_request *q)
         return -ENODATA; /* the client then sends block_fill, whose response says what was fetched */
     }
     uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
-    r = q->confined && q->presence.packed ? -EOPNOTSUPP : export_file(q); /* a segment holds the data of others, too */
+    /* A segment also holds other files, which a confined client may not read. */
+    r = q->confined && q->presence.packed ? -EOPNOTSUPP : export_file(q);
     block_read_end(q->store, &q->read);
     if (r == 0 && q->confined && q->export.segment)
         r = -EOPNOTSUPP;

@@ -141,8 +141,9 @@ static bool file_reaches(const struct worker_request *q)
 
 /* ---- copies ----------------------------------------------------------------------------------------------------- */
 
-/* On a disk thread, with q->read held. If the file ends early, the rest is zeros, but only after the chunks were
- * verified. Errors: -EIO they have to be verified; -ERESTART the file may have been truncated meanwhile. */
+/* Copy the requested bytes from the file. On a disk thread, with q->read held. If the file ends early, the rest is
+ * zeros, but only after the chunks were verified. Errors: -EIO they have to be verified; -ERESTART the file may have
+ * been truncated meanwhile. */
 static int copy_work(struct worker_request *q)
 {
     size_t got = 0;

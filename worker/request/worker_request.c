@@ -13,8 +13,9 @@
 
 #define AGAIN_MS     5 /* pause when something was busy, longer each time */
 #define AGAIN_MAX_MS 50
-#define BUSY_MAX_MS  30000 /* a fill in the way of a write takes as long as its store does */
-#define PROGRESS_MS  5000  /* after this time, a blocked write learns whether the fill in its way advances */
+/* The longest wait on -CV_BUSY: a fill in the way of a write takes as long as its store does. */
+#define BUSY_MAX_MS 30000
+#define PROGRESS_MS 5000 /* after this time, a blocked write learns whether the fill in its way advances */
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 

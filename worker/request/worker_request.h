@@ -33,7 +33,8 @@
 
 struct worker_request;
 
-/* On a disk thread; the requests have the same store. A result of -EAGAIN makes that request run unbatched. */
+/* Works on a batch of requests, on a disk thread. The requests have the same store. A result of -EAGAIN makes that
+ * request run unbatched. */
 typedef void worker_batch_work(struct worker_request *const *requests, unsigned count, int *results);
 
 /* Requests of one kind (worker_batch.c). All zero: unused so far. */
@@ -135,7 +136,7 @@ struct worker_request {
 
 /* ---- worker_request.c ---- */
 
-/* NULL: no memory. Ends with worker_request_done(). */
+/* Create a request. NULL: no memory. It ends with worker_request_done(). */
 struct worker_request *worker_request_new(struct worker_net *n);
 
 /* Take the route of q->block, unless q has it, and set q->store. It is released when q pauses, fetches or ends.
@@ -176,8 +177,8 @@ bool worker_request_dead(const struct worker_request *q);
 /* Check the block of a request, and set q->requested and q->content. Errors: -EINVAL; for an unsettled block, those of
  * worker_check_interrupted(). */
 int worker_block_check(struct worker_request *q);
-/* Errors: -CV_NOT_OWNER a power cut may have taken writes to the inode, and the leader does not know yet: use the other
- * replicas. */
+/* Check that the inode was not being written at a power cut that is still unreported. Errors: -CV_NOT_OWNER a power cut
+ * may have taken writes to the inode, and the leader does not know yet: use the other replicas. */
 int worker_check_interrupted(struct worker_core *c, uint64_t inode);
 struct block_key worker_block_key(const struct rec_block *b);
 struct block_grant worker_block_grant(const struct rec_block *b);

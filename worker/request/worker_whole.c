@@ -68,7 +68,7 @@ static void open_direct(struct worker_request *q)
 static int whole_work(struct worker_request *q)
 {
     int r = worker_open_export(q);
-    if (r == 0 && q->export.segment && (q->confined || q->direct)) /* a segment holds the data of others, too */
+    if (r == 0 && q->export.segment && (q->confined || q->direct)) /* a segment also holds the data of other files */
         r = -EOPNOTSUPP;
     if (r == 0 && q->direct)
         open_direct(q);

@@ -86,7 +86,7 @@ static int change_work(struct worker_request *q)
     const uint32_t bytes = q->op == WORKER_OP_block_space && q->flags == BLOCK_PUNCH ? 0 : q->length;
     const uint64_t end = (uint64_t)q->block.index * q->block.block_bytes + q->offset + bytes;
     if (bytes && end > block_store_file_bytes_max(q->store))
-        return -EFBIG; /* before the first contact, which would leave a written block behind */
+        return -EFBIG; /* refuse before the first contact, which would leave a written block behind */
     int r = worker_route_admit_write(q->route, q->block.attachment, bytes);
     if (r < 0)
         return r;
@@ -99,8 +99,8 @@ static int change_work(struct worker_request *q)
     return spill(q, space_soon(q, r), bytes);
 }
 
-/* This counts as no error in the metrics. With -ETIME the writer learns our clock, and with -CV_BUSY that the old
- * content is being fetched. */
+/* Refuse a write that the writer will retry. This counts as no error in the metrics. With -ETIME the writer learns our
+ * clock, and with -CV_BUSY that the old content is being fetched. */
 static void refuse_for_now(struct worker_request *q, int r)
 {
     const struct msg_block_write_response a = {.clock = worker_fences_clock(q->net->core->fences)};
@@ -387,7 +387,7 @@ static void fill_checked(struct worker_request *q, int r)
         respond_to_fill(q);
 }
 
-/* A job counts what was fetched so far. */
+/* Respond with the progress of the fetch. A job counts what was fetched so far. */
 static void respond_with_progress(struct worker_request *q, int r)
 {
     const struct msg_block_fill_response a = {.filled = q->fetched, .missed = q->missed};

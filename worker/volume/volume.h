@@ -170,7 +170,7 @@ struct worker_volumes {
     pthread_cond_t wake;
     struct volume *home;
     struct buf losses;   /* struct volume_loss, by inode */
-    uint32_t lost_all;   /* the last failure whose losses are not all in that list: it counts for every inode */
+    uint32_t lost_all;   /* the last failure whose losses are not all in `losses`; it counts for every inode */
     struct buf policies; /* struct volume_policy, by attachment */
     double fraction;     /* worker_volumes_set_fraction(); 0: not known */
     uint32_t requested_attachment;
@@ -262,7 +262,7 @@ struct volume_move {
     uint32_t index;
     struct volume *to; /* held by the caller */
     bool urgent;       /* the move waits longer for users, and a written block moves even if its file is exported */
-    int result;        /* -ENODATA it is not in that volume; -CV_BUSY; -CV_NO_SPACE; -CV_DATA_DAMAGED */
+    int result;        /* -ENODATA the block is not in the source volume; -CV_BUSY; -CV_NO_SPACE; -CV_DATA_DAMAGED */
 };
 
 /* Move blocks out of a held volume; they share their syncs. */

@@ -297,7 +297,7 @@ static void consider_out(struct batch *batch, const struct seen *seen)
         batch->error = -CV_NO_SPACE;
 }
 
-/* A volume that has failed meanwhile keeps the reason of its failure. */
+/* Record why a leaving volume cannot be emptied. A volume that has failed meanwhile keeps the reason of its failure. */
 static void say_why_it_stays(struct volume *vol)
 {
     const char *why = vol->leave_error == -CV_NO_SPACE       ? "the others have no room for its written or pinned data"

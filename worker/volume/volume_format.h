@@ -20,7 +20,7 @@ struct volume_inventory_head {
     uint64_t boot;       /* the boot that writers get after the next start, if no volume's boot has changed */
     uint32_t next_id;    /* the id for the next new directory */
     uint32_t home;       /* id of the volume with the worker's own files */
-    uint8_t all_allowed; /* 1: written data may lie in any of them. Only 0.6 and earlier read it */
+    uint8_t all_allowed; /* 1: written data may lie in any volume. Only 0.6 and earlier read this */
     uint8_t had_disk;    /* the worker has had a disk, so memory takes no written data, even when only memory is left */
     uint8_t zero[6];
 } __attribute__((packed));

@@ -176,7 +176,7 @@ int volume_write_file(struct volume *vol, const char *name, const void *p, size_
     return volume_work(vol, replace_work, f, sizeof(*f) + n);
 }
 
-/* NULL: the home has left service. */
+/* Returns the home volume, held. NULL: it has left service. */
 static struct volume *hold_home(struct worker_volumes *v)
 {
     pthread_mutex_lock(&v->lock);

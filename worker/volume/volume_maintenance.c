@@ -152,7 +152,8 @@ int volume_maintenance_start(struct volume *vol)
     if (!k)
         return -ENOMEM;
     k->volume = vol;
-    (void)count_unevictable(k); /* a small store has its figure when it registers; the thread reports errors */
+    /* Count now, so that a small store has its figure at registration; the thread reports errors. */
+    (void)count_unevictable(k);
     int r = start(k);
     if (r < 0) {
         maintenance_free(k);

@@ -387,7 +387,7 @@ void volume_members_tune(struct worker_volumes *v)
     pthread_mutex_unlock(&v->lock);
 }
 
-/* Call it after every change of the set. */
+/* Update the state that depends on the set of volumes. Call it after every change of the set. */
 static void settle(struct worker_volumes *v)
 {
     v->seen_generation = v->generation;
@@ -568,7 +568,8 @@ void volume_members_tend(struct worker_volumes *v)
     volume_for_each (vol, v) {
         if (volume_hold(vol)) /* volume_hold() takes a volume with a failed store out of service */
             volume_unhold(vol);
-        if (vol->state != VOLUME_FAILED || vol->users || !vol->store) /* check users first: a user may be closing it */
+        /* Check `users` before `store`: a user may be closing the store. */
+        if (vol->state != VOLUME_FAILED || vol->users || !vol->store)
             continue;
         (void)volume_work(vol, close_work, NULL, 0);
         vol->boot = 0;
@@ -609,8 +610,9 @@ static bool await_users(const struct volume *vol)
     return ms < USERS_WAIT_MS;
 }
 
-/* A writer that had chosen the volume may be slower than two walks. Reads, writes and fsyncs skip an unused volume, so
- * it stays in service until it is empty and no writer can come. Returns whether it is unused, and nobody holds it. */
+/* Take an empty volume out of service. A writer that had chosen the volume may be slower than two walks. Reads, writes
+ * and fsyncs skip an unused volume, so it stays in service until it is empty and no writer can come. Returns whether it
+ * is unused, and nobody holds it. */
 static bool leave_service(struct volume *vol)
 {
     vol->closing = true;

@@ -75,7 +75,8 @@ enum need {
     NEED_NOTHING,
 };
 
-/* An attachment that has used its share of a fast tier continues in a slower one. BLOCKING. */
+/* Returns whether the attachment is within its cache share on the volume. An attachment that has used its share of a
+ * fast tier continues in a slower one. BLOCKING. */
 static bool is_within_share(struct volume *vol, const struct volume_wish *w)
 {
     uint64_t has, share = volume_capacity(vol) / 100 * w->policy.cache.share_percent;
@@ -97,8 +98,8 @@ static bool meets(struct volume *vol, const struct volume_wish *w, enum need nee
            w->bytes + (need == NEED_AMPLE ? volume_capacity(vol) / 100 * (100 - VOLUME_HIGH_LEVEL) : 0);
 }
 
-/* The volumes of a tier share a circle by their sizes. With n of them, each n blocks of a file lie evenly around it, from a random
- * start. So equal disks get one each. */
+/* Choose the volume for a block within one tier. The volumes of a tier share a circle by their sizes. With n of them,
+ * each n blocks of a file lie evenly around it, from a random start. So equal disks get one each. */
 static struct volume *choose_in_tier(struct worker_volumes *v, const struct volume_wish *w, enum tier tier,
                                      enum need need)
 {
@@ -243,7 +244,8 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
             best = c;
     }
     bool undecided =
-        best && best->found.role == BLOCK_ARRIVING && v->missing; /* its source may be the missing volume */
+        /* The arriving copy's source may be the missing volume. */
+        best && best->found.role == BLOCK_ARRIVING && v->missing;
     if (r == 0 && undecided)
         r = -CV_DATA_DAMAGED;
     if (r == 0 && tidy)

@@ -42,7 +42,8 @@ static bool rest(struct volume_probe *p)
     return thread_sleep(&p->thread, clock_ns() + p->volume->all->probe_ms * NS_PER_MS);
 }
 
-/* Errors: -ENOENT, -ENOTDIR the disk was unmounted, or the directory is gone; those that condemn the disk. */
+/* Read the file `identity` from the disk. Errors: -ENOENT, -ENOTDIR the disk was unmounted, or the directory is gone;
+ * those that condemn the disk. */
 static int read_identity(struct volume *vol)
 {
     char path[WORKER_PATH_MAX + 16];
@@ -57,7 +58,7 @@ static int read_identity(struct volume *vol)
     return (fd < 0 || read(fd, page, sizeof(page)) < 0) && disk_error_condemns(-errno) ? -errno : 0;
 }
 
-/* A full disk has not failed, nor has a file system without O_TMPFILE. */
+/* Write one page to the disk. A full disk has not failed, nor has a file system without O_TMPFILE. */
 static int write_page(struct volume *vol, int *fd)
 {
     char path[WORKER_PATH_MAX];

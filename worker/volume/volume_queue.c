@@ -86,13 +86,14 @@ struct review {
     bool is_stalled;
 };
 
-/* No probe watches a volume that is being erased. */
+/* Returns whether the volume has left service. No probe watches a volume that is being erased. */
 static bool is_away(const struct volume *vol)
 {
     return vol->state == VOLUME_FAILED || vol->erasing;
 }
 
-/* After a failure a task still has the time between two probes. Returns whether its thread is to be replaced. */
+/* Check whether a task is stuck. After a failure a task still has the time between two probes. Returns whether its
+ * thread is to be replaced. */
 static bool review_task(struct io_task *queued, void *arg)
 {
     struct disk_task *t = container_of(queued, struct disk_task, queued);

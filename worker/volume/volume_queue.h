@@ -13,7 +13,7 @@
 
 /* One task for a disk queue. The caller embeds it in its own state. */
 struct disk_task {
-    int (*work)(struct disk_task *t);              /* on a thread of the queue */
+    int (*work)(struct disk_task *t);              /* runs on a thread of the queue */
     void (*done)(struct disk_task *t, int result); /* runs once, never inside disk_task_start() */
     /* May be NULL. Runs before done() if a volume that the work may use has left service, and the work has not ended.
      * The work may still end at any time. */
@@ -21,7 +21,7 @@ struct disk_task {
     struct loop *home; /* where both callbacks run. NULL: on any thread, and then they must not block */
     bool is_brief;     /* if the work takes longer than worker.disk_timeout_ms, its disk hangs */
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct io_task queued;
     struct loop_job done_job, stuck_job;
     struct worker_volumes *all;

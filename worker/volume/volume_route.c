@@ -78,7 +78,8 @@ static struct route *route_new(struct route_shard *s, const struct requester *a)
     return r;
 }
 
-/* For the route's first user, the caller must have a hold of the volume, which the route takes over. */
+/* Add a user to the route. For the route's first user, the caller must have a hold of the volume, which the route takes
+ * over. */
 static struct worker_route *join(struct route_shard *s, struct route *r, const struct requester *a)
 {
     bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
@@ -155,7 +156,7 @@ static bool revive(const struct requester *a, struct route *r)
     return there;
 }
 
-/* A copy that has moved away from the volume must not come to life again. */
+/* Drop a leftover copy of the block. A copy that has moved away from the volume must not come to life again. */
 static int clear_leftover(struct volume *vol, const struct requester *a)
 {
     struct block_found found;
@@ -239,7 +240,7 @@ static int review(struct route_shard *s, struct route *r, const struct requester
     return e;
 }
 
-/* With one volume and no unfinished move there is nothing to search for. */
+/* Take a route to the only volume. With one volume and no unfinished move there is nothing to search for. */
 static bool take_lone(struct route_shard *s, const struct requester *a, struct worker_route **ret)
 {
     /* Read the generation first, so that the route is reviewed if another volume joins. */
@@ -267,7 +268,7 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
     if (r->finding)
         return -EINPROGRESS;
     if (r->users ? volume_is_out(r->volume) : !revive(a, r)) {
-        if (r->moving) /* the move may be stuck, and a request that joins it would be too */
+        if (r->moving) /* the move may be stuck, and a request that joined its route would be stuck too */
             return may_block ? -CV_BUSY : -CV_NOT_PREPARED;
         unlist(s, r);
         return -EAGAIN;
@@ -329,7 +330,8 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
     if (r < 0)
         return r == -EINPROGRESS ? -CV_NOT_PREPARED : r;
     r = check_not_lost(&a, route, may_block);
-    if (a.wish.written && generation != v->generation) /* a volume that has returned meanwhile may have the block */
+    /* A volume that has returned during the search may have the block. */
+    if (a.wish.written && generation != v->generation)
         r = may_block ? -CV_BUSY : -CV_NOT_PREPARED;
     if (r < 0)
         worker_route_release(route);

@@ -125,7 +125,7 @@ static int compare_losses(const void *a, const void *b)
     return (x->inode > y->inode) - (x->inode < y->inode);
 }
 
-/* Lock held. A store in service is open. */
+/* Returns whether another volume in service works. Lock held. A store in service is open. */
 static bool has_healthy_neighbour(const struct volume *vol)
 {
     volume_for_each (each, vol->all)

@@ -52,7 +52,8 @@ static int trim_to(struct volume *vol, uint32_t attachment, uint64_t most)
     return r;
 }
 
-/* Errors: -CV_NO_SPACE so many more bytes do not fit into the share. */
+/* Trim the attachment so that more bytes fit into its cache share. Errors: -CV_NO_SPACE so many more bytes do not fit
+ * into the share. */
 static int keep_share(struct volume *vol, const struct volume_policy *p, uint64_t more)
 {
     struct block_store_status status;

@@ -19,7 +19,7 @@ struct work {
     _Alignas(max_align_t) char arg[];
 };
 
-static _Thread_local const struct work *current; /* what this thread runs */
+static _Thread_local const struct work *current; /* the work that this thread runs */
 
 static void work_unref(struct work *w)
 {

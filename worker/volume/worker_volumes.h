@@ -33,7 +33,8 @@ struct worker_volumes_options {
     void (*changed)(void *arg);
     void (*unknown)(void *arg);
     void *arg;
-    bool (*is_held)(void *arg, uint64_t file_id); /* for the stores (block_store.h), from open to free */
+    /* The callback of block_store_options; it must work from open to free. */
+    bool (*is_held)(void *arg, uint64_t file_id);
 };
 
 /* Open the directories of worker.dirs, and format those that are new. It is enough that one opens. Logs. BLOCKING.
@@ -135,7 +136,8 @@ bool worker_route_failed(const struct worker_route *r);
 /* Written blocks may move to another volume, so their descriptors go only to clients that follow them. */
 bool worker_route_may_move(const struct worker_route *r);
 
-/* A write has found its volume full: new blocks go elsewhere for a moment. Then release the route, and worker_volumes_spill(). */
+/* Note that a write has found its volume full: new blocks go elsewhere for a moment. Then release the route, and
+ * worker_volumes_spill(). */
 void worker_route_full(struct worker_route *r);
 
 /* Count bytes that were written or allocated. Returns worker_volumes_boot() as of these bytes. */

@@ -191,7 +191,7 @@ struct block_row_file {
     uint8_t version;
     uint8_t block_shift; /* block i begins at i << block_shift */
     uint8_t written;     /* DIR/written holds a second name */
-    uint8_t lost;        /* the index lost the rows of its written data: reads give -CV_DATA_DAMAGED */
+    uint8_t lost;        /* the index has lost the rows of the file's written data: reads give -CV_DATA_DAMAGED */
     uint64_t file_id;
     uint64_t exported; /* hash of the boot id in which a client got a descriptor; void in another boot */
     uint32_t crc;
@@ -203,14 +203,14 @@ static_assert(sizeof(struct block_row_file) == 24, "disk format");
 struct block_row_padding {
     uint8_t version;
     uint64_t inode, size;
-    uint64_t boot; /* 0: the padding is synced; 2: it is planned; odd: it is certain only in this boot */
+    uint64_t boot; /* 0: the file's padding hole is synced; 2: it is planned; odd: it is certain only in this boot */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_padding) == 29, "disk format");
 
 struct block_row_segment {
     uint8_t version;
-    uint8_t closed; /* nothing is appended any more; bytes is its length */
+    uint8_t closed; /* the segment takes no more entries, and `bytes` is its length */
     uint16_t zero;
     uint32_t directory_id;
     uint64_t bytes;    /* the charge: the full size at first, the real length once closed */
@@ -249,7 +249,7 @@ struct block_row_block {
     uint64_t base_version; /* the version in the under file system; 0: none */
     uint64_t epoch;        /* highest write epoch seen; 0: never written here */
     uint32_t length;       /* bytes of the file in this block; if dirty, only those on disk */
-    uint32_t base_length;  /* absent chunks below it are in the under file system; above it they are zeros */
+    uint32_t base_length;  /* absent chunks below this length are in the under file system; those above are zeros */
     uint64_t file_id;      /* backing file, segment or bundle; 0: no data here */
     union {
         /* If dirty and not packed: how far the file on disk reaches into the block. Before 0.5: 0. */

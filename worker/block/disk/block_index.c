@@ -28,11 +28,11 @@
 
 #define REOPEN_PAUSE_US 100000
 #define TIGHT_BYTES     (64 << 20)  /* with less free space, a write of the index may soon fail */
-#define PROBE_BYTES     (256 << 10) /* with less free space, no open is tried */
+#define PROBE_BYTES     (256 << 10) /* with less free space, no reopen of the database is tried */
 
 struct block_index {
     char *path, *ballast_path;
-    pthread_rwlock_t db_lock; /* each call of RocksDB shares it; reopen() takes it exclusively */
+    pthread_rwlock_t db_lock; /* each call of RocksDB holds this lock shared; reopen() takes it exclusively */
     rocksdb_t *db;            /* NULL: reopen() has failed with write_error */
     atomic_int stall;         /* the shortage (an error code) for which db refuses writes until reopened */
     atomic_bool waits_for_space;
@@ -87,8 +87,8 @@ static void log_message(const char *line)
     log_debug("block index: %s", line);
 }
 
-/* Each new file looks up rows that do not exist. A bloom filter saves those searches of the memtable. RocksDB's C API
- * has no setter for it. */
+/* Returns the options with a bloom filter for the memtable. Each new file looks up rows that do not exist. A bloom
+ * filter saves those searches of the memtable. RocksDB's C API has no setter for it. */
 static rocksdb_options_t *options_with_filter(void)
 {
     rocksdb_options_t *base = rocksdb_options_create(), *o = rocksdb_options_create();
@@ -454,8 +454,8 @@ void block_batch_clear(struct block_batch *b)
     rocksdb_writebatch_clear(rocks_batch(b));
 }
 
-/* One sync serves all threads that waited for it. Unlike a write with RocksDB's sync option, it holds up no other write
- * while the disk has space. */
+/* Sync the index's write-ahead log. One sync serves all threads that waited for it. Unlike a write with RocksDB's sync
+ * option, it holds up no other write while the disk has space. */
 static int sync_log(struct block_index *x)
 {
     uint64_t wanted = block_index_sequence(x);

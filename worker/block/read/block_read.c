@@ -231,8 +231,8 @@ static bool is_here(const struct block *b, const struct block_key *key)
     return b->exists && b->version == key->version;
 }
 
-/* Nothing changes a block while its chunks are verified, so the verifying threads share one claim. No thread joins
- * while a change waits. Lock held, but released meanwhile. */
+/* Verify chunks in parallel with other readers. Nothing changes a block while its chunks are verified, so the verifying
+ * threads share one claim. No thread joins while a change waits. Lock held, but released meanwhile. */
 static int check_beside_others(struct block_store *s, struct block *b, const struct block_key *key, uint32_t chunk,
                                unsigned flags)
 {
@@ -418,7 +418,7 @@ static uint64_t doubted_chunks(const struct block *b)
     return b->present & ~b->damaged & (b->file->missing ? ~0ull : b->doubt & ~b->checked);
 }
 
-/* Those of the chunks that are not known to lie wholly in the file. b is claimed. */
+/* Returns the chunks of the mask that are not known to lie wholly in the file. b is claimed. */
 static uint64_t chunks_with_holes(struct block_store *s, const struct block *b, uint64_t chunks)
 {
     uint64_t data = 0, hole = 0;

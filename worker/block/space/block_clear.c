@@ -240,7 +240,7 @@ static int finish_clearing(struct clearing *c)
     block_file_put_going(s, c->batch, f, c->length);
     block_batch_delete(c->batch, &dead);
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
-    if (!block_file_out(s, f)) /* as in block_file_put_going(): the file is claimed */
+    if (!block_file_out(s, f)) /* as in block_file_put_going(); the file is claimed */
         block_batch_add(c->batch, &used, -(int64_t)c->length);
     int r = block_store_commit(s, c->batch, true);
     if (r == 0)

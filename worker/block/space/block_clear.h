@@ -9,7 +9,7 @@ struct block_freed {
 };
 
 enum block_segment_why {
-    BLOCK_SEGMENT_COMPACT, /* to get rid of dead entries: cold ones are copied too */
+    BLOCK_SEGMENT_COMPACT, /* compaction removes dead entries, and copies even the cold live ones */
     BLOCK_SEGMENT_NOT_OUT, /* eviction drops cold entries, but not while clients hold descriptors */
     BLOCK_SEGMENT_ANY,     /* eviction of any segment, also one that is being appended to */
 };

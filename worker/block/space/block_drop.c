@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Drops chunks: from memory, then from the index (synced), then from the disk. A pending row tells the next start what
+ * Drops chunks: from memory, then from the index (synced), then from the disk. A pending row shows the next start what
  * was not punched yet.
  */
 #include "worker/block/space/block_drop.h"
@@ -347,7 +347,7 @@ int block_forget(struct block_store *s, struct block *b)
     return block_batch_count(batch) ? block_store_commit(s, batch, false) : 0;
 }
 
-/* Errors: -EAGAIN the inode has a block after the first. */
+/* Check that the inode has only its first block. Errors: -EAGAIN the inode has a block after the first. */
 static int check_one_block(struct block_store *s, uint64_t inode)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, inode), key;

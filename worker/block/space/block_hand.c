@@ -35,8 +35,8 @@ struct pass {
     uint32_t held_for; /* steps since the first file joined the batch */
     uint32_t rounds;   /* how often the clock's hand has wrapped since something was freed */
     bool hard;         /* last resort: also evict files that clients have open, and clean chunks of written blocks */
-    bool lowered;      /* in this round, some data has come closer to eviction */
-    bool in_use;       /* in this round, some clean data has stayed */
+    bool lowered;      /* in this round of the eviction clock, some data has come closer to eviction */
+    bool in_use;       /* in this round of the eviction clock, some clean data has stayed */
     bool over;         /* another round of the clock would free nothing */
     struct block_batch *batch;
     struct block_retire files[BATCH_FILES];
@@ -311,7 +311,7 @@ static int step(struct block_store *s, struct pass *p)
     if (r != 0)
         return r;
     s->hand_inode = s->hand_segment = s->hand_index = 0;
-    r = flush(s, p); /* the hand must not come to a file that is in the batch */
+    r = flush(s, p); /* the eviction clock must not reach a file that is in the batch */
     count_freed(s, p);
     pthread_mutex_lock(&s->lock);
     block_use_round(s);
@@ -407,7 +407,8 @@ int block_hand_make_space(struct block_store *s, uint64_t bytes)
         s->vain = vain ? r : 0;
         s->vain_bytes = need;
         s->vain_news = news;
-        s->vain_until_ns = clock_ns() + 4 * (clock_ns() - start); /* so vain rounds take at most a fifth of the time */
+        /* So that fruitless eviction rounds take at most a fifth of the time. */
+        s->vain_until_ns = clock_ns() + 4 * (clock_ns() - start);
     }
     pthread_mutex_unlock(&s->evict_lock);
     return block_store_index_error(s, r);

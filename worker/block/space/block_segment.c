@@ -104,7 +104,7 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
 static int leave_segment(struct block_store *s, struct block_seg_writer *w)
 {
     pthread_mutex_lock(&s->lock);
-    block_file_claim(s, w->file); /* an export changes the same row */
+    block_file_claim(s, w->file); /* claim the file, because an export changes the same row */
     pthread_mutex_unlock(&s->lock);
     int r = close_segment(s, w->file, s->options.segment_bytes, align_up(w->at));
     pthread_mutex_lock(&s->lock);

@@ -18,7 +18,7 @@
 
 struct block_around {
     uint64_t first_read;             /* number of this estimate's first read */
-    uint32_t pass_bytes, used_bytes; /* bytes read around in this pass; bytes that programs read meanwhile */
+    uint32_t pass_bytes, used_bytes; /* bytes read around in this pass, and bytes that programs have read during it */
     uint8_t reads;
     bool fits;
 };

@@ -9,7 +9,7 @@
 #define IDS_MIN                 64ull /* file ids reserved with one sync; more when many files are made */
 #define IDS_MAX                 1024ull
 #define CHECKSUM_SEQS_AT_A_TIME (1u << 16)
-#define QUIET_NS                (10 * NS_PER_S) /* between warnings of errors that fail only requests */
+#define QUIET_NS                (10 * NS_PER_S) /* the least time between warnings of errors that fail only requests */
 
 /* ---- failing ---- */
 

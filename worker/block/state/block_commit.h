@@ -4,8 +4,8 @@
 
 #include "worker/block/state/block_file.h"
 
-/* Call it before a change begins. Errors: -CV_STOPPING the directory has left service; -CV_NO_SPACE the change would
- * wait for a full index. */
+/* Check that the store accepts changes. Call it before a change begins. Errors: -CV_STOPPING the directory has left
+ * service; -CV_NO_SPACE the change would wait for a full index. */
 int block_store_check(struct block_store *s);
 
 /* block_store_fail() for a failed sync. The kernel has dropped the pages that it could not write, and reports that only
@@ -25,7 +25,7 @@ int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, boo
 /* Write index.mark when it is older than a second (or at once). */
 int block_store_mark(struct block_store *s, bool at_once);
 
-/* A new file id; its creating row is on disk. Lock not held, BLOCKING. */
+/* Allocate a new file id; its creating row is on disk. Lock not held, BLOCKING. */
 int block_store_file_id(struct block_store *s, uint64_t *ret);
 
 /* Queue f to be synced when the sync mark next advances. Lock held. */

@@ -15,14 +15,14 @@
  *           block_interrupted.c                           blocks that were being written at a power cut
  *           block_change.c, block_gaps.c                  one change of a written block
  *   read/   block_read.c, block_fill.c, block_check.c     reads; fills; CRCs
- *   space/  block_reserve.c, block_hand.c, block_clear.c     making room: the eviction clock, clearing segments
+ *   space/  block_reserve.c, block_hand.c, block_clear.c     making space: the eviction clock, clearing segments
  *           block_drop.c, block_retire.c                  dropping chunks, and whole files
  *           block_segment.c, block_sweep.c                small clean files; garbage of bundles
- *   state/  block_unpad.c, block_size.c                   padded files of 0.5; a file that somebody else has cut
+ *   state/  block_unpad.c, block_size.c                   padded files of 0.5; a file that somebody else truncated
  *           block_trust.c, block_use.c                    how long a check holds; heat, and what was evicted lately
  *           block_state.c, block_file.c, block_group.c    blocks and files in memory
  *           block_space.c, block_commit.c                 the account of space; batches, numbers, failure
- *           block_generations.c                           the table by which clients hear of changes
+ *           block_generations.c                           the table by which clients learn of changes
  *           block_heal.c                                  a damaged index
  *   disk/   block_index.c, block_dir.c, block_io.c        the index, the directory, system calls
  *
@@ -83,8 +83,7 @@ struct block_store {
     struct block_store_options options;
     uint64_t boot;       /* hash of the boot id, not 0 */
     uint8_t boot_id[16]; /* the kernel's boot id, mixed with block_dir_remount_id() and block_dir_failed_sync_id() */
-    uint64_t
-        disk_boot; /* as boot, but it also changes when the file system is mounted again, and after a failed sync */
+    uint64_t disk_boot;  /* like `boot`, but it also changes after a remount and after a failed sync */
 
     pthread_mutex_t evict_lock; /* one eviction at a time; held across I/O */
     pthread_mutex_t mark_lock;  /* one sync of everything at a time; held across I/O */
@@ -110,8 +109,9 @@ struct block_store {
     struct {
         uint64_t until_bytes; /* the overflow lasts until stats.evicted_bytes reaches this */
         uint64_t old_below;   /* files and segments with lower ids are the old ones */
-        uint64_t aged_bytes;  /* old data has had its share of stats.evicted_bytes up to here */
-        uint64_t round_end;   /* the first file id allocated in this round of the eviction clock */
+        /* The value of stats.evicted_bytes up to which old data has had its share of evictions. */
+        uint64_t aged_bytes;
+        uint64_t round_end; /* the first file id allocated in this round of the eviction clock */
         uint64_t read_bytes;
         double early; /* share of the recently refetched chunks that returned before nearly one capacity was read */
     } overflow;       /* not all cached blocks fit into memory: block_use.h */

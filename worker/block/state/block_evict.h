@@ -84,8 +84,9 @@ static inline uint64_t block_heat_hot(const struct block_heat *h)
 #define BLOCK_COLD_PERCENT 10u
 
 struct block_cooling {
-    uint64_t warm, cold; /* bytes that the hand has passed, and freed, in this round */
-    uint32_t share;      /* the share of warm blocks to cool, out of BLOCK_COOLING_ALL */
+    /* Warm bytes that the eviction clock has passed in this round, and cold bytes that it has freed. */
+    uint64_t warm, cold;
+    uint32_t share; /* the share of warm blocks to cool, out of BLOCK_COOLING_ALL */
     uint32_t owed;
     uint32_t in_vain; /* rounds in a row that freed nothing. Cooled chunks are freed only a round later */
 };
@@ -188,7 +189,8 @@ static inline uint64_t block_loop_low_water(const struct block_loop *l, uint64_t
 
 /* ---- what depends on time ---- */
 
-#define BLOCK_IDLE_FACTOR 1.25 /* the oldest blocks of a loop are as old as its longest time */
+/* The oldest blocks of a loop are as old as block_loop.longest; idle ones are older by this factor. */
+#define BLOCK_IDLE_FACTOR 1.25
 #define BLOCK_ROUNDS_MAX  8 /* one round is partial, two find no cold chunk, two cool a chunk at 3, the next takes it */
 
 struct block_time {

@@ -324,7 +324,8 @@ void block_file_named(struct block_store *s, struct block_file *f)
     f->fresh = true;
 }
 
-/* One sync of a folder covers all names that it had by then. So of many new files, only the first syncs the folder. */
+/* Sync a folder of data files. One sync of a folder covers all names that it had by then. So of many new files, only
+ * the first syncs the folder. */
 static int sync_folder(struct block_store *s, unsigned number, const char *name, uint64_t named)
 {
     pthread_mutex_lock(&s->lock);
@@ -340,7 +341,7 @@ static int sync_folder(struct block_store *s, unsigned number, const char *name,
     return 0;
 }
 
-/* On return all earlier writes to f are on disk, or the directory has left service. */
+/* Sync the file's data. On return all earlier writes to f are on disk, or the directory has left service. */
 static int sync_data(struct block_store *s, struct block_file *f, bool always)
 {
     pthread_mutex_lock(&s->lock);

@@ -9,8 +9,8 @@ struct block_file {
     struct block_file *hash_next;
     struct list blocks;          /* the resident blocks that have data in this file */
     struct list trusted;         /* in a segment or bundle: a list that includes all its verified blocks */
-    struct list unsynced;        /* on store.unsynced: changed since the sync mark */
-    struct list open;            /* on store.open_files, when fd >= 0: oldest first */
+    struct list unsynced;        /* link in store.unsynced, if the file has changed since the sync mark */
+    struct list open;            /* link in store.open_files while fd >= 0; the oldest comes first */
     struct list of_id;           /* link in store.by_id, once the file has an id */
     struct list flowing;         /* link in store.flowing */
     struct block_around around;  /* read-around state; only for a segment */
@@ -25,7 +25,7 @@ struct block_file {
     uint32_t users;           /* threads that use fd */
     uint32_t writers;         /* the users that write */
     uint32_t changes, synced; /* count of possible writes; that count at the last successful sync */
-    uint32_t enlisted;        /* `changes` when the last group sync began; 0: not part of it */
+    uint32_t enlisted;        /* `changes` when the last group sync began; 0: the file was not part of that sync */
     int fd;                   /* -1: not open */
     uint8_t type;             /* enum block_file_type */
     uint8_t shift;            /* block i begins at i << shift */

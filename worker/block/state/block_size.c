@@ -152,7 +152,7 @@ int block_size_before_write(struct block_store *s, struct block_file *f)
     return r;
 }
 
-/* A full disk keeps its errno, by which block_write() knows that an eviction helps. */
+/* Write bytes to the data file. A full disk keeps its errno, by which block_write() knows that an eviction helps. */
 static int write_to_file(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at)
 {
     const int r = block_io_write(f->fd, p, n, at);

@@ -56,7 +56,7 @@ uint64_t block_space_in_reserve(struct block_store *s, uint64_t bytes)
     return n;
 }
 
-/* Errors: -EAGAIN after an eviction; -CV_NO_SPACE not even then. Lock held. */
+/* Reserve the bytes if they fit. Errors: -EAGAIN after an eviction; -CV_NO_SPACE not even then. Lock held. */
 static int take_space(struct block_store *s, uint64_t bytes, enum block_space_for what)
 {
     uint64_t others = what == BLOCK_SPACE_CLEAN ? wanted(s) : 0;

@@ -175,8 +175,9 @@ static bool in_doubt(struct block_store *s, uint64_t checksum_seq)
     return found;
 }
 
-/* A block with a writing row may have grown since its block row was written, and the file's size says how far. A block
- * without one has not grown: a power cut may have taken its end, which a later block would make look like zeros. */
+/* Determine a loaded block's length. A block with a writing row may have grown since its block row was written, and the
+ * file's size says how far. A block without one has not grown: a power cut may have taken its end, which a later block
+ * would make look like zeros. */
 static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_in_file)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
@@ -286,7 +287,7 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
     return r;
 }
 
-/* The block has no row. That is normal, unless healing has marked its file as lost. */
+/* Load a block that has no row. That is normal, unless healing has marked its file as lost. */
 static int load_nothing(struct block_store *s, struct block *b)
 {
     struct block_row_key key = block_key_file(b->inode, s->dir.identity.directory_id);

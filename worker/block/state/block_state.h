@@ -164,7 +164,7 @@ static inline uint32_t block_chunk_length(const struct block *b, uint32_t chunk)
     return b->length <= start ? 0 : min(b->length - start, BLOCK_CHUNK_BYTES);
 }
 
-/* These build rows from the state in memory. */
+/* These functions add a block's rows to the batch, from its state in memory. */
 void block_put_row(struct block_store *s, struct block_batch *batch, const struct block *b);
 void block_add_charge(struct block_store *s, struct block_batch *batch, uint32_t attachment, int64_t delta);
 struct block_row_chunk block_open_row(const struct block *b, uint32_t allocated, uint32_t chunk);

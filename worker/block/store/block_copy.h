@@ -62,9 +62,9 @@ struct block_renewal {
     bool done;
 };
 
-/* As block_write_begin() and block_write_sync() for each, with one sync of the index for all; at most BLOCK_WHOLES_MAX.
- * It handles only bundled files whose content stays the same. The caller uses those two functions for the others, and
- * after any error. */
+/* Give small files a new epoch. This acts as block_write_begin() and block_write_sync() for each, with one sync of the
+ * index for all; at most BLOCK_WHOLES_MAX. It handles only bundled files whose content stays the same. The caller uses
+ * those two functions for the others, and after any error. */
 void block_copy_renew(struct block_store *s, struct block_renewal *files, unsigned count);
 
 /* Make a whole copy, with another store as the source. */

@@ -82,7 +82,7 @@ static void set_heat(struct chunk_state *s, struct block_heat heat)
     s->high = heat.high & 1;
 }
 
-/* The hand meets a cached chunk. Returns whether it has evicted it. */
+/* Simulate the eviction clock's visit to a cached chunk. Returns whether the chunk was evicted. */
 static bool visit(struct block_curve *c, unsigned size, struct place *p)
 {
     struct model *m = &c->models[size];
@@ -225,7 +225,8 @@ static void insert(struct block_curve *c, uint32_t at, const struct block_sample
         m->hand += m->hand > at;
 }
 
-/* A new chunk that was not fetched has been written here, or cached before the worker started. A smaller cache has its share of those. */
+/* Run one sampled read through all simulated sizes. A new chunk that was not fetched has been written here, or cached
+ * before the worker started. A smaller cache has its share of those. */
 static void take_sample(struct block_curve *c, const struct block_sample *s)
 {
     const uint64_t hash = block_sample_hash(s);

@@ -18,7 +18,8 @@ struct block_curve; /* opaque */
 int block_curve_new(struct block_curve **ret); /* Errors: -ENOMEM */
 struct block_curve *block_curve_free(struct block_curve *c);
 
-/* Call it each second. written_bytes cannot be evicted. The figures begin again when the capacity changes much. */
+/* Give the simulation the store's capacity and the time, once a second. written_bytes cannot be evicted. The figures
+ * begin again when the capacity changes much. */
 void block_curve_tick(struct block_curve *c, uint64_t capacity, uint64_t written_bytes, uint64_t now_ns);
 
 /* Returns the value for block_samples.mask. The mask only gains bits. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Which earlier versions of a written block had the content that it has now (REC lineage of messages_replica.def). Restored masters
- * know only an earlier version. The lineage tells them whether a block was only repaired since, or written.
+ * know only an earlier version. The lineage shows them whether a block was only repaired since, or written.
  *
  * No client writes under the version that a repair gives, so every write ends the lineage. Any thread; BLOCKING.
  */
@@ -18,7 +18,7 @@ int block_lineage_get(struct block_store *s, const struct block_key *key, struct
  * for changed. */
 int block_lineage_put(struct block_store *s, const struct block_key *key, struct rec_lineage lineage);
 
-/* The lineage that the block will have when a repair has given it the version of `next`. */
+/* Compute the lineage that the block will have when a repair has given it the version of `next`. */
 int block_lineage_extend(struct block_store *s, const struct block_key *next, struct rec_lineage *ret);
 
 /* Copy the lineage of a block that moves to another volume. */

@@ -91,7 +91,7 @@ int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool 
         r = -CV_BUSY;
     bool maybe_mapped = f && block_file_exported(s, f) && f->exported != s->boot && !b->pinned && !block_dirty(b);
     pthread_mutex_unlock(&s->lock);
-    if (r == 0 && maybe_mapped) /* the kernel must not see a hole in it, so the whole file goes */
+    if (r == 0 && maybe_mapped) /* the kernel must not see a hole in a mapped file, so the whole file is dropped */
         r = block_retire(s, f, b);
     if (r == 0) /* a packed block needs no sync: its bytes stay until its row is gone on disk */
         r = b->packed ? block_forget(s, b) : block_drop_all(s, b);

@@ -78,7 +78,7 @@ static int forget_lost(struct block_store *s, struct block_file *f)
         if (b->inode != f->key || !b->lost)
             continue;
         b->lost = false;
-        b->refs++; /* so that unholding frees the block */
+        b->refs++; /* take a reference, so that unholding frees the block */
         block_unhold_locked(s, b);
     }
     pthread_mutex_unlock(&s->lock);

@@ -164,7 +164,7 @@ static int load_rows(struct block_store *s)
     return r == -ENOENT ? -CV_BAD_CHECKSUM : r;
 }
 
-/* A power cut took the first rows of this file, if it still has its creating row. */
+/* Clean up one link in DIR/written. A power cut took the first rows of this file, if it still has its creating row. */
 static int recover_written_name(void *arg, uint64_t inode, uint64_t id, const char *name)
 {
     struct block_store *s = arg;
@@ -443,7 +443,7 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     ret->used_bytes = s->used;
     ret->reserved_bytes = s->reserved;
     ret->left_bytes = (uint64_t)max(s->left, (int64_t)0);
-    if (block_loop_is_on(&s->loop)) /* blocks that are not in memory stay, too */
+    if (block_loop_is_on(&s->loop)) /* in a loop (block_evict.h), blocks that are not in memory stay too */
         ret->warm_bytes = s->used - min(s->used, ret->usable_bytes / 100 * BLOCK_LOOP_COLD_PERCENT);
     ret->resident_blocks = s->block_count;
     ret->resident_files = s->file_count;

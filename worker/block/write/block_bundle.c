@@ -87,7 +87,7 @@ struct entry {
     struct block *old; /* the present block, claimed; NULL: not claimed yet */
     uint32_t reserved;
     uint64_t checksum_seq;
-    struct block block; /* the block's future state; we are a writer of its file */
+    struct block block; /* the block's future state; this thread counts as a writer of its file */
     uint32_t number;    /* the entry's index in the bundle's table */
     struct block_units units;
 };

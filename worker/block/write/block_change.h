@@ -25,7 +25,7 @@ struct block_change {
     bool watch;      /* the block is going to be written, so it gets a writing row */
     bool retorn;     /* the change alters `torn`; the block has no writer */
     bool sync;
-    bool no_past;            /* the first rows of an empty block: the caller syncs them if it has to */
+    bool no_past;            /* these are the first rows of an empty block: the caller syncs them if it has to */
     struct block_file *file; /* NULL: unchanged; else a claimed file, whose row is written too */
     int64_t delta;           /* the change of the block's charge, once it is reserved */
     bool reserved;

@@ -5,8 +5,8 @@
 #include "worker/block/state/block_core.h"
 #include "worker/block/write/block_change.h"
 
-/* If all slots are in use, forget the lowest gap, which is a stream's oldest. A lost write there then reads as at the
- * last sync. */
+/* Record a range that was never written. If all slots are in use, forget the lowest gap, which is a stream's oldest. A
+ * lost write there then reads as at the last sync. */
 static void add_gap(struct block *b, uint32_t from, uint32_t to)
 {
     if (!block_stretches_add(&b->gaps, from, to)) {

@@ -281,7 +281,8 @@ int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, 
     r = truncates ? begin(s, b, &g) : 0;
     r = r == -EAGAIN ? -CV_BUSY : r; /* the block is busy until the sync mark advances */
     block_give_back(s, b);
-    return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r; /* nobody reads the rest; the next writer truncates it */
+    /* Nobody reads the bytes beyond the end; the next writer truncates them. */
+    return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r;
 }
 
 /* ---- CRCs for what was written ---- */
@@ -307,7 +308,7 @@ static int checksum_chunk(struct block_store *s, struct block *b, uint32_t chunk
     row.length = block_chunk_length(b, chunk);
     row.pages = (uint16_t)block_pages(b->length, chunk);
     int r = read_back(b, chunk, buffer, row.length);
-    if (block_io_lost(r)) { /* so that reads report the damage from now on */
+    if (block_io_lost(r)) { /* flag the chunk, so that reads report the damage from now on */
         r = block_check_chunk(s, b, chunk);
         return r < 0 ? r : -CV_BUSY;
     }

@@ -72,7 +72,8 @@ static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chu
     pthread_mutex_unlock(&s->lock);
     if (!x.gone)
         return 0;
-    x.row = x.durable < x.length; /* without its last chunk, only the row tells the next start how long the block is */
+    /* Without its last chunk, only the row shows the next start how long the block is. */
+    x.row = x.durable < x.length;
     x.durable = x.length;
     int r = block_file_sync(s, b->file);
     return r < 0 ? r : block_change(s, b, &x);
@@ -250,7 +251,8 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
         if (r == 0) {
             r = find(b, length, offset, ret_data, ret_hole, ret_holes);
             block_size_check(s, f);
-            r = f->losses ? -EOPNOTSUPP : r; /* only a read can tell its holes from lost data */
+            /* In a file that was found too short, only a read can distinguish holes from lost data. */
+            r = f->losses ? -EOPNOTSUPP : r;
             r = r ?: check_hole(s, b, key, offset, *ret_data);
             block_file_unuse(s, f);
         }
