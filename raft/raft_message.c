@@ -12,7 +12,7 @@
 /* u8 type, u8 reserved, u16 length of the fields, u32 reserved, u64 from, to, term. */
 enum { HEADER = 32 };
 
-/* Indexes and terms count up from 0 and never come near this: sums of two do not overflow. */
+/* Indexes and terms count up from 0 and never come near this limit, so sums of two do not overflow. */
 #define NUMBER_MAX (UINT64_MAX / 4)
 
 const char *raft_message_name(uint8_t type)
@@ -150,7 +150,7 @@ int raft_message_check(const struct raft_message *m)
     }
 }
 
-/* The entries after the fixed part: all headers, then all payloads, and nothing more. */
+/* Decode the entries after the fixed part: all headers, then all payloads, and nothing more. */
 static int decode_entries(struct reader *in, struct raft_entry *entries, uint32_t count)
 {
     if (count > RAFT_APPEND_ENTRIES_MAX || (size_t)(in->end - in->p) < (size_t)count * RAFT_ENTRY_HEADER_SIZE)

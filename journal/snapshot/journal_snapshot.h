@@ -25,7 +25,7 @@
  * removed when nobody has requested it for LEASE_S. Bounds: one checkpoint, one fetch, 8 connections, 16 MiB under way
  * per receiver. While a peer fetches, the core keeps the log after its snapshot, up to a cap (journal_driver.h).
  *
- * Journal-only members fetch the manifest alone: it tells where the log continues.
+ * Journal-only members fetch the manifest alone: it says where the log continues.
  *
  * Owner: the loop; files are read, written and checked on its file threads.
  */
@@ -37,7 +37,7 @@
 
 struct journal_snapshots;
 
-enum { BULK_PIECE = 1 << 20, BULK_WINDOW = 16 /* pieces */ };
+enum { BULK_PIECE = 1 << 20, BULK_WINDOW = 16 /* BULK_WINDOW counts pieces */ };
 
 struct journal_snapshots_options {
     struct loop *loop;
@@ -56,7 +56,7 @@ void journal_snapshots_accept(void *arg, struct rpc_conn *conn, uint64_t node);
 int journal_snapshots_new(const struct journal_snapshots_options *options, struct journal_snapshots **ret);
 struct journal_snapshots *journal_snapshots_free(struct journal_snapshots *s);
 
-/* Before the driver's start. */
+/* Call it before the driver's start. */
 void journal_snapshots_start(struct journal_snapshots *s, struct journal_driver *driver, struct journal_link *link,
                              struct journal_peers *peers);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Offline recovery of a journal: compares logs, forces a new cluster, rejoins, and truncates a damaged end. */
 #include "journal/store/journal_recover.h"
 
 #include <errno.h>
@@ -30,7 +31,7 @@ bool journal_state_is_further(const struct journal_state *a, const struct journa
     return a->last > b->last;
 }
 
-/* The chain of an entry, first - 1 included. */
+/* Get the hash chain of an entry, first - 1 included. */
 static int chain_at(const struct journal_store *s, uint64_t index, struct journal_read *scratch, uint64_t *ret)
 {
     const struct journal_state *t = journal_store_state(s);
@@ -45,7 +46,7 @@ static int chain_at(const struct journal_store *s, uint64_t index, struct journa
     return 0;
 }
 
-/* True also after an error, which goes to *error. */
+/* Returns whether the logs differ at this index. It also returns true after an error, which goes to *error. */
 static bool differ_at(const struct journal_store *a, const struct journal_store *b, uint64_t index,
                       struct journal_read *scratch, int *error)
 {

@@ -26,8 +26,8 @@ enum { HELD_BYTES = 64 << 20 };
 /* An imported name takes a quarter of this. The rest is for the journal, for compaction, and for a snapshot's second database. */
 enum { DISK_BYTES_A_NAME = 400 };
 
-/* Other programs may fill the disk. The leader then forgets all the names that it can, and begins before it has to
- * refuse new ones. */
+/* Returns the limit on names for the disk's size and free space. Other programs may fill the disk. The leader then
+ * forgets all the names that it can, and begins before it has to refuse new ones. */
 static uint64_t names_max_of(const struct master_applier *s, const struct statvfs *fs)
 {
     if (s->core->disks_low || s->core->disk_free / 2 < s->options->disk_reserve_bytes)
@@ -35,8 +35,8 @@ static uint64_t names_max_of(const struct master_applier *s, const struct statvf
     return s->options->names_max ?: (uint64_t)fs->f_blocks * fs->f_frsize / DISK_BYTES_A_NAME;
 }
 
-/* A follower calls its disk slow at half the leader's threshold. So when all disks become slow, no successor seems
- * better than the leader. */
+/* Checks the disk's latency. A follower calls its disk slow at half the leader's threshold. So when all disks become
+ * slow, no successor seems better than the leader. */
 static void check_speed(struct master_applier *s)
 {
     const uint64_t wait_ms = master_probe_wait_ms(&s->probe);

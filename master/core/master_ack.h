@@ -30,18 +30,19 @@ void master_ack_note(struct buf *notes, const struct meta_request *q);
 
 struct master_ack_batch {
     uint64_t term;
-    uint32_t crc, n; /* of the payload */
+    uint32_t crc, n; /* checksum and length of the batch's payload */
     struct buf notes;
 };
 
 struct master_ack_book {
     struct master_ack_batch *pending; /* batches with an unknown outcome */
     uint32_t count, capacity;
-    uint64_t lost; /* operations, since start */
+    uint64_t lost; /* acknowledged operations that were lost since the start */
 };
 void master_ack_fini(struct master_ack_book *b);
 
-/* Both functions consume the notes. */
+/* These record that the acknowledged changes of a batch are lost, or have an unknown outcome. Both consume the
+ * notes. */
 void master_ack_lost(struct master_ack_book *b, struct buf *notes);
 void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t term, uint32_t crc, uint32_t n);
 

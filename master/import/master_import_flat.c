@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Caches pages of recursive bucket listings, so that one LIST request serves many directories. */
 #include "master/import/master_import_flat.h"
 
 #include <stdio.h>
@@ -17,7 +18,7 @@
 
 struct flat_object {
     uint32_t key_at, key_n;
-    uint32_t target_n, xattrs_n, version_n; /* these texts follow the key */
+    uint32_t target_n, xattrs_n, version_n; /* lengths of the strings that follow the key */
     enum ufs_type type;
     uint32_t mode, uid, gid;
     uint64_t mtime_ns;
@@ -90,7 +91,7 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
     return flat_page_has_below(p, prefix) && (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
-/* '.' comes just before '/'. */
+/* The key is the prefix with ".~" in place of its final '/', since '.' sorts just before '/'. */
 int import_key_before(struct text prefix, struct buf *key)
 {
     assert(prefix.n);
@@ -305,7 +306,7 @@ struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, 
 {
     struct flat_account *a = account_of(f, attachment, now);
     const bool descends =
-        import_is_below(prefix, import_text(&a->previous)); /* one path is no walk, however deep it is */
+        import_is_below(prefix, import_text(&a->previous)); /* a single path is not a tree walk, however deep it is */
     a->credit = min(a->credit + (found ? FOUND_CREDIT : !descends), CREDIT_MAX);
     if (found || !prefix.n)
         return NULL;

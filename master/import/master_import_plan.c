@@ -75,11 +75,11 @@
 #include "base/hash.h"
 #include "master/import/master_import_names.h"
 
-#define BURST_LOOKUPS 8u /* within a second; one more for each page of the directory */
-/* between two previews of a directory, since write-back may outdate each at once. */
+#define BURST_LOOKUPS 8u /* lookups a second that make a burst; one more for each page of the directory */
+/* The least time between two previews of a directory, since write-back may outdate each at once. */
 #define PREVIEW_PAUSE_NS (10 * NS_PER_S)
-#define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* for a HEAD and a LIST */
-#define FIRST_PAGES      6u                      /* three such look-ups */
+#define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* the credit of a lookup that sends a HEAD and a LIST */
+#define FIRST_PAGES      6u                      /* pages of credit for a first listing: three lookups with a LIST */
 
 static bool count_lookup(struct import_account *a, uint64_t now)
 {
@@ -107,7 +107,8 @@ static bool is_large(const struct import_account *a)
     return !a->listed && a->names >= IMPORT_PAGE_KEYS;
 }
 
-/* The first listing may send a HEAD for the metadata of each object. */
+/* Returns the credit that one page of a listing costs. The first listing may send a HEAD for the metadata of each
+ * object. */
 static uint32_t page_price_of(const struct import_facts *f)
 {
     const bool describes =
@@ -128,12 +129,13 @@ static bool has_earned_listing(const struct import_facts *f)
     return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
 }
 
-/* Without the cache, a new file costs a HEAD and a GET, and we allow twice that. So a lookup by a HEAD leaves two for
- * the listing. It earns one if the file is known, or if the listing may never end. */
+/* Returns the credit that a lookup earns. Without the cache, a new file costs a HEAD and a GET, and we allow twice
+ * that. So a lookup by a HEAD leaves two for the listing. It earns one if the file is known, or if the listing may
+ * never end. */
 static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
 {
     const bool previewed = f->previewing || f->has_preview;
-    if (previewed && !w->known && f->is_plain) /* the guess will send no request */
+    if (previewed && !w->known && f->is_plain) /* the speculative listing will send no request */
         return LOOKUP_CREDIT;
     if (!takes_only_head(f, w) && (!previewed || f->is_plain))
         return LOOKUP_CREDIT;
@@ -207,8 +209,8 @@ static enum import_action without_guesses(struct import_facts *f, const struct m
     return previews ? PLAN_PREVIEW : PLAN_LOOKUP;
 }
 
-/* A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and looks up the rest one
- * by one. So it pays at most twice as much as the cheaper way. */
+/* Plans a job's lookup. A job says how many names it wants. It lists as many pages as their HEADs would cost, once, and
+ * looks up the rest one by one. So it pays at most twice as much as the cheaper way. */
 static enum import_action for_job(struct import_facts *f, const struct master_import_wait *w, struct import_plan *p)
 {
     struct import_account *a = &f->account;
@@ -223,7 +225,8 @@ static enum import_action for_job(struct import_facts *f, const struct master_im
     return PLAN_GUESS_FOR_JOB;
 }
 
-/* No HEAD can confirm the time of a directory, so shuffled paths would cost a LIST each. */
+/* Returns whether the request only passes through the directory. No HEAD can confirm the time of a directory, so
+ * shuffled paths would cost a LIST each. */
 static bool is_on_path(const struct import_facts *f, const struct master_import_wait *w)
 {
     return !w->name.n && w->for_time && w->known && (w->in_tree || f->tree_is_small);
@@ -275,7 +278,8 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         a->names = max(a->names, f->preview_names);
     }
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
-    if (!guesses && !(w->name.n && serves_later && f->is_bucket)) /* such a listing is worth one page at most */
+    /* On this path, a listing is worth one page at most. */
+    if (!guesses && !(w->name.n && serves_later && f->is_bucket))
         return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
     p->by_preview = may_use_preview(f, w);
     if (!guesses)

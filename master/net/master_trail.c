@@ -246,7 +246,8 @@ static const char *job_event(const struct meta *m, const struct rec_job *job)
     return job_has_ended(&before) ? "retry" : before.state == JOB_PAUSED ? "resume" : NULL;
 }
 
-/* Only the response, which lies encoded in n->out, has the id of a new job. */
+/* Describes a job's event for the audit log. Only the response, which lies encoded in n->out, has the id of a new
+ * job. */
 static void describe_event(const struct master_net *n, const char *event, int error, struct buf *out)
 {
     struct msg_job_put_response a;
@@ -264,7 +265,7 @@ static void note_job(struct net_request *q)
 
 void master_trail_note(struct net_request *q)
 {
-    /* these messages begin with the same fields. */
+    /* These messages begin with the same fields. */
     const struct msg_attachment_remove *m = &q->base.meta.message.attachment_remove;
     struct meta_attachment_row row;
     if (q->rpc->header.type == MSG_job_put)
@@ -331,7 +332,7 @@ static bool is_refusal(const struct rpc_request *rpc, int error)
            rpc->header.type != MSG_access && rpc->header.type != MSG_capability;
 }
 
-/* Some responses carry their error in a field, beside a message. */
+/* Returns the error inside a response. Some responses carry their error in a field, beside a message. */
 static int error_in(const struct wire_desc *desc, const void *response)
 {
     for (uint16_t i = 0; desc && i < desc->field_count; i++)
@@ -381,7 +382,7 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     if (write_members(rpc, error, &d, &line) < 0)
         return;
     struct text members = {(const char *)line.p, (uint32_t)line.n};
-    if (!refused) /* before the response leaves, so that kill -9 cannot lose it */
+    if (!refused) /* log before the response leaves, so that kill -9 cannot lose the entry */
         log_info("audit: {" TEXT_FMT "}", TEXT_ARG(members));
     master_audit_add(((struct master_net *)net)->o->audit, refused ? AUDIT_REFUSED : AUDIT_CHANGES, members);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses, formats and sizes a worker's data directories. */
 #include "worker/conf/worker_dir.h"
 
 #include <errno.h>
@@ -15,7 +16,8 @@
 #include "base/random.h"
 #include "conf/data_dirs.h"
 
-/* The first disk may be new, or not mounted. Formatting it would make a second worker beside the others. */
+/* Returns the first disk of the configuration, or a formatted one if the first is not formatted. The first disk may be
+ * new, or not mounted. Formatting it would make a second worker beside the others. */
 static const char *first_formatted(const struct option_list *dirs)
 {
     struct block_identity_options id;
@@ -45,7 +47,8 @@ int worker_dir_format(const struct worker_dir *d, struct uuid cluster, uint64_t 
     return r;
 }
 
-/* The store wants 5 % of the file system free (it notices when others fill it). */
+/* Returns the capacity for a directory without a configured size. The store wants 5 % of the file system free (it
+ * notices when others fill it). */
 static uint64_t default_capacity(const char *path, uint64_t reserve)
 {
     struct statvfs v;

@@ -18,7 +18,7 @@ uint64_t volume_free_space(struct volume *vol)
 {
     if (!vol->counted)
         return block_store_free_space(vol->store, UINT64_MAX);
-    uint64_t offset = vol->unevictable_offset; /* first, so that the sum cannot fall below zero */
+    uint64_t offset = vol->unevictable_offset; /* read the offset first, so that the sum cannot fall below zero */
     return block_store_free_space(vol->store, offset + vol->taken_bytes);
 }
 
@@ -69,13 +69,14 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
 }
 
 enum need {
-    NEED_FREE,  /* it has space without evicting */
-    NEED_AMPLE, /* what it cannot evict is below the high level */
-    NEED_SOME,  /* the wish fits if it evicts */
+    NEED_FREE,  /* the volume has space without evicting */
+    NEED_AMPLE, /* the volume's unevictable data is below the high level */
+    NEED_SOME,  /* the block fits if the volume evicts */
     NEED_NOTHING,
 };
 
-/* An attachment that has used its share of a fast tier continues in a slower one. BLOCKING. */
+/* Returns whether the attachment is within its cache share on the volume. An attachment that has used its share of a
+ * fast tier continues in a slower one. BLOCKING. */
 static bool is_within_share(struct volume *vol, const struct volume_wish *w)
 {
     uint64_t has, share = volume_capacity(vol) / 100 * w->policy.cache.share_percent;
@@ -97,8 +98,8 @@ static bool meets(struct volume *vol, const struct volume_wish *w, enum need nee
            w->bytes + (need == NEED_AMPLE ? volume_capacity(vol) / 100 * (100 - VOLUME_HIGH_LEVEL) : 0);
 }
 
-/* The volumes of a tier share a circle by their sizes. With n of them, each n blocks of a file lie evenly around it, from a random
- * start. So equal disks get one each. */
+/* Choose the volume for a block within one tier. The volumes of a tier share a circle by their sizes. With n of them,
+ * each n blocks of a file lie evenly around it, from a random start. So equal disks get one each. */
 static struct volume *choose_in_tier(struct worker_volumes *v, const struct volume_wish *w, enum tier tier,
                                      enum need need)
 {
@@ -166,7 +167,7 @@ struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *
 /* ---- finding ---- */
 
 struct copy {
-    struct volume *volume; /* held */
+    struct volume *volume; /* the caller holds this volume */
     struct block_found found;
 };
 
@@ -174,7 +175,7 @@ static bool is_better(const struct copy *a, const struct copy *b)
 {
     const struct block_found *x = &a->found, *y = &b->found;
     if (x->written != y->written &&
-        !(x->written ? x : y)->version) /* its rows are lost: a cached version must not stand in */
+        !(x->written ? x : y)->version) /* the written copy's rows are lost: a cached version must not replace it */
         return x->written;
     if (x->version != y->version && (x->written || y->written || (x->chunks && y->chunks)))
         return x->version > y->version;
@@ -243,7 +244,8 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
             best = c;
     }
     bool undecided =
-        best && best->found.role == BLOCK_ARRIVING && v->missing; /* its source may be the missing volume */
+        /* The arriving copy's source may be the missing volume. */
+        best && best->found.role == BLOCK_ARRIVING && v->missing;
     if (r == 0 && undecided)
         r = -CV_DATA_DAMAGED;
     if (r == 0 && tidy)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The I/O thread queue of each volume. Threads that are stuck on a failed disk are replaced. */
 #include "worker/volume/volume_queue.h"
 
 #include "base/clock.h"
@@ -58,7 +59,7 @@ void volume_queue_push(struct disk_task *t, struct worker_volumes *v, struct vol
     t->failures = v->failures;
     t->is_stuck = false;
     int r = t->home ? io_queue_push(q, &t->queued) : io_queue_push_now(q, &t->queued);
-    if (r < 0) { /* slow is better than wrong */
+    if (r < 0) { /* run the task on this thread: a delay is better than an error */
         log_warn(r, "cannot start a disk thread, working without one");
         run(&t->queued);
         finish(&t->queued);
@@ -85,13 +86,14 @@ struct review {
     bool is_stalled;
 };
 
-/* No probe watches a volume that is being erased. */
+/* Returns whether the volume has left service. No probe watches a volume that is being erased. */
 static bool is_away(const struct volume *vol)
 {
     return vol->state == VOLUME_FAILED || vol->erasing;
 }
 
-/* After a failure a task still has the time between two probes. Returns whether its thread is to be replaced. */
+/* Check whether a task is stuck. After a failure a task still has the time between two probes. Returns whether its
+ * thread is to be replaced. */
 static bool review_task(struct io_task *queued, void *arg)
 {
     struct disk_task *t = container_of(queued, struct disk_task, queued);

@@ -15,7 +15,7 @@
 #include "base/thread.h"
 #include "worker/volume/volume.h"
 
-#define ACCESS_WAIT_MS 100 /* then the request pauses, and leaves its thread to others */
+#define ACCESS_WAIT_MS 100 /* after this wait the request pauses, and leaves its thread to others */
 #define PATIENCE_MS    5000
 #define IDLE_MIN       65536u
 
@@ -26,7 +26,7 @@ struct requester {
     enum route_use use;
     struct volume_wish wish;
     bool has_policy; /* wish.policy was looked up */
-    bool known;      /* and found */
+    bool known;      /* the attachment's policy was found */
 };
 
 /* ---- the table; the shard's lock is held ---- */
@@ -78,7 +78,8 @@ static struct route *route_new(struct route_shard *s, const struct requester *a)
     return r;
 }
 
-/* For the route's first user, the caller must have a hold of the volume, which the route takes over. */
+/* Add a user to the route. For the route's first user, the caller must have a hold of the volume, which the route takes
+ * over. */
 static struct worker_route *join(struct route_shard *s, struct route *r, const struct requester *a)
 {
     bool writes = a->use == ROUTE_WRITE || a->use == ROUTE_COPY;
@@ -155,7 +156,7 @@ static bool revive(const struct requester *a, struct route *r)
     return there;
 }
 
-/* A copy that has moved away from the volume must not come to life again. */
+/* Drop a leftover copy of the block. A copy that has moved away from the volume must not come to life again. */
 static int clear_leftover(struct volume *vol, const struct requester *a)
 {
     struct block_found found;
@@ -217,7 +218,8 @@ static int find_route(struct route_shard *s, struct requester *a, struct worker_
     return 0;
 }
 
-/* The set of volumes has changed since the users of r came: a volume that returned may have a better copy. The lock is released meanwhile. */
+/* Check that the route still leads to the best copy. The set of volumes has changed since the users of r came: a volume
+ * that returned may have a better copy. The lock is released meanwhile. */
 static int review(struct route_shard *s, struct route *r, const struct requester *a)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
@@ -238,10 +240,11 @@ static int review(struct route_shard *s, struct route *r, const struct requester
     return e;
 }
 
-/* With one volume and no unfinished move there is nothing to search for. */
+/* Take a route to the only volume. With one volume and no unfinished move there is nothing to search for. */
 static bool take_lone(struct route_shard *s, const struct requester *a, struct worker_route **ret)
 {
-    uint32_t generation = a->v->generation; /* first: a route to the lone volume is reviewed when another has joined */
+    /* Read the generation first, so that the route is reviewed if another volume joins. */
+    uint32_t generation = a->v->generation;
     struct volume *vol = a->v->lone;
     if (!vol || !a->v->plain || !volume_hold(vol))
         return false;
@@ -265,7 +268,7 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
     if (r->finding)
         return -EINPROGRESS;
     if (r->users ? volume_is_out(r->volume) : !revive(a, r)) {
-        if (r->moving) /* the move may be stuck, and a request that joins it would be too */
+        if (r->moving) /* the move may be stuck, and a request that joined its route would be stuck too */
             return may_block ? -CV_BUSY : -CV_NOT_PREPARED;
         unlist(s, r);
         return -EAGAIN;
@@ -327,7 +330,8 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
     if (r < 0)
         return r == -EINPROGRESS ? -CV_NOT_PREPARED : r;
     r = check_not_lost(&a, route, may_block);
-    if (a.wish.written && generation != v->generation) /* a volume that has returned meanwhile may have the block */
+    /* A volume that has returned during the search may have the block. */
+    if (a.wish.written && generation != v->generation)
         r = may_block ? -CV_BUSY : -CV_NOT_PREPARED;
     if (r < 0)
         worker_route_release(route);
@@ -395,7 +399,8 @@ uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes)
 {
     struct volume *vol = r->route->volume;
     uint64_t boot =
-        worker_volumes_boot(vol->all, r->route->inode); /* first: a failure after the next line changes it */
+        /* Read the boot first: a volume's failure after the next line changes it. */
+        worker_volumes_boot(vol->all, r->route->inode);
     vol->taken_bytes += bytes;
     return volume_is_out(vol) ? vol->all->boot ^ 2 : boot;
 }

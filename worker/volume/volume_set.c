@@ -125,7 +125,7 @@ static int compare_losses(const void *a, const void *b)
     return (x->inode > y->inode) - (x->inode < y->inode);
 }
 
-/* Lock held. A store in service is open. */
+/* Returns whether another volume in service works. Lock held. A store in service is open. */
 static bool has_healthy_neighbour(const struct volume *vol)
 {
     volume_for_each (each, vol->all)
@@ -168,7 +168,7 @@ bool volume_is_out(struct volume *vol)
 
 bool volume_hold(struct volume *vol)
 {
-    vol->users++; /* first: the closing thread changes the state, and then waits for users */
+    vol->users++; /* count the user first: the closing thread changes the state, and then waits for users */
     if (volume_in_service(vol) && !volume_is_out(vol))
         return true;
     vol->users--;

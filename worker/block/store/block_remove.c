@@ -78,7 +78,7 @@ static int forget_lost(struct block_store *s, struct block_file *f)
         if (b->inode != f->key || !b->lost)
             continue;
         b->lost = false;
-        b->refs++; /* so that unholding frees the block */
+        b->refs++; /* take a reference, so that unholding frees the block */
         block_unhold_locked(s, b);
     }
     pthread_mutex_unlock(&s->lock);
@@ -195,7 +195,7 @@ int block_store_forget(struct block_store *s, const struct block_key *key, uint6
     return r;
 }
 
-/* Claimed. */
+/* Flag a claimed block as lost. */
 static int mark_lost(struct block_store *s, struct block *b)
 {
     pthread_mutex_lock(&s->lock);
