@@ -19,7 +19,7 @@ extern const struct option_section client_section;
 struct client_tuning {
     uint32_t data_threads;
     uint64_t catalog_bytes;
-    uint64_t default_memory_bytes; /* a handle with this memory_bytes may grow, since nobody has set it */
+    uint64_t default_memory_bytes; /* the default of memory_bytes; a handle that has this value may grow its memory */
 };
 extern struct client_tuning client_tuning;
 

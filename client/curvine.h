@@ -43,12 +43,13 @@ struct curvine_queue;
 struct curvine_options {
     const char *masters;     /* addresses, comma-separated: "host:port" or "unix:/path"; NULL: see config */
     uint32_t timeout_ms;     /* default deadline of each call; 0: 30000 */
-    const char *program;     /* shown in session lists; NULL: the process's name */
-    const char *mount_point; /* shown in session lists; may be NULL */
-    /* For read-ahead and writes, all files together; writes take half at most. 0: 128 MiB, and more with over two busy data threads. */
+    const char *program;     /* the program's name in session lists; NULL: the process's name */
+    const char *mount_point; /* the mount point that session lists show; may be NULL */
+    /* The memory for read-ahead and writes, all files together; writes take half at most. 0: 128 MiB, and more with
+     * over two busy data threads. */
     uint64_t memory_bytes;
-    /* Without masters: the curvine.yaml that names them. NULL: $CURVINE_MASTERS, else the file that cv reads: $CURVINE_CONFIG,
-     * the installed one, that of cv local up, $CURVINE_CONF_FILE. */
+    /* The curvine.yaml that names the masters, if `masters` is NULL. NULL: $CURVINE_MASTERS, else the file that cv
+     * reads: $CURVINE_CONFIG, the installed one, that of cv local up, $CURVINE_CONF_FILE. */
     const char *config;
     uint64_t features; /* enum curvine_feature */
     /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both NULL: $CURVINE_KEY,
@@ -76,9 +77,9 @@ enum curvine_feature {
  * -CV_KEY_BAD. */
 int curvine_open(const struct curvine_options *options, struct curvine **ret);
 
-/* The same, and the caller says how large its options are. Programs compiled today call this one when they write curvine_open().
- * The function above only knows the options of version 0.1.
- * Errors: -E2BIG an option is set that this version of the library does not know. */
+/* As curvine_open(), but the caller gives the size of its options. Programs compiled today call this one when they
+ * write curvine_open(). The function above only knows the options of version 0.1. Errors: -E2BIG an option is set that
+ * this version of the library does not know. */
 int curvine_open_sized(const struct curvine_options *options, size_t options_size, struct curvine **ret);
 
 static inline int curvine_open_now(const struct curvine_options *options, struct curvine **ret)
@@ -94,7 +95,7 @@ void curvine_close(struct curvine *cv);
 const char *curvine_strerror(int code);
 int curvine_errno(int code);
 
-const char *curvine_version(void); /* of the library, as "0.3.0" */
+const char *curvine_version(void); /* the library's version, such as "0.3.0" */
 
 enum curvine_log_level { CURVINE_LOG_ERROR, CURVINE_LOG_WARN, CURVINE_LOG_INFO, CURVINE_LOG_DEBUG };
 
@@ -104,15 +105,16 @@ void curvine_set_log(enum curvine_log_level level, void (*write)(enum curvine_lo
 
 /* Totals since the handle was opened. Later versions add fields at the end. */
 struct curvine_counters {
-    uint64_t read_bytes, written_bytes; /* by the program */
-    uint64_t missed_bytes;              /* that workers fetched from a bucket for this handle, read-ahead included */
-    uint64_t network_bytes;             /* read by messages, not from the files of a worker on this host */
-    uint64_t name_hits, name_misses;    /* components of paths, with CURVINE_CACHE_NAMES */
-    uint64_t master_requests;           /* sent to a master, repetitions included */
-    uint64_t errors;                    /* failures of the cluster; -ENOENT and its like do not count */
+    uint64_t read_bytes, written_bytes; /* bytes that the program has read and written */
+    uint64_t missed_bytes;           /* bytes that workers fetched from a bucket for this handle, read-ahead included */
+    uint64_t network_bytes;          /* bytes read by messages, not from the files of a worker on this host */
+    uint64_t name_hits, name_misses; /* hits and misses of path components in the name cache (CURVINE_CACHE_NAMES) */
+    uint64_t master_requests;        /* requests sent to a master, retries included */
+    uint64_t errors;                 /* failures of the cluster; -ENOENT and its like do not count */
 };
 
-/* size: of *ret. Returns how many bytes of it this library knows; it sets the others to 0. */
+/* Copy the counters to *ret, which has `size` bytes. Returns how many of those bytes this library knows; it sets the
+ * others to 0. */
 int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_t size);
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
@@ -121,27 +123,28 @@ int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_
 struct curvine_caller {
     uint32_t uid, gid, pid;
     uint32_t group_count;
-    const uint32_t *groups; /* supplementary */
+    const uint32_t *groups; /* the supplementary group ids */
 };
 
 struct curvine_attr {
     uint64_t inode;
     uint64_t size, blocks; /* blocks of 512 bytes */
     uint64_t rdev;
-    uint64_t atime_ns, mtime_ns, ctime_ns, btime_ns; /* since 1970; before it: negative, in two's complement */
-    uint64_t version;                                /* changes with the content */
-    uint32_t mode;                                   /* type and permission bits as stat(2) */
+    /* Nanoseconds since 1970; earlier times are negative, in two's complement. */
+    uint64_t atime_ns, mtime_ns, ctime_ns, btime_ns;
+    uint64_t version; /* the version changes whenever the content does */
+    uint32_t mode;    /* type and permission bits as stat(2) */
     uint32_t nlink, uid, gid;
-    uint32_t flags; /* those below; others are the cluster's own */
+    uint32_t flags; /* CURVINE_HAS_XATTR and the flags after it; other bits are internal */
 };
 
 #define CURVINE_HAS_XATTR       1u    /* there are extended attributes; without this flag there are none to fetch */
-#define CURVINE_HAS_ACL         512u  /* it has the attribute system.posix_acl_access */
-#define CURVINE_HAS_DEFAULT_ACL 1024u /* and system.posix_acl_default */
+#define CURVINE_HAS_ACL         512u  /* the inode has the attribute system.posix_acl_access */
+#define CURVINE_HAS_DEFAULT_ACL 1024u /* the inode has the attribute system.posix_acl_default */
 #define CURVINE_IMMUTABLE       2048u /* chattr +i */
 #define CURVINE_APPEND_ONLY     4096u /* chattr +a */
 #define CURVINE_BUCKET_FIRST    0x08000000u /* below cv mount --rw: names change in the bucket first */
-#define CURVINE_READ_ONLY       0x80000000u /* it belongs to an attachment that takes no writes */
+#define CURVINE_READ_ONLY       0x80000000u /* the inode belongs to an attachment that takes no writes */
 
 /* Bytes with a length: names need no zero at the end. */
 struct curvine_text {
@@ -205,9 +208,10 @@ enum curvine_op {
     /* As UNLINK or RMDIR, if the name still has if_inode and if_version. Errors: -CV_CONFLICT it has not; -EOPNOTSUPP for
      * a directory below cv mount --rw. */
     CURVINE_UNLINK_SAME,
-    /* Remove the next few hundred names below a directory, each as UNLINK or RMDIR would. inode -> end (it is empty; otherwise ask
-     * again); without a path also offset (how many). After an error, remove the rest name by name: that tells which name has the error, and it also works where
-     * this does not (-EOPNOTSUPP below cv mount --rw; -ELOOP deeper than 128 levels). */
+    /* Remove the next few hundred names below a directory, each as UNLINK or RMDIR would. inode -> end (it is empty;
+     * otherwise repeat the request); without a path also offset (how many). After an error, remove the rest name by
+     * name: that tells which name has the error, and it also works where this does not (-EOPNOTSUPP below cv mount
+     * --rw; -ELOOP deeper than 128 levels). */
     CURVINE_REMOVE_BELOW,
     /* May this name be removed with all below it? It changes nothing, and does not check the permissions of deeper directories.
      * inode, name -> attr. Errors: those of UNLINK and RMDIR; -EBUSY an attachment begins at or below it. */
@@ -223,8 +227,8 @@ enum curvine_list_flag {
 };
 
 enum curvine_advice {
-    CURVINE_ADVISE_NORMAL = 0,   /* read ahead of sequential reads; for the whole open file, like the next */
-    CURVINE_ADVISE_RANDOM = 1,   /* never read ahead */
+    CURVINE_ADVISE_NORMAL = 0,   /* read ahead of sequential reads; applies to the whole open file */
+    CURVINE_ADVISE_RANDOM = 1,   /* never read ahead; applies to the whole open file */
     CURVINE_ADVISE_WILLNEED = 3, /* begin to fetch the range, as far as read-ahead may go */
 };
 
@@ -233,9 +237,9 @@ enum curvine_condition {
     CURVINE_IF_ABSENT = 1,
     /* The name still has if_inode and if_version, as in its curvine_attr. Errors: -EINVAL the master is too old. */
     CURVINE_IF_SAME = 2,
-    /* Below cv mount --rw the bucket checks the two above, or they give -CV_NO_CONDITIONS. This one is
-     * CURVINE_IF_ABSENT, but a bucket without conditions is only checked just before, if the file is the output of a
-     * job or the attachment has exclusive=look. */
+    /* Below cv mount --rw the bucket checks CURVINE_IF_ABSENT and CURVINE_IF_SAME, or they give -CV_NO_CONDITIONS. This
+     * condition is CURVINE_IF_ABSENT, but a bucket without conditions is only checked just before, if the file is the
+     * output of a job or the attachment has exclusive=look. */
     CURVINE_IF_NOT_FOUND = 3,
 };
 
@@ -244,7 +248,7 @@ enum curvine_condition {
  * their flags have O_NOFOLLOW. ":/data/x" and "cv:///data/x" mean "/data/x", except in a symlink's target. */
 enum curvine_path_flag {
     CURVINE_FOLLOW = 1,
-    CURVINE_NO_SYMLINKS = 2, /* -ELOOP instead of following any */
+    CURVINE_NO_SYMLINKS = 2, /* fail with -ELOOP instead of following a symlink */
     CURVINE_PARENTS =
         4, /* make the missing directories before a new name: for MKDIR with its mode, else 0777 less umask */
     CURVINE_UNNAMED = 8, /* CREATE: the file has no name until CURVINE_PUBLISH, and is deleted if it is closed before */
@@ -259,22 +263,24 @@ enum curvine_path_flag {
 };
 
 enum curvine_lock_flag {
-    CURVINE_LOCK_WAIT = 1, /* until it is free, or curvine_cancel(). The deadline counts only without a master */
+    /* Wait until the lock is free, or curvine_cancel(). The deadline counts only without a master. */
+    CURVINE_LOCK_WAIT = 1,
     CURVINE_LOCK_TEST =
         2, /* -> mode (F_UNLCK: none), offset, size and max (0: another session's) of a lock in the way */
     CURVINE_LOCK_FLOCK = 4, /* as flock(2): of the whole file, and apart from byte-range locks */
 };
 
-/* As fallocate(2), with its numbers. Others: -EOPNOTSUPP. */
+/* The modes of CURVINE_ALLOCATE, with the numbers of fallocate(2). Other modes give -EOPNOTSUPP. */
 enum curvine_how {
     CURVINE_ALLOCATE_ROOM =
         0, /* reserve space: later writes there cannot fail for lack of it. Content stays, the file may grow */
-    CURVINE_KEEP_SIZE = 1,  /* with ROOM and ZEROS: the file does not grow */
+    CURVINE_KEEP_SIZE = 1,  /* with CURVINE_ALLOCATE_ROOM and CURVINE_ZEROS: the file does not grow */
     CURVINE_PUNCH_HOLE = 2, /* with KEEP_SIZE: write zeros and free the space */
     CURVINE_ZEROS = 16,     /* write zeros and reserve the space */
 };
 
-/* As lseek(2), with its numbers. Space that was reserved and never written may count as either. */
+/* The modes of CURVINE_SEEK, with the numbers of lseek(2). Space that was reserved and never written may count as
+ * either. */
 enum curvine_whence { CURVINE_SEEK_DATA = 3, CURVINE_SEEK_HOLE = 4 };
 
 /* A flag of OPEN, with O_RDONLY. All reads give one state of the file, and what is appended to it. After an overwrite or a
@@ -306,10 +312,10 @@ struct curvine_statfs {
     uint32_t name_max;
 };
 
-/* One entry of a directory page. attr.inode is 0 if the request did not ask for attributes. */
+/* One entry of a directory page. attr.inode is 0 if the request did not include attributes. */
 struct curvine_dirent {
     uint64_t inode;
-    struct curvine_text name; /* borrowed like the page */
+    struct curvine_text name; /* the name is valid for as long as the page is */
     uint32_t type;            /* DT_REG, DT_DIR, ... */
     struct curvine_attr attr;
 };
@@ -322,7 +328,7 @@ struct curvine_request {
     uint64_t inode, inode2;
     struct curvine_text name, value;
     uint32_t mode, umask, flags, valid, uid, gid, max;
-    uint32_t timeout_ms; /* 0: the handle's */
+    uint32_t timeout_ms; /* the deadline of this request; 0: the handle's default */
     uint64_t size, rdev, atime_ns, mtime_ns;
     uint64_t handle; /* RELEASE: in; CREATE, OPEN: out */
     struct curvine_file
@@ -334,12 +340,12 @@ struct curvine_request {
     /* Runs once, on a thread of the library: it must not block and must not call curvine_run() and its relatives. The
      * request may be reused or freed in it. */
     void (*done)(struct curvine_request *request);
-    void *user; /* the caller's */
+    void *user; /* for the caller's use; the library does not read this field */
 
     /* Results, valid from done on; data, rest and entries only inside done. */
     int result;
     uint8_t created, end;
-    uint32_t lease_ms; /* how long attr is valid without asking again */
+    uint32_t lease_ms; /* how long attr is valid without another request */
     struct curvine_attr attr, parent, parent2;
     struct curvine_text data, rest;
     struct curvine_statfs statfs;
@@ -348,16 +354,16 @@ struct curvine_request {
     uint64_t index; /* log index that the response depends on */
 
     void *owned;           /* curvine_run: copies that curvine_request_free() frees */
-    uint64_t reserved[65]; /* the library's. The last 9 must be 0; 7 of them become new fields */
+    uint64_t reserved[65]; /* private to the library. The last 9 words must be 0; 7 of them become new fields */
     uint64_t replaced;     /* result of RENAME: the inode that had the new name; 0: none */
 
-    /* Instead of inode, or of parent and name. Not for WALK and operations on an open file. OPEN and CREATE by path give a regular
-     * file or an error. timeout_ms counts for each step. */
+    /* A path to use instead of inode, or of parent and name. Not for WALK and operations on an open file. OPEN and
+     * CREATE by path give a regular file or an error. timeout_ms counts for each step. */
     const char *path;
-    const char *path2;             /* with path. RENAME: the new name; LINK: the file that exists */
+    const char *path2;             /* the second path. RENAME: the new name; LINK: the file that exists */
     uint64_t path_flags;           /* enum curvine_path_flag */
-    uint64_t if_inode, if_version; /* PUBLISH, UNLINK_SAME */
-    struct curvine_queue *queue;   /* gets the request when it has ended, instead of done */
+    uint64_t if_inode, if_version; /* the inode and version that PUBLISH or UNLINK_SAME expects at the name */
+    struct curvine_queue *queue;   /* if set, the ended request goes into this queue, and done does not run */
 };
 
 /* Start a request. Never fails, and done never runs inside this call, except with -CV_FORKED. */
@@ -377,7 +383,7 @@ void curvine_request_free(struct curvine_request *request);
 
 /* Any thread; any number of handles may share one. Errors: -ENOMEM, -EMFILE. */
 int curvine_queue_new(struct curvine_queue **ret);
-void curvine_queue_free(struct curvine_queue *queue); /* no request may be on its way to it; NULL is fine */
+void curvine_queue_free(struct curvine_queue *queue); /* no request in flight may name the queue; NULL is fine */
 
 /* An eventfd that is readable while the queue is not empty. Only poll it: the queue reads and closes it. */
 int curvine_queue_fd(const struct curvine_queue *queue);
@@ -397,7 +403,7 @@ int curvine_queue_take(struct curvine_queue *queue, struct curvine_request **ret
  * in the page with the new end. Then use CURVINE_READ, which finds another copy. */
 struct curvine_piece {
     const void *p;
-    int fd; /* has n bytes from fd_offset on, unless the file was just truncated */
+    int fd; /* the file has n bytes from fd_offset on, unless it was just truncated */
     uint64_t fd_offset;
     uint32_t n;
 };
@@ -412,7 +418,7 @@ void curvine_pieces_done(struct curvine_file *file, void *pin);
 /* n bytes of the content from offset on lie in fd from fd_offset on. Both offsets are multiples of 1 MiB. */
 struct curvine_extent {
     uint64_t offset, n, fd_offset;
-    int fd; /* of the worker's own file; it has O_DIRECT if its file system allows that */
+    int fd; /* a descriptor of the worker's file, with O_DIRECT if its file system allows that */
 };
 
 /* For readers such as cuFile and NIXL: bring a file into the cache of this host, verify it, and return the number of its extents. The
@@ -422,9 +428,11 @@ struct curvine_extent {
 int curvine_extents(struct curvine_file *file, const struct curvine_extent **ret);
 
 uint64_t curvine_file_inode(const struct curvine_file *file);
-uint64_t curvine_file_size(const struct curvine_file *file); /* including writes the master does not know yet */
+/* The size includes writes that the master does not know yet. */
+uint64_t curvine_file_size(const struct curvine_file *file);
 
-/* The waiting forms. path as below; flags as open(2): O_ACCMODE, O_CREAT, O_EXCL, O_TRUNC, O_APPEND, O_NOFOLLOW. */
+/* Open a file by path, and wait for the result. flags as open(2): O_ACCMODE, O_CREAT, O_EXCL, O_TRUNC, O_APPEND,
+ * O_NOFOLLOW. */
 int curvine_file_open(struct curvine *cv, const char *path, int flags, uint32_t mode, struct curvine_file **ret);
 int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t offset);
 /* As curvine_pread(), if all of it is cached on this host. It waits for a disk at most. Errors: -EAGAIN: use
@@ -436,14 +444,15 @@ int curvine_seek(struct curvine_file *file, enum curvine_whence whence, uint64_t
 int curvine_advise(struct curvine_file *file, enum curvine_advice advice, uint64_t offset, uint64_t n);
 int curvine_fsync(struct curvine_file *file);
 int curvine_sync(struct curvine *cv, const char *directory); /* fsync of a directory */
-int curvine_file_close(struct curvine_file *file); /* the first write error that was not reported; NULL is fine */
+/* Returns the first write error that was not reported; NULL is fine. */
+int curvine_file_close(struct curvine_file *file);
 
 /* Copy n bytes (0: up to the end of the source) through this process, and return how many; fewer only at the end of the source. After an
  * error, a part may be copied. Errors: -EINVAL the ranges overlap in one file, or the target was opened with O_APPEND. */
 int64_t curvine_copy_range(struct curvine_file *from, uint64_t from_offset, struct curvine_file *to, uint64_t to_offset,
                            uint64_t n);
 
-/* A file for writing that appears at path with curvine_publish(). same: for CURVINE_IF_SAME, otherwise NULL. */
+/* Open a file for writing that appears at path with curvine_publish(). same: for CURVINE_IF_SAME, otherwise NULL. */
 int curvine_file_open_unnamed(struct curvine *cv, const char *path, uint32_t mode, struct curvine_file **ret);
 int curvine_publish(struct curvine_file *file, const char *path, enum curvine_condition condition,
                     const struct curvine_attr *same);
@@ -470,14 +479,16 @@ int curvine_resolve_parent(struct curvine *cv, const char *path, uint64_t *ret_i
 
 int curvine_stat(struct curvine *cv, const char *path, int flags, struct curvine_attr *ret);
 int curvine_mkdir(struct curvine *cv, const char *path, uint32_t mode);
-int curvine_mkdirs(struct curvine *cv, const char *path, uint32_t mode); /* with missing parents; existing is fine */
+/* Also makes missing parents; an existing directory is fine. */
+int curvine_mkdirs(struct curvine *cv, const char *path, uint32_t mode);
 int curvine_unlink(struct curvine *cv, const char *path);
 int curvine_rmdir(struct curvine *cv, const char *path);
 int curvine_rename(struct curvine *cv, const char *from, const char *to, uint32_t flags);
 int curvine_symlink(struct curvine *cv, const char *target, const char *path);
 int curvine_link(struct curvine *cv, const char *existing, const char *path);
 int curvine_chmod(struct curvine *cv, const char *path, uint32_t mode);
-int curvine_chown(struct curvine *cv, const char *path, uint32_t uid, uint32_t gid, int flags); /* UINT32_MAX: keep */
+/* An id of UINT32_MAX stays unchanged. */
+int curvine_chown(struct curvine *cv, const char *path, uint32_t uid, uint32_t gid, int flags);
 int curvine_truncate(struct curvine *cv, const char *path, uint64_t size);
 int curvine_utimens(struct curvine *cv, const char *path, uint64_t atime_ns, uint64_t mtime_ns, int flags);
 
@@ -489,7 +500,8 @@ int curvine_readlink(struct curvine *cv, const char *path, char *out, size_t siz
 int curvine_list(struct curvine *cv, uint64_t inode, int (*each)(const struct curvine_dirent *entry, void *arg),
                  void *arg);
 
-/* The same by path, from the first name after `after` on, which need not exist (NULL: all). caller may be NULL, as in a request. */
+/* As curvine_list(), but by path, from the first name after `after` on, which need not exist (NULL: all). caller may be
+ * NULL, as in a request. */
 int curvine_list_path(struct curvine *cv, const struct curvine_caller *caller, const char *path, const char *after,
                       int (*each)(const struct curvine_dirent *entry, void *arg), void *arg);
 

@@ -47,7 +47,8 @@ struct curvine_sample {
     uint32_t is_filled;         /* result. 0: read it without CURVINE_TICKET_ONLY, which also reports its error */
 };
 
-/* CURVINE_FILL_TICKETS replaces these two. A read with this flag is an ordinary one by ticket. */
+/* CURVINE_FILL_TICKETS replaces CURVINE_IN_ROW and CURVINE_ROW_MAX. A read with this flag is an ordinary read by
+ * ticket. */
 #define CURVINE_IN_ROW  0x08000000
 #define CURVINE_ROW_MAX 512u
 

@@ -2,7 +2,7 @@
 /*
  * Reading by a store's own URLs, for connectors: see docs/guides/unchanged.md.
  *
- * The connector lists, writes, and asks the store which object a URL names. The cache gives the bytes of that object
+ * The connector lists, writes, and queries the store which object a URL names. The cache gives the bytes of that object
  * and of no other. Wherever it cannot, a call returns -EREMOTE, and the connector reads from the store. After one call
  * has found the cluster silent, later ones return that at once, until a thread of the library has seen it respond
  * again.
@@ -27,17 +27,17 @@ struct curvine_object;
  * between. NULL: $CURVINE_FALLBACK_URLS, or else none. Errors: -EINVAL it is none of these. */
 int curvine_urls_open(const struct curvine_options *options, size_t options_size, const char *fallback_urls,
                       struct curvine_urls **ret);
-void curvine_urls_close(struct curvine_urls *urls); /* after its objects; NULL is fine */
+void curvine_urls_close(struct curvine_urls *urls); /* close its objects first; NULL is fine */
 
 enum curvine_route {
-    CURVINE_ROUTE_STORE = 0, /* nothing is attached there */
+    CURVINE_ROUTE_STORE = 0, /* no attachment has the URL: use the store */
     CURVINE_ROUTE_CACHE = 1, /* read with curvine_object_open() */
     /* Mode fs: Curvine may have newer data than the store. Use the path for everything, and never the store. */
     CURVINE_ROUTE_PATH = 2,
 };
 
 struct curvine_place {
-    uint32_t top_length; /* this much of path is the attachment's directory. The rest is the end of the URL */
+    uint32_t top_length; /* the length of the attachment's directory in path. The rest of path is the end of the URL */
     char path[4096];
 };
 
@@ -53,9 +53,9 @@ int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvin
  * Errors: -ENOMEM. */
 int curvine_urls_below(struct curvine_urls *urls, const char *url, char **ret);
 
-/* These two are for a connector that was given the address of its service, such as "http://minio:9000". NULL or "": it
- * was given none. It may also be the ARN of an access point, or a nameservice's NameNodes with commas between. For S3,
- * "?region=NAME" may follow or stand alone. A bucket of the same name at another service is not attached. Errors:
+/* The _at calls are for a connector that was given the address of its service, such as "http://minio:9000". NULL or "":
+ * it was given none. It may also be the ARN of an access point, or a nameservice's NameNodes with commas between. For
+ * S3, "?region=NAME" may follow or stand alone. A bucket of the same name at another service is not attached. Errors:
  * -CV_WHICH_STORE one is attached in mode fs, and nothing tells whether it is this one. */
 int curvine_urls_route_at(struct curvine_urls *urls, const char *endpoint, const char *url, struct curvine_place *ret);
 int curvine_urls_below_at(struct curvine_urls *urls, const char *endpoint, const char *url, char **ret);
@@ -64,10 +64,12 @@ int curvine_urls_below_at(struct curvine_urls *urls, const char *endpoint, const
 struct curvine_identity {
     const char *tags; /* its ETag or generation, or both with a space between; NULL or "": the time decides */
     uint64_t size, mtime_ns;
-    struct curvine_ticket *ticket; /* kept for this object alone, and in place until it is closed; may be NULL */
+    /* A ticket for this object alone, which must stay in place until the object is closed; may be NULL. */
+    struct curvine_ticket *ticket;
 };
 
-/* Sends no request. path: that of CURVINE_ROUTE_CACHE. caller may be NULL. Errors: -ENOMEM. */
+/* Open an object for reading, without sending a request. path: that of CURVINE_ROUTE_CACHE. caller may be NULL. Errors:
+ * -ENOMEM. */
 int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *caller, const char *path,
                         const struct curvine_identity *identity, struct curvine_object **ret);
 
@@ -84,7 +86,7 @@ int curvine_urls_fill_tickets(struct curvine_urls *urls, const struct curvine_ca
                               struct curvine_sample *samples, uint32_t count, struct curvine_ticket *tickets,
                               uint64_t ticket_count);
 
-/* Later versions add fields at the end. */
+/* The totals of a curvine_urls handle. Later versions add fields at the end. */
 struct curvine_url_counters {
     uint64_t read_bytes, missed_bytes, master_requests; /* as in struct curvine_counters */
     uint64_t fallbacks;  /* calls that were left to the store because the cluster failed */

@@ -31,7 +31,7 @@
 #include "client/session/client_resume.h"
 
 #define DEFAULT_TIMEOUT_MS 30000
-#define REFUSED_MS         1000 /* one master may be misconfigured: the others get this long to accept us */
+#define REFUSED_MS         1000 /* one master may be misconfigured, so the others get this long to accept our key */
 
 /* curvine_options as version 0.1 had them. */
 #define OPTIONS_SIZE_FIRST (offsetof(struct curvine_options, memory_bytes) + sizeof(uint64_t))
@@ -70,7 +70,8 @@ static void on_lost(int error, void *user)
     client_notices_lost(cv);
 }
 
-/* Waiting does not help against a refused key, so calls fail at once. We keep connecting, since a new key may come. */
+/* Handles a master's refusal of our key. Waiting does not help, so calls fail at once. We keep connecting, since a new
+ * key may come. */
 static void on_refused(struct curvine *cv, int error)
 {
     if (!cv->refusal_ns)
@@ -161,7 +162,7 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
         result = msg_session_open_response_decode(f->body, f->header.body_len, &a);
     if (result == 0 && a.session == 0)
         result = -CV_BAD_MESSAGE;
-    if (result < 0 && cv->state == CLIENT_FINDING) { /* the error came from a leader that was lost meanwhile */
+    if (result < 0 && cv->state == CLIENT_FINDING) { /* the error came from a leader that has since been lost */
         if (current(cv))
             open_session(cv);
         return;
@@ -178,7 +179,7 @@ static void on_session(struct rpc_call *call, int result, const struct rpc_frame
     cv->own_dir_ms = a.own_dir_ms;
     cv->may_cite_kernel = a.heeds_kernel;
     cv->session_contact_ns = cv->session_sent_ns;
-    client_workers_let_go(cv); /* their connections belong to the previous session */
+    client_workers_let_go(cv); /* the workers' connections belong to the previous session */
     cv->lease_ms = max(a.lease_ms, 30u);
     client_acks_update(cv, a.acks_early, a.generation, cv->session_sent_ns);
     reset_slots(cv, a.slots);
@@ -340,7 +341,7 @@ static int listen_here(void *arg)
     return 0;
 }
 
-/* The renewal that requests leases is sent before any request of the caller. */
+/* Sets the listener for notices. The renewal that requests leases is sent before any request of the caller. */
 void client_listen(struct curvine *cv, struct client_listener *l)
 {
     while (loop_call(cv->loop, listen_here, &(struct listen_call){cv, l}) == -EAGAIN)
@@ -383,7 +384,7 @@ static const struct client_session_ops session_ops = {.want = client_want,
 
 /* ---- opening and closing ---------------------------------------------------------------------------------------------------- */
 
-/* known: names the only acceptable cluster; may be NULL. */
+/* Starts the search for the leading master. known: names the only acceptable cluster; may be NULL. */
 static int find_masters(struct curvine *cv, const char *masters, const struct resume_session *known)
 {
     char *list cleanup(freep) = strdup(masters);
@@ -542,7 +543,7 @@ int curvine_open(const struct curvine_options *options, struct curvine **ret)
     return curvine_open_sized(options, OPTIONS_SIZE_FIRST, ret);
 }
 
-/* Takes *ring once its thread runs. known: as for find_masters(). */
+/* Creates a handle and starts its thread. The handle takes *ring once the thread runs. known: as for find_masters(). */
 static int open_handle(const struct curvine_options *options, const char *masters, struct auth_ring **ring,
                        const struct client_resume *resume, const struct resume_session *known, struct curvine **ret)
 {

@@ -27,13 +27,14 @@
  * curvine_open(). */
 int client_find(const struct curvine_options *options, struct buf *ret_masters, struct auth_ring **ret_ring);
 
-/* client_features.c: before the loop runs; once the session is open; before it is closed; after the loop has ended. */
+/* client_features.c. Call init before the loop runs, start once the session is open, stop before the session is closed,
+ * and fini after the loop has ended. */
 int client_features_init(struct curvine *cv);
 int client_features_start(struct curvine *cv);
 void client_features_stop(struct curvine *cv);
 void client_features_fini(struct curvine *cv);
 
-/* client_resume.c. init: before the loop runs. The others on the loop. */
+/* client_resume.c. Call client_resume_init() before the loop runs, and the other functions on the loop. */
 void client_resume_init(struct curvine *cv);
 void client_resume_continue(struct curvine *cv); /* call when a leader was found */
 void client_resume_note_session(struct curvine *cv);
@@ -64,11 +65,11 @@ uint32_t client_learn(const struct client_call *call, int result);
 void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end);
 int client_request_cancel(void *request);
 
-/* client_submit.c: the same for a request by inode. head_flags: enum op_flag. */
+/* client_submit.c: starts a request by inode. head_flags: enum op_flag. */
 void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
 void client_submit_for(struct curvine *cv, struct curvine_request *q, uint32_t head_flags, struct client_job job);
-/* Try this first if done() may run on any thread. It serves an open that gives a light file, and requests on such a
- * file. */
+/* Serves an open that gives a light file, and requests on such a file. Try this function first if done() may run on any
+ * thread. */
 enum client_light_way client_submit_light(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
 /* Cancels a request, on the loop. For a read of a light file, content->endings must be held for writing. */
 int client_cancel_here(void *request);

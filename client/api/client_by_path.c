@@ -167,7 +167,8 @@ static void hand_over(struct path_call *p)
     path_end(p, 0);
 }
 
-/* Other errors are left for the first real read to report. */
+/* Ends an open after its trial read of one byte. Only a replaced object counts; the first real read reports other
+ * errors. */
 static void on_first_byte(struct path_call *p, int result)
 {
     result == -CV_STALE_IDENTITY ? close_with(p, result) : hand_over(p);
@@ -315,7 +316,8 @@ static bool read_by_ticket(struct path_call *p, const struct curvine_ticket *tic
     return true;
 }
 
-/* A state covers one walk, and a path with a symlink or ".." takes several. */
+/* Continues after a walk that fetched a directory's state. A state covers one walk, and a path with a symlink or ".."
+ * takes several. */
 static void found_with_state(struct path_call *p, int result)
 {
     const struct curvine_request *q = p->request;
@@ -369,7 +371,8 @@ static void get_by_ticket(struct loop_job *job)
     find_file(p, directory ? found_with_state : file_found);
 }
 
-/* The usual case needs no loop: both tickets are valid, and nothing is due. */
+/* Serves a GET by ticket on the calling thread. The usual case needs no loop: both tickets are valid, and no renewal is
+ * due. */
 static bool get_by_ticket_here(struct path_call *p)
 {
     const struct curvine_request *q = p->request;
@@ -418,7 +421,7 @@ static void (*const starts[CURVINE_OP_COUNT])(struct path_call *p) = {
     [CURVINE_REMOVE_BELOW] = start_on_inode, [CURVINE_REMOVE_CHECK] = start_removing,
 };
 
-/* A GET has already tried its ticket. */
+/* Starts the operation again from its path. A GET has already tried its ticket. */
 static void restart(struct path_call *p)
 {
     p->request->op == CURVINE_GET ? open_existing(p) : starts[p->request->op](p);

@@ -71,10 +71,10 @@ struct client_delegation {
     struct client_master_call call;
     uint64_t reporting; /* the session whose message is in flight; 0: none */
     uint64_t sent_ns;   /* when the last message with changes was sent */
-    uint64_t wanted;    /* somebody waits for the changes up to this one */
-    bool claims;        /* false: it only gives back what a predecessor had */
-    bool holds;         /* it keeps those until the leader knows the files that are open in them */
-    bool refused;       /* the last message was refused, so the next one waits for the timer */
+    uint64_t wanted;    /* somebody waits for the changes up to this number */
+    bool claims;        /* false: the handle claims no directories, and only gives back those of a predecessor */
+    bool holds;   /* a predecessor's directories are kept until the leader knows the files that are open in them */
+    bool refused; /* the last message was refused, so the next one waits for the timer */
     struct buf response;
 };
 
@@ -165,7 +165,8 @@ static void on_report_done(struct client_master_call *m, int result)
 
 /* ---- what the library calls ---- */
 
-/* The buffer is detached during the call, since the end of one call may start another. */
+/* Ends a call with a delegation's response. The buffer is detached during that, since the end of one call may start
+ * another. */
 static void deliver_response(struct client_delegation *c, struct client_call *call, const struct delegation_request *q)
 {
     struct buf body = c->response;
@@ -256,7 +257,8 @@ static void restart_waiting(struct client_delegation *c)
     }
 }
 
-/* The leader learns from the first message which user may send this session's log. */
+/* Handles the start or end of a session. The leader learns from the first message which user may send this session's
+ * log. */
 static void on_session(struct curvine *cv)
 {
     struct client_delegation *c = cv->delegation;

@@ -44,7 +44,7 @@ void client_delegation_stop(struct curvine *cv, uint32_t timeout_ms)
     client_delegation_leave(cv);
 }
 
-/* The library's own log dies with the process, so changes that are left in it are lost. */
+/* Stops the delegations. The library's log dies with the process, so changes that are left in it are lost. */
 void client_features_stop(struct curvine *cv)
 {
     if (cv->provisional.change_log)

@@ -80,7 +80,7 @@ static int emit_pages(struct curvine *cv, struct msg_readdir *request, struct te
     struct msg_readdir_response page;
     struct rec_layout layout;
     do {
-        struct buf before = body; /* request->after points into it */
+        struct buf before = body; /* request->after points into the previous page's body */
         body = (struct buf){0};
         int r = client_query(cv, MSG_readdir, msg_readdir_desc(), request, 0, &body);
         buf_fini(&before);

@@ -20,7 +20,8 @@ static bool learn_name(const struct client_call *call, const struct view_source 
     return client_view_put_name(client_view_of(call->cv), from, q->inode, name_of(call), child, good_ms);
 }
 
-/* In a long listing the kernel's entries may expire before the program uses them. */
+/* Caches the entries of a page that is not the listing's last. In a long listing the kernel's entries may expire before
+ * the program uses them. */
 static void learn_page(const struct client_call *call, const struct view_source *from)
 {
     const struct curvine_request *q = call->request;
@@ -32,7 +33,7 @@ static void learn_page(const struct client_call *call, const struct view_source 
     }
 }
 
-/* Returns false when a notice has overtaken the response. */
+/* Caches the names and attributes of a response. Returns false when a notice has overtaken the response. */
 static bool learn(const struct client_call *call, const struct view_source *from)
 {
     const struct curvine_request *q = call->request;
@@ -62,7 +63,8 @@ static bool learn(const struct client_call *call, const struct view_source *from
     }
 }
 
-/* A name lease (meta_leases.h) counts from the request, and is valid only while we receive notices. */
+/* Returns the rest of the name lease (meta_leases.h). That lease counts from the request, and is valid only while we
+ * receive notices. */
 static uint32_t name_lease_ms(const struct client_call *call)
 {
     const struct client_notices *s = &call->cv->notices;

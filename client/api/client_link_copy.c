@@ -25,7 +25,8 @@ struct link_copy {
     char buffer[];
 };
 
-/* Errors of the closes are ignored: a file that was published is in the store, and any other is gone. */
+/* Closes the next open file of the copy. Errors are ignored: a file that was published is in the store, and any other
+ * is gone. */
 static void close_next(struct path_call *p, int result)
 {
     struct curvine_file *file = p->copy->to ? take(p->copy->to) : take(p->copy->from);
@@ -46,7 +47,7 @@ static void on_published(struct path_call *p, int result)
 {
     p->request->attr = p->step.attr;
     p->request->parent = p->step.parent;
-    p->request->lease_ms = 0; /* the closes take time */
+    p->request->lease_ms = 0; /* the attributes get no lease, because closing the files takes time */
     finish(p, result);
 }
 

@@ -13,7 +13,7 @@
 struct listing_pages {
     struct curvine_request current, coming;
     uint32_t taken; /* entries of `current` that were returned */
-    bool requested; /* `coming` is in flight */
+    bool requested; /* the request for the page `coming` is in flight */
     struct client_waiter waiter;
     char after[CLIENT_NAME_SIZE]; /* the name after which `coming` begins */
 };

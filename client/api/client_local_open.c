@@ -27,7 +27,7 @@
 #define PERMITS    256u
 #define PERMIT_NS  (LEASE_TERM_MS * NS_PER_MS)
 #define READING_NS NS_PER_S        /* for this long after an open, lookups fetch pages too */
-#define SINGLES_NS (10 * NS_PER_S) /* and for this long they request the single entry of their file */
+#define SINGLES_NS (10 * NS_PER_S) /* for this long after an open, a lookup requests the catalog entry of its file */
 #define CALL_NS    (5 * NS_PER_S)
 #define WARN_NS    (600 * NS_PER_S)
 
@@ -53,18 +53,18 @@ struct client_local_open {
     struct curvine *cv;
     struct client_catalog *_Atomic catalog; /* NULL until it is needed */
     uint64_t bytes_max;
-    _Atomic uint64_t since_ns; /* responses to earlier requests are ignored */
+    _Atomic uint64_t since_ns; /* responses to requests from before this time are ignored */
     _Atomic uint64_t opened_ns;
     _Atomic uint64_t opens; /* opens of objects, counted up to bound(client_catalog_opens) */
     uint64_t warned_ns;
     struct buf requester; /* the last request for an object: our own requests use its caller */
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
-    struct step steps[STEPS]; /* under cv->path_lock */
+    struct step steps[STEPS]; /* guarded by cv->path_lock */
     _Atomic uint32_t steps_added;
     struct loop_job renew_job;
     struct client_master_call renew_call;
-    struct buf due; /* struct rec_catalog_use: the rest of the running renewal */
+    struct buf due; /* struct rec_catalog_use: the directories that the running renewal has yet to send */
 };
 
 static struct client_catalog *catalog_of(const struct curvine *cv)
@@ -77,7 +77,7 @@ static bool may_request(const struct client_local_open *o)
     return o->cv->state == CLIENT_OPEN && o->cv->notices.catalogs && o->cv->notices.holder;
 }
 
-/* The messages of lookups and opens begin like a getattr. */
+/* Decodes the op_head of the last request for an object. The messages of lookups and opens begin like a getattr. */
 static bool head_of_requester(const struct client_local_open *o, struct rec_op_head *ret)
 {
     struct msg_getattr m;
@@ -113,7 +113,8 @@ static struct permit *permit_for(struct client_local_open *o, uint64_t key)
     return oldest;
 }
 
-/* Near a permit's end one open goes to the leader, while the others still use it. Only the loop chooses that open. */
+/* Returns whether a valid permit has this key. Near a permit's end one open goes to the leader, while the others still
+ * use the permit. Only the loop chooses that open. */
 static bool is_permitted(struct client_local_open *o, uint64_t key, uint64_t now_ns, bool on_loop)
 {
     struct permit *p = permit_for(o, key);
@@ -160,7 +161,7 @@ static bool find_in_catalog(struct curvine *cv, const struct curvine_request *q,
            S_ISREG(ret->file.attr.mode);
 }
 
-/* Writes seldom, since all threads share these fields. */
+/* Counts an open of an object. It writes seldom, since all threads share the counters. */
 static void count_open(struct client_local_open *o, uint64_t now_ns)
 {
     if (o->opens < bound(client_catalog_opens))
@@ -169,7 +170,8 @@ static void count_open(struct client_local_open *o, uint64_t now_ns)
         o->opened_ns = now_ns;
 }
 
-/* The file keeps the message, and sends it if it stays open: write/client_reopen.c. */
+/* Opens a file that the catalog has. The file keeps the open message, and sends it if the file stays open:
+ * write/client_reopen.c. */
 static bool open_found(struct client_call *call, const struct client_local_find *found, bool on_loop)
 {
     struct curvine *cv = call->cv;
@@ -217,7 +219,7 @@ static uint64_t step_key(uint32_t uid, uint32_t gid, uint64_t groups, uint64_t p
     return hash_bytes(hash_bytes(0, facts, sizeof(facts)), name.p, name.n);
 }
 
-/* NULL: there is none. */
+/* Returns the cached path step with this key, or NULL. */
 static struct step *step_of(struct client_local_open *o, uint64_t key)
 {
     for (struct step *s = o->steps; s < o->steps + STEPS; s++)
@@ -286,7 +288,8 @@ static bool may_lead_to_open(const struct client_local_open *o, const struct cli
            (msg_lookup_decode(call->lead.body.p, call->lead.body.n, &m) == 0 && m.head.flags & OP_WANTS_FILE);
 }
 
-/* An entry of a writable attachment costs the file's next writer a recall, so only a reader of many objects takes one. */
+/* Adds a request for the file's catalog entry to a call. An entry of a writable attachment costs the file's next writer
+ * a recall, so only a reader of many objects takes one. */
 static void request_single(struct client_local_open *o, struct client_call *call)
 {
     if (!may_request(o))
@@ -298,7 +301,7 @@ static void request_single(struct client_local_open *o, struct client_call *call
     (void)set_single_use(call, o->opens < bound(client_catalog_opens) ? SINGLE_READ_ONLY : SINGLE_ANY);
 }
 
-/* Returns whether the response has a single. */
+/* Stores the response's single entry in the catalog. Returns whether the response has one. */
 static bool put_response(struct client_local_open *o, const struct client_call *call, const struct rpc_frame *f)
 {
     struct msg_lookup_response lookup = {0};
@@ -314,7 +317,8 @@ static bool put_response(struct client_local_open *o, const struct client_call *
     return list->count;
 }
 
-/* A gateway needs the record of each object that it serves. */
+/* Serves a request for an object's record from the catalog. A gateway needs the record of each object that it
+ * serves. */
 static bool serve_record(struct client_call *call)
 {
     struct curvine *cv = call->cv;
@@ -393,7 +397,8 @@ static void warn_of_bound(struct client_local_open *o, uint64_t now_ns)
 
 static void fetch_page(struct client_local_open *o, uint64_t inode, uint32_t flags, uint64_t now_ns)
 {
-    const bool takes_content = client_catalog_bytes(o->catalog) < o->bytes_max / 2; /* the other half is for names */
+    /* The other half of the catalog is for names. */
+    const bool takes_content = client_catalog_bytes(o->catalog) < o->bytes_max / 2;
     struct msg_catalog_page m = {
         .inode = inode, .flags = CATALOG_UNCHECKED, .inline_bytes = takes_content ? CATALOG_INLINE_BYTES : 0};
     struct page_fetch *f = o->fetches;
@@ -445,7 +450,8 @@ bool client_local_open_learn(const struct client_call *call, const struct rpc_fr
     return has_single && call->lead.type == MSG_open;
 }
 
-/* A notice or the end of the lease may have overtaken the entry. The leader must then give a handle. */
+/* Opens the file from the catalog entry in the response. If a notice or the end of the lease has overtaken the entry,
+ * the leader must give a handle. */
 int client_local_open_finish(struct client_call *call)
 {
     struct client_local_find found;
@@ -508,7 +514,7 @@ bool client_local_open_lookup(struct curvine *cv, struct curvine_request *q, uin
     return known;
 }
 
-/* ---- notices, and life ---- */
+/* ---- notices, start and stop ---- */
 
 bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret)
 {

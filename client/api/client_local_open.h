@@ -12,7 +12,8 @@
 #include "client/cache/client_catalog.h"
 #include "client/core/client_internal.h"
 
-/* Before the loop runs, and after it has ended. Errors: -ENOMEM; -EINVAL $CURVINE_CATALOG_BYTES is no size. */
+/* Call init before the loop runs, and fini after it has ended. Errors: -ENOMEM; -EINVAL $CURVINE_CATALOG_BYTES is no
+ * size. */
 int client_local_open_init(struct curvine *cv);
 void client_local_open_fini(struct curvine *cv);
 
@@ -39,7 +40,7 @@ int client_local_open_finish(struct client_call *call);
 
 /* As client_catalog_notice(). */
 bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret);
-/* NOTICE_CATALOG_RECALL and NOTICE_CATALOG_ATIMES. */
+/* Applies a NOTICE_CATALOG_RECALL or NOTICE_CATALOG_ATIMES. */
 void client_local_open_recall(struct curvine *cv, const struct rec_notice *n);
 void client_local_open_atimes(struct curvine *cv, const struct rec_notice *n);
 /* Forgets the entries of an attachment in which anything may have changed; 0: of all attachments. */

@@ -15,7 +15,7 @@ static void pass_on(enum log_level level, const char *line)
     (*writer)((enum curvine_log_level)level, line);
 }
 
-/* The writer is never cleared: another thread may be in pass_on(). */
+/* The stored write function is never cleared, because another thread may be in pass_on(). */
 void curvine_set_log(enum curvine_log_level level, void (*write)(enum curvine_log_level level, const char *line))
 {
     if (write)

@@ -16,11 +16,13 @@
 #include "client/core/client_open_cache.h"
 #include "client/content/client_content.h"
 
-#define POLL_MIN_NS        50000ull
-#define POLL_MAX_NS        (100 * NS_PER_MS)
-#define PATIENCE_MS        1000
-#define PATIENCE_PAGES_MS  3000          /* one lease: the leader does not wait longer either */
-#define PATIENCE_RECALL_MS LEASE_TERM_MS /* by then the leader has counted us as silent */
+#define POLL_MIN_NS 50000ull
+#define POLL_MAX_NS (100 * NS_PER_MS)
+#define PATIENCE_MS 1000
+/* The longest wait for the listener is one lease, since the leader does not wait longer. */
+#define PATIENCE_PAGES_MS 3000
+/* The longest wait for a recall; by then the leader has counted us as silent. */
+#define PATIENCE_RECALL_MS LEASE_TERM_MS
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
 {
@@ -136,13 +138,13 @@ void client_notices_lost(struct curvine *cv)
         client_view_reset(client_view_of(cv), clock_ns());
     client_open_cache_drop(cv, 0);
     client_local_open_forget(cv, 0);
-    s->catalogs &= cv->state == CLIENT_OPEN; /* the next leader may be older */
+    s->catalogs &= cv->state == CLIENT_OPEN; /* the next leader may be an older version, without catalogs */
     s->missed |= s->holder != 0;
     s->last_notice_ns = clock_ns();
     s->holder = 0;
     s->until_ns = 0;
     cv->ticket_seed = 0;
-    client_lights_all_changed(cv); /* the next leader must learn of these files */
+    client_lights_all_changed(cv); /* the next leader must learn which light files are open */
     s->older = s->newer = (struct client_unacked_notices){0};
     loop_timer_stop(cv->loop, &s->timer);
 }

@@ -53,7 +53,7 @@ int curvine_mkdir(struct curvine *cv, const char *path, uint32_t mode)
     return curvine_run(cv, &(struct curvine_request){.op = CURVINE_MKDIR, .path = path, .mode = mode});
 }
 
-/* "/a/b/../." needs the directories of "/a/b". */
+/* Removes "." and ".." from the end of a path: "/a/b/../." needs the directories of "/a/b". */
 static void drop_final_dots(char *path)
 {
     struct text directory;
@@ -171,7 +171,7 @@ int curvine_readlink(struct curvine *cv, const char *path, char *out, size_t siz
     return r;
 }
 
-/* if_removed: the result if the directory is gone. */
+/* Calls each() for the entries of a directory. if_removed: the result if the directory is gone. */
 static int list(struct curvine *cv, const struct curvine_caller *caller, uint64_t inode, const char *after,
                 int if_removed, int (*each)(const struct curvine_dirent *entry, void *arg), void *arg)
 {

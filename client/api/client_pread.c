@@ -138,7 +138,8 @@ static int64_t read_light(struct curvine_file *f, uint64_t offset, uint32_t leng
     return n;
 }
 
-/* stamps NULL: the caller cannot check the bytes after reading them. Errors: -EXDEV it would have to. */
+/* Fills pieces that describe cached content in place. stamps NULL: the caller cannot check the bytes after reading
+ * them. Errors: -EXDEV such a check is needed. */
 static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                            struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin,
                            bool by_descriptor)
@@ -224,7 +225,8 @@ int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t 
     return read_pieces(file, offset, length, pieces, stamps, limit, ret_count, ret_pin, false);
 }
 
-/* Errors: -EAGAIN: not all of it can be read here, so CURVINE_READ has to find it elsewhere. */
+/* Reads n bytes from a worker's file. Errors: -EAGAIN some cannot be read here, so CURVINE_READ has to find them
+ * elsewhere. */
 static int read_descriptor(int fd, uint8_t *p, uint32_t n, uint64_t offset)
 {
     while (n) {
@@ -240,7 +242,7 @@ static int read_descriptor(int fd, uint8_t *p, uint32_t n, uint64_t offset)
     return 0;
 }
 
-/* Reads by descriptor, not through a mapping, so that a file that shrinks meanwhile raises no SIGBUS. */
+/* Reads by descriptor, not through a mapping, so that a file that shrinks during the read raises no SIGBUS. */
 int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, uint64_t offset)
 {
     uint8_t *p = buffer;

@@ -45,7 +45,8 @@ static void staged_found(struct path_call *p, int result)
     result < 0 ? path_end(p, result) : path_find_place(p, place_found);
 }
 
-/* fsync reports lost writes once. A second attempt must not publish what is left. */
+/* Continues after the sync. fsync reports lost writes only once, and a second attempt must not publish the damaged
+ * file. */
 static void on_synced(struct path_call *p, int result)
 {
     if (result == 0)

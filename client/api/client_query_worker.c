@@ -104,12 +104,12 @@ static void on_query_timer(struct loop_timer *timer)
     query_send(container_of(timer, struct worker_query, timer));
 }
 
-/* `all` is freed as soon as its last query ends. */
+/* Starts the queries, on the loop. `all` is freed as soon as its last query ends. */
 static void on_query_job(struct loop_job *job)
 {
     const struct worker_queries *all = container_of(job, struct worker_queries, job);
     for (struct worker_query *a = all->each, *end = a + all->count; a < end; a++) {
-        if (!client_worker_find(a->cv, a->worker)) /* it may be a new worker */
+        if (!client_worker_find(a->cv, a->worker)) /* the worker may be newer than our map */
             a->cv->content->map_stale = true;
         query_send(a);
     }

@@ -21,7 +21,7 @@ static char *copy_text(char *at, struct curvine_text *t)
     return at + t->n;
 }
 
-/* One allocation holds the entries, then all texts. */
+/* Copies a request's borrowed results. One allocation holds the entries, then all texts. */
 static int copy_results(struct curvine_request *q)
 {
     size_t entries_size = q->entry_count * sizeof(*q->entries), n = entries_size + q->data.n + q->rest.n;

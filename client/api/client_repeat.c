@@ -15,7 +15,8 @@ static bool needs_attributes(enum curvine_op op)
            op != CURVINE_REMOVEXATTR;
 }
 
-/* A create under a delegation that has not ended got the file's first handle. */
+/* Opens the file of a repeated create again. A create under a delegation that has not ended got the file's first
+ * handle. */
 static int reopen(struct client_call *call, const struct resume_change *record)
 {
     struct curvine_request *q = call->request;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the provisional changes again to a leader that may lack them. All other calls wait meanwhile, since they may
+ * Sends the provisional changes again to a leader that may lack them. All other calls wait for that, since they may
  * depend on those changes. A change that cannot be executed again becomes an error of the next close or fsync.
  */
 #include <errno.h>
@@ -34,7 +34,7 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* A process without privileges may name only its own groups. */
+/* Returns an op_head for this process's user. A process without privileges may name only its own groups. */
 static struct rec_op_head own_head(uint8_t packed[4 * CLIENT_GROUPS_MAX])
 {
     gid_t groups[CLIENT_GROUPS_MAX];
@@ -118,7 +118,7 @@ static void send_replay(struct curvine *cv)
     client_master_call(cv, m, MSG_replay, false, true, msg_replay_desc(), &r.m, UINT64_MAX, on_replayed);
 }
 
-/* Returns whether another message has to follow. */
+/* Applies the response to a replay. Returns whether another message has to follow. */
 static bool take_response(struct curvine *cv, int result, const struct msg_replay_response *a)
 {
     struct client_provisional *p = &cv->provisional;
@@ -179,7 +179,7 @@ int client_provisional_finish(struct curvine *cv, struct change_log *log)
     return lost ? -CV_CHANGES_LOST : 0;
 }
 
-/* ---- asking whether a majority has them ---- */
+/* ---- checking whether a majority has the changes ---- */
 
 /* The response of the sync confirms the changes, as any response does. */
 static void on_synced(struct client_master_call *m, int result)

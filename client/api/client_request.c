@@ -72,7 +72,7 @@ int client_request_cancel(void *request)
     return 0;
 }
 
-/* False: the request has ended, or another cancellation is pending. */
+/* Links a cancellation to its request. False: the request has ended, or another cancellation is pending. */
 static bool attach(struct client_cancellation *c, struct curvine *cv, struct curvine_request *q)
 {
     uintptr_t running = REQUEST_RUNNING;
@@ -100,7 +100,7 @@ static void on_cancel(struct loop_job *job)
     free(c);
 }
 
-/* For a cancellation from inside a done(). Without memory, the request runs to its end. */
+/* Posts a cancellation that was made inside a done(). Without memory, the request runs to its end. */
 static void cancel_later(struct curvine *cv, struct curvine_request *q)
 {
     struct client_cancellation *c = malloc(sizeof(*c));

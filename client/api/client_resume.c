@@ -96,7 +96,7 @@ int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(voi
     return loop_call(cv->loop, restore_locks_here, &(struct restoring){.cv = cv, .file_of = file_of, .arg = arg});
 }
 
-/* False: the slot is not free. */
+/* Reserves the session slot of a predecessor's change. False: the slot is not free. */
 static bool reserve_slot(struct curvine *cv, const struct resume_change *c)
 {
     uint32_t *at = &cv->free_slot;
@@ -165,7 +165,7 @@ void client_resume_continue(struct curvine *cv)
     call_leader(cv, MSG_changes, &changes);
 }
 
-/* Returns 1 if another request has to follow. */
+/* Applies the leader's response to the predecessor's log. Returns 1 if another request has to follow. */
 static int take_changes(struct curvine *cv, int result, const struct rpc_frame *f)
 {
     struct msg_changes_response a;
@@ -179,7 +179,8 @@ static int take_changes(struct curvine *cv, int result, const struct rpc_frame *
     return a.ended ? -CV_SESSION_ENDED : 1;
 }
 
-/* A leader that does not let us continue is asked to end the session, so that others get its locks at once. */
+/* Applies the response to the resume request. If the leader refuses, we request the end of the session, so that others
+ * get its locks at once. */
 static int take_resume(struct curvine *cv, int result)
 {
     if (result != -EPERM)

@@ -23,7 +23,7 @@ struct small_file {
 };
 
 struct client_small {
-    pthread_mutex_t lock; /* guards the next three */
+    pthread_mutex_t lock; /* guards the table of files, their LRU list and their byte count */
     struct link_table files;
     struct list by_use;
     uint64_t bytes;
@@ -71,7 +71,7 @@ static void shrink(struct client_small *s, uint64_t bytes)
     }
 }
 
-/* Returns a reference. NULL: the file is not cached in this state. */
+/* Returns a reference to the cached content. NULL: the file is not cached in this state. */
 static struct client_bytes *content_of(struct client_small *s, uint64_t inode, const struct state *state)
 {
     struct client_bytes *content = NULL;
@@ -110,7 +110,7 @@ static void small_free(struct client_small *s)
     free(s);
 }
 
-/* NULL: no memory. */
+/* Returns the handle's cache of small files, and creates it at the first use. NULL: no memory. */
 static struct client_small *small_of(struct curvine *cv)
 {
     struct client_small *other = cv->small, *s = other ? NULL : calloc(1, sizeof(*s));

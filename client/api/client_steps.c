@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the steps of a request by path, and resolves its path to inodes: see client_steps.h. */
 #include "client/api/client_steps.h"
 
 #include <errno.h>
@@ -151,11 +152,11 @@ static void on_cancel(struct loop_job *job)
     pthread_rwlock_unlock(endings);
 }
 
-/* By a job, because the step's own job may not have run yet. */
+/* Cancels the running step through a job, because the step's own job may not have run yet. */
 void path_cancel(struct curvine_request *q)
 {
     struct path_call *p = *call_in(q);
-    if (!p || p->cancelling) /* NULL: it could not begin */
+    if (!p || p->cancelling) /* p is NULL if the call could not begin */
         return;
     p->cancelled = p->cancelling = true;
     p->cancel_job.run = on_cancel;
@@ -164,7 +165,7 @@ void path_cancel(struct curvine_request *q)
 
 /* ---- the name cache ---- */
 
-/* A LOOKUP in p->attr, or the GETATTR of the root. */
+/* Serves q from the name cache. q is a LOOKUP in p->attr, or the GETATTR of the root. */
 static bool is_cached(struct path_call *p, struct curvine_request *q)
 {
     if (!client_view_of(p->cv))
@@ -180,7 +181,8 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
     return hit;
 }
 
-/* Above its key's subtree, the name cache has nothing. The last name needs current attributes. */
+/* Passes the next name without a request, if a cached step allows that. Above its key's subtree, the name cache has
+ * nothing. The last name needs current attributes. */
 static bool passes(struct path_call *p)
 {
     const struct text left = unwalked(p), name = client_first_component(left);
@@ -196,7 +198,7 @@ static bool passes(struct path_call *p)
 
 static void walk_on(struct path_call *p);
 
-/* The step for the next name. */
+/* Returns a request with this op for the next name of the path. */
 static struct curvine_request on_name(const struct path_call *p, enum curvine_op op)
 {
     struct text name = client_first_component(unwalked(p));
@@ -211,7 +213,7 @@ static void enter(struct path_call *p, const struct curvine_request *completed)
     p->attr = completed->attr;
 }
 
-/* Returns whether there is more to look up. Otherwise found() has run. */
+/* Returns whether the walk has more names to look up. Otherwise found() has run. */
 static bool go_on(struct path_call *p, int more)
 {
     int r = more > 0 ? client_walk_next(&p->walk) : more;

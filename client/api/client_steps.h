@@ -13,7 +13,7 @@
 #include "client/api/client_walk.h"
 #include "wire/catalog.h"
 
-/* client_search.c: may the caller search this directory? False also if only the master can tell. Any thread. */
+/* client_search.c: may the caller search this directory? False also if only the master knows. Any thread. */
 bool client_may_search(const struct curvine *cv, const struct curvine_caller *caller,
                        const struct curvine_attr *directory);
 
@@ -24,8 +24,8 @@ struct path_call {
     struct curvine *cv;
     struct curvine_request *request;
     struct curvine_request step;
-    path_then *then;  /* after the step */
-    path_then *found; /* after the walk */
+    path_then *then;  /* runs when the step has ended */
+    path_then *found; /* runs when the walk has ended */
 
     /* Copies of what the request points at. */
     struct curvine_caller caller;
@@ -36,7 +36,7 @@ struct path_call {
 
     struct client_walk walk;
     struct curvine_attr attr; /* the inode that the walk has reached; inode 0: it has not begun */
-    uint64_t parent;          /* with by_names: the inode before that */
+    uint64_t parent;          /* with by_names: the directory that contains `attr` */
     uint32_t at;              /* the bytes of walk.done that lead to `attr` */
     bool by_names;            /* one LOOKUP for each component, instead of one WALK */
     bool bypasses_cache;      /* the name cache is not used */
@@ -48,9 +48,9 @@ struct path_call {
     int result;
     unsigned lookups;
     uint64_t stale_inodes;      /* a hash of the inodes of the last step that got ESTALE */
-    struct catalog_state state; /* for a ticket */
+    struct catalog_state state; /* the directory's state, from which its ticket is made */
     struct link_copy *copy;
-    path_then *placed; /* after path_find_place() */
+    path_then *placed; /* runs when path_find_place() has ended */
     char first_byte;
 
     struct loop_job end_job, cancel_job;
@@ -61,13 +61,13 @@ struct path_call {
     uint32_t copies[];
 };
 
-/* NULL: no memory. */
+/* Creates the state of a request by path. NULL: no memory. */
 struct path_call *path_call_new(struct curvine *cv, struct curvine_request *q, bool may_end);
 
 void path_step(struct path_call *p, const struct curvine_request *step, path_then *then);
 
-/* The same, for a then() that may run inside this call or on any thread. It must call client_object_of() before it uses
- * a file's inode. */
+/* As path_step(), for a then() that may run inside this call or on any thread. It must call client_object_of() before
+ * it uses a file's inode. */
 void path_step_anywhere(struct path_call *p, const struct curvine_request *step, path_then *then);
 
 /* Resolve a path, or its parent. found() gets the inode in p->attr. flags: enum curvine_path_flag. */
@@ -79,7 +79,8 @@ void path_find_parent(struct path_call *p, const char *path, uint64_t flags, str
 void path_find_place(struct path_call *p, path_then *found);
 
 void path_end(struct path_call *p, int result);
-void path_end_as_step(struct path_call *p, int result); /* with the results of the step that has just ended */
+/* Ends the call with the results of the step that has just ended. */
+void path_end_as_step(struct path_call *p, int result);
 
 void path_cancel(struct curvine_request *q); /* on the loop */
 

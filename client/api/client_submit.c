@@ -102,7 +102,8 @@ bool client_may_cite_kernel(const struct curvine *cv)
     return cv->may_cite_kernel;
 }
 
-/* For cv log removed. One process removes many files in a row, so a thread keeps the last name for a moment. */
+/* Returns the name of a process, for `cv log removed`. One process removes many files in a row, so a thread keeps the
+ * last name for a moment. */
 static struct text program_of(uint32_t pid, uint64_t now_ns)
 {
     static _Thread_local struct {
@@ -115,14 +116,14 @@ static struct text program_of(uint32_t pid, uint64_t now_ns)
         snprintf(path, sizeof(path), "/proc/%u/comm", pid);
         int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
         const ssize_t n = fd < 0 ? 0 : read(fd, last.name, sizeof(last.name));
-        last.n = n > 0 ? (uint32_t)n - 1 : 0; /* without its newline */
+        last.n = n > 0 ? (uint32_t)n - 1 : 0; /* the length without the final newline */
         last.pid = pid;
         last.until_ns = now_ns + 100 * NS_PER_MS;
     }
     return (struct text){last.name, last.n};
 }
 
-/* The request is sent as its caller, or without one as this process. */
+/* Encodes the request's message. The message is sent as the request's caller, or without one as this process. */
 static int encode(struct client_call *call, const struct curvine_request *q, uint32_t head_flags, struct client_job job)
 {
     uint8_t groups[4 * CLIENT_GROUPS_MAX];

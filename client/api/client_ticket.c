@@ -10,9 +10,9 @@
 #include "client/content/client_content.h"
 
 #define TERM_NS       (LEASE_TERM_MS * NS_PER_MS)
-#define RENEWAL_SLOTS 16u /* within a directory's renew_ms */
+#define RENEWAL_SLOTS 16u /* the number of time slots for renewals within a directory's renew_ms */
 
-/* A directory's ticket has inode 0. */
+/* The content of a struct curvine_ticket. A directory's ticket has inode 0. */
 struct ticket {
     uint64_t inode, directory_state;
     union {
@@ -23,9 +23,9 @@ struct ticket {
         };
         struct {
             uint64_t attachment_state, until_ns, directory;
-            uint64_t since_ns; /* since when it has had directory_state, on the leader's clock */
+            uint64_t since_ns; /* since when the directory has had directory_state, on the leader's clock */
             uint32_t renew_ms;
-            uint32_t uses; /* in its last renew_ms; outside the checksum */
+            uint32_t uses; /* reads in the ticket's last renew_ms; the checksum does not cover this field */
         };
     };
     uint64_t checksum;
@@ -48,7 +48,8 @@ bool client_ticket_is_empty(const struct curvine_ticket *ticket)
     return memcmp(ticket, &(struct curvine_ticket){0}, sizeof(*ticket)) == 0;
 }
 
-/* Another cluster, or this one after a restore, gives the same numbers to other files. */
+/* Returns the seed that binds tickets to the cluster. Another cluster, or this one after a restore, gives the same
+ * numbers to other files. */
 static uint64_t seed_of(struct curvine *cv)
 {
     if (loop_is_here(cv->loop) && cv->leader) {
@@ -117,7 +118,7 @@ struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct r
     return encode_ticket(cv, salt, &t);
 }
 
-/* The lease with this state, or else the oldest. */
+/* Returns the lease with this state, or else the oldest lease. */
 static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
 {
     struct client_path_lease *oldest = cv->path_leases;
@@ -152,7 +153,7 @@ static void put_lease(struct curvine *cv, struct client_path_lease *l, struct cl
     pthread_mutex_unlock(&cv->path_lock);
 }
 
-/* For how long a directory's ticket is valid by this lease. */
+/* Returns for how long a directory's ticket is valid by this lease. */
 static uint64_t left_ns(const struct curvine *cv, const struct client_path_lease *l, const struct ticket *d,
                         uint64_t now_ns)
 {
@@ -198,7 +199,8 @@ bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *
     return true;
 }
 
-/* with_margin: it must also outlast the margins in which the directory's ticket and the lease are renewed. */
+/* Returns whether a ticket is valid. with_margin: it must also outlast the margins in which the directory's ticket and
+ * the lease are renewed. */
 static bool is_valid(struct curvine *cv, const struct curvine_ticket *ticket, const struct curvine_ticket *directory,
                      uint64_t salt, bool with_margin)
 {
@@ -290,7 +292,7 @@ struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine
     assert_on_loop(cv->loop);
     if (!decode_ticket(cv, salt, ticket, &t) || !t.inode)
         return NULL;
-    if (client_inode_find(cv, t.inode)) /* its open files must not get an old layout */
+    if (client_inode_find(cv, t.inode)) /* the inode's open files must not get an old layout */
         return NULL;
     const struct client_object o = object_of(&t, caller);
     *ret_attr = o.attr;

@@ -37,10 +37,11 @@ enum ticket_verdict {
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state);
-/* Given that ret_state: is it time to report the uses, and to fetch what a new listing allows? True a few times before
- * the end. */
+/* Returns whether to renew a directory's ticket early, which reports its uses and fetches what a new listing allows. s:
+ * from client_ticket_judge(). True a few times before the ticket's end. */
 bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *s);
-/* In these two, directory may be NULL. Due: not valid, or near the end of the directory's ticket or of the lease. */
+/* Return whether a ticket is valid, and whether it is due: not valid, or near the end of the directory's ticket or of
+ * the lease. directory may be NULL. */
 bool client_ticket_is_valid(struct curvine *cv, const struct curvine_ticket *ticket,
                             const struct curvine_ticket *directory, uint64_t salt);
 bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *ticket,
@@ -54,13 +55,13 @@ struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struc
 bool client_ticket_renew(struct curvine *cv, struct curvine_ticket *ticket, uint64_t salt,
                          const struct curvine_attr *found, uint64_t directory_state);
 
-/* NULL: the ticket is not valid. */
+/* Opens the file of a ticket. NULL: the ticket is not valid. */
 struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine_caller *caller,
                                         const struct curvine_ticket *ticket, uint64_t salt,
                                         struct curvine_attr *ret_attr);
 
-/* Any thread. The same for a light file, if client_ticket_judge() would say TICKET_VALID and have nothing to count or
- * renew. directory may be NULL. NULL: the loop has to handle the open. */
+/* Any thread. As client_ticket_open(), for a light file, if client_ticket_judge() would say TICKET_VALID and have
+ * nothing to count or renew. directory may be NULL. NULL: the loop has to handle the open. */
 struct curvine_file *client_ticket_open_light(struct curvine *cv, const struct curvine_caller *caller,
                                               const struct curvine_ticket *ticket,
                                               const struct curvine_ticket *directory, uint64_t salt,

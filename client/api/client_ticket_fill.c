@@ -11,7 +11,7 @@
 #include "client/api/client_ticket.h"
 
 #define CALL_MS     5000u
-#define PATHS_BYTES (256u << 10) /* of one request */
+#define PATHS_BYTES (256u << 10) /* the limit for all paths of one request */
 
 struct fill {
     struct client_master_call call;
@@ -21,7 +21,7 @@ struct fill {
     struct sample {
         struct curvine_ticket *ticket, *directory; /* other processes write to them too; directory may be NULL */
         uint64_t salt;
-        bool is_filled; /* even if a notice has outdated it again */
+        bool is_filled; /* the ticket was filled, even if a notice has outdated it since */
     } samples[];
 };
 
@@ -30,7 +30,8 @@ static bool is_by_etag(const struct fill *f)
     return f->p->request->flags & CLIENT_FILL_BY_ETAG;
 }
 
-/* The reader compares the ETag with the store's, so the age of the name does not matter. */
+/* Fills a ticket that is bound to an ETag. The reader compares the ETag with the store's, so the age of the name does
+ * not matter. */
 static void put_object(struct fill *f, const struct rec_catalog_path_state *e)
 {
     const struct rec_catalog_object *o = &e->object;
@@ -72,7 +73,8 @@ static void end_fill(struct fill *f, int result)
     path_end(p, p->cancelled ? -CV_CANCELLED : result);
 }
 
-/* Reads report their own errors. But a reader of URLs must learn of an outage, so that it does not wait again. */
+/* Fills the tickets from the response. Reads report their own errors, but a reader of URLs must learn of an outage, so
+ * that it does not wait again. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct fill *f = container_of(m, struct fill, call);
@@ -85,7 +87,7 @@ static void on_response(struct client_master_call *m, int result)
     end_fill(f, is_by_etag(f) ? result : 0);
 }
 
-/* Without leases, no directory's ticket becomes valid. */
+/* Adds a path to the request if its ticket is due. Without leases, no directory's ticket becomes valid. */
 static void request_if_due(struct fill *f, uint32_t place, const char *path, struct buf *list)
 {
     struct curvine *cv = f->p->cv;
@@ -103,7 +105,7 @@ static void request_if_due(struct fill *f, uint32_t place, const char *path, str
         f->places[f->requested++] = place;
 }
 
-/* Errors: -EINVAL. */
+/* Lists the paths whose tickets need filling. Errors: -EINVAL. */
 static int choose_paths(struct fill *f, struct buf *list)
 {
     const struct curvine_request *q = f->p->request;

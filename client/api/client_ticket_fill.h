@@ -8,7 +8,8 @@
 
 #include "client/api/client_steps.h"
 
-/* With CURVINE_FILL_TICKETS, for curvine_urls_fill_tickets(). The request then also fails with the errors of the cluster. */
+/* A flag beside CURVINE_FILL_TICKETS that binds tickets to ETags, for curvine_urls_fill_tickets(). The request then
+ * also fails with the errors of the cluster. */
 #define CLIENT_FILL_BY_ETAG 0x01000000
 
 /* The job of p->end_job, on the loop. It ends the call. */

@@ -121,7 +121,7 @@ static int run_on(struct curvine *cv, const struct curvine_request *at, enum cur
     return curvine_run(cv, &q);
 }
 
-/* The inode that was checked is the one that is emptied, whatever becomes of its path meanwhile. */
+/* Removes a tree. It empties the inode that was checked, even if the path is renamed during the removal. */
 int tree_remove(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags)
 {
     struct curvine_request top = {.caller = caller, .path = path, .path_flags = path_flags};

@@ -40,7 +40,7 @@ struct running {
     struct client_waiter *w;
 };
 
-/* A data loop may have ended the request just now. */
+/* Cancels the awaited request, on the control loop. A data loop may have ended the request just now. */
 static int cancel_run(void *arg)
 {
     const struct running *r = arg;
@@ -55,7 +55,7 @@ static int cancel_run(void *arg)
 
 int client_run_wait(struct curvine_request *q, struct client_waiter *w)
 {
-    if (client_is_inherited(w->cv)) /* it may have been started before the fork */
+    if (client_is_inherited(w->cv)) /* the request may have been started before the fork */
         return q->result = -CV_FORKED;
     client_thread_wait(w->cv->loop, &w->ended, cancel_run, &(struct running){q, w});
     sem_destroy(&w->ended);

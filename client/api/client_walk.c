@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves ".", ".." and symlinks in a path, without I/O: see client_walk.h. */
 #include "client/api/client_walk.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 #include "base/namespace_path.h"
 
 #define SYMLINKS_MAX   40
-#define PATH_BYTES_MAX (64u << 10) /* what symlinks may make of a path */
+#define PATH_BYTES_MAX (64u << 10) /* the longest path after symlinks are expanded */
 
 int client_walk_begin(struct client_walk *w, struct text path, uint64_t flags)
 {
@@ -103,7 +104,7 @@ int client_walk_next(struct client_walk *w)
     return r;
 }
 
-/* done ends (behind unwalked) with a symlink: put its target in front of what is left. */
+/* Replaces the symlink that ends `done`, before `unwalked`: its target goes in front of the rest of the path. */
 static int follow(struct client_walk *w, struct curvine_text unwalked, struct curvine_text target)
 {
     if (++w->symlinks > SYMLINKS_MAX || w->flags & CURVINE_NO_SYMLINKS)

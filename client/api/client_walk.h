@@ -21,7 +21,8 @@ struct client_walk {
     bool wants_directory;
 };
 
-/* Errors of all: -EINVAL the path is not absolute; -ENAMETOOLONG; -ELOOP; -ENOENT; -ENOTDIR; -ENOMEM. */
+/* Starts a walk. Errors of all these functions: -EINVAL the path is not absolute; -ENAMETOOLONG; -ELOOP; -ENOENT;
+ * -ENOTDIR; -ENOMEM. */
 int client_walk_begin(struct client_walk *w, struct text path, uint64_t flags);
 int client_walk_next(struct client_walk *w);
 void client_walk_fini(struct client_walk *w);
@@ -40,5 +41,6 @@ bool client_walk_is_given(const struct client_walk *w, struct text unwalked);
 /* The first component, after slashes; empty at the end. */
 struct text client_first_component(struct text path);
 
-/* A path's directory and last name. Errors, too: -EBUSY the path is "/"; -EINVAL it ends in "." or "..". */
+/* Splits a path into its directory and its last name. Further errors: -EBUSY the path is "/"; -EINVAL it ends in "." or
+ * "..". */
 int client_path_split(const char *path, struct text *ret_directory, struct curvine_text *ret_name);

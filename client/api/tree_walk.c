@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Visits every name of a directory tree, and lists small directories ahead: see tree/tree_walk.h. */
 #include "client/tree/tree_walk.h"
 
 #include <stdio.h>
@@ -11,7 +12,7 @@
 #include "client/tree/client_listing.h"
 
 #define SMALL_NAMES 16u /* a directory with fewer files and no subdirectory costs mostly its round trip */
-#define AHEAD_MIN   8u  /* such directories in a row, before as many more are listed together */
+#define AHEAD_MIN   8u  /* after this many small directories in a row, as many more are listed in parallel */
 #define AHEAD_MAX   32u
 
 /*
@@ -23,22 +24,22 @@ struct held_directory {
     uint32_t name_n;
 };
 
-/* A directory under way. */
+/* A directory that the walk is inside. */
 struct tree_level {
     struct tree_level *up;
-    struct tree_entry self; /* its path and name may have moved */
+    struct tree_entry self; /* the directory's entry; the memory of its path and name may have moved */
     size_t path_n;
     struct client_listing listing;
-    const struct curvine_dirent *next; /* listed, and neither visited nor held */
-    bool ended;                        /* the listing has no more */
+    const struct curvine_dirent *next; /* the next entry of the listing, which is neither visited nor held back yet */
+    bool ended;                        /* the listing has no more entries */
     struct buf held;                   /* struct held_directory */
     char held_name[CLIENT_NAME_SIZE];
-    uint64_t weight;                      /* its names so far; a subdirectory counts as SMALL_NAMES */
-    uint32_t small_in_a_row, ahead_count; /* of its subdirectories */
-    struct client_listing *ahead;         /* that have begun before their visit */
+    uint64_t weight;                      /* the directory's names so far; a subdirectory counts as SMALL_NAMES */
+    uint32_t small_in_a_row, ahead_count; /* counts of subdirectories: consecutive small ones; those listed ahead */
+    struct client_listing *ahead;         /* listings of subdirectories that have begun before their visit */
 };
 
-/* The path is its first n bytes, and the name. */
+/* Sets the walker's path to its first n bytes, followed by the name. */
 static int set_path(struct tree_walker *w, size_t n, struct curvine_text name)
 {
     w->path.n = n;
@@ -67,7 +68,7 @@ static struct client_listing listing_of(const struct tree_walk *how, uint64_t in
     return (struct client_listing){.cv = how->cv, .caller = how->caller, .inode = inode, .page_max = how->page_max};
 }
 
-/* The leader sees a walk only if the listings come in order. */
+/* Starts the listings of the next subdirectories. The leader detects a walk only if the listings come in order. */
 static void list_ahead(const struct tree_walk *how, struct tree_level *l, uint64_t first)
 {
     if (!(l->ahead = l->ahead ?: calloc(AHEAD_MAX, sizeof(*l->ahead))))

@@ -34,7 +34,7 @@
 #define PATIENCE_MIN  16u /* misses that pay for a request; it doubles after each request that gained less */
 #define PATIENCE_MAX  4096u
 #define HURRIES_NS    (60 * NS_PER_S) /* after this long, a useful page may be fetched early again */
-#define RENEWAL_SLOTS 8u              /* within a directory's renew_ms */
+#define RENEWAL_SLOTS 8u              /* the number of time slots for renewals within a directory's renew_ms */
 #define KINDS_NEAR    8u
 #define KINDS_MAX     (4 * CATALOG_PAGE_INODES)
 /* A page must outlast the names that a kernel has from it, or a notice could not invalidate them. */
@@ -55,7 +55,7 @@ struct __attribute__((packed)) entry {
     uint16_t kind;
     uint8_t is_directory : 1, outdated : 1, is_inline : 1, unchecked : 1;
     uint8_t name_n;
-    char name[]; /* and then, if it is inline, its content */
+    char name[]; /* the name, followed by the file's content if that is inline */
 };
 
 struct patience {
@@ -67,7 +67,7 @@ struct page {
     struct list by_use;
     uint64_t used_ns, fetched_ns;
     struct patience patience;
-    struct patience hurry; /* misses of files that were opened before */
+    struct patience hurry; /* counts the misses of files that were opened before */
     uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
     uint32_t *places; /* for each inode: its offset in `entries` + 1; 0: none. NULL: the page only counts misses */
@@ -81,12 +81,12 @@ struct single {
     uint64_t rights;
     struct text record;
     bool knows_record;
-    char texts[]; /* its inline content and its record */
+    char texts[]; /* the file's inline content and its object record */
 };
 
 struct freshness {
     uint64_t until_ns;
-    uint32_t uses; /* since the last renewal, near its end */
+    uint32_t uses; /* uses of the directory's names near the end of their freshness, since the last renewal */
     bool is_needed;
 };
 
@@ -94,13 +94,13 @@ struct directory {
     struct link link; /* key: its inode */
     struct list of_all;
     struct freshness files, own;
-    uint64_t responded, changed; /* stamps of its last response and notice */
+    uint64_t responded, changed; /* the stamps of the directory's last response and last notice */
     uint32_t renew_ms;
-    uint32_t refs; /* its own entry, and the entries in it */
+    uint32_t refs; /* one reference for the directory's own entry, and one for each entry in it */
 };
 
 struct client_catalog {
-    pthread_mutex_t lock; /* guards everything */
+    pthread_mutex_t lock; /* guards all fields */
     struct link_table pages, directories, singles;
     struct list by_use, all_directories, singles_by_age;
     uint64_t *names; /* by hash: the first inode of the chain */
@@ -133,7 +133,7 @@ static struct directory *directory_find(const struct client_catalog *c, uint64_t
     return l ? container_of(l, struct directory, link) : NULL;
 }
 
-/* For a directory that an entry refers to, so it must exist. */
+/* Returns a directory that an entry refers to, and that must therefore exist. */
 static struct directory *directory_of(const struct client_catalog *c, uint64_t inode)
 {
     struct directory *d = directory_find(c, inode);
@@ -177,7 +177,7 @@ static bool has_due(const struct directory *d, uint64_t now_ns)
     return is_due(d, &d->files, now_ns) || is_due(d, &d->own, now_ns);
 }
 
-/* Returns how many directories need no renewal now. */
+/* Stores the directories of a response. Returns how many of them need no renewal now. */
 static uint32_t put_directories(struct client_catalog *c, const struct wire_list *list, uint64_t stamp,
                                 uint64_t requested_ns)
 {
@@ -321,7 +321,7 @@ static void name_unlink(struct client_catalog *c, const struct entry *e, uint64_
     before->next = e->next;
 }
 
-/* 0: not known. */
+/* Returns the inode of a name, or 0 if the catalog lacks the name. */
 static uint64_t name_find(const struct client_catalog *c, uint64_t parent, struct text name)
 {
     uint64_t inode = c->names ? *name_slot(c, parent, name) : 0;
@@ -334,7 +334,7 @@ static uint64_t name_find(const struct client_catalog *c, uint64_t parent, struc
     return inode;
 }
 
-/* Without memory, the chains get longer. */
+/* Enlarges the hash table of names. Without memory, the chains get longer. */
 static void names_grow(struct client_catalog *c)
 {
     const uint64_t slots = c->name_slots ? 2 * c->name_slots : CATALOG_PAGE_INODES;
@@ -372,7 +372,7 @@ static void page_use(struct client_catalog *c, struct page *p, uint64_t now_ns)
     list_push_back(&c->by_use, &p->by_use);
 }
 
-/* NULL: no memory. */
+/* Finds or creates the page of an inode. NULL: no memory. */
 static struct page *page_get(struct client_catalog *c, uint64_t inode)
 {
     struct page *p = page_of(c, inode);
@@ -384,7 +384,7 @@ static struct page *page_get(struct client_catalog *c, uint64_t inode)
     return p;
 }
 
-/* The entry's bytes stay in the page. */
+/* Removes an entry from the indexes. The entry's bytes stay in the page. */
 static void entry_remove(struct client_catalog *c, struct page *p, uint64_t inode)
 {
     const struct entry *e = entry_in(p, inode);
@@ -412,7 +412,7 @@ static void page_free(struct client_catalog *c, struct page *p)
     free(p);
 }
 
-/* Drops only a few pages at a time, since readers wait for the lock. */
+/* Drops unused pages, but only a few at a time, since readers wait for the lock. */
 static void drop_idle(struct client_catalog *c, uint64_t now_ns)
 {
     unsigned left = 16;
@@ -424,7 +424,7 @@ static void drop_idle(struct client_catalog *c, uint64_t now_ns)
     }
 }
 
-/* Returns the kind's index. Errors: -ENOMEM. */
+/* Finds or adds a set of shared attributes in the page, and returns its index. Errors: -ENOMEM. */
 static int kind_put(struct page *p, const struct kind *k)
 {
     const size_t count = p->kinds.n / sizeof(*k);
@@ -434,7 +434,7 @@ static int kind_put(struct page *p, const struct kind *k)
     return count == KINDS_MAX ? -ENOMEM : buf_append(&p->kinds, k, sizeof(*k)) ?: (int)count;
 }
 
-/* NULL: no memory. */
+/* Appends an entry to a page. NULL: no memory. */
 static struct entry *entry_add(struct client_catalog *c, struct page *p, const struct rec_catalog_entry *from)
 {
     const uint64_t inode = from->attr.inode;
@@ -463,7 +463,8 @@ static struct entry *entry_add(struct client_catalog *c, struct page *p, const s
     return e;
 }
 
-/* A file loses ATTR_UNCHECKED permanently, and without a notice. */
+/* Returns whether the entry is outdated, or has a stale ATTR_UNCHECKED. A file loses that flag permanently, and without
+ * a notice. */
 static bool is_behind(const struct entry *e, uint32_t flags)
 {
     return e->outdated || (e->unchecked && !(flags & ATTR_UNCHECKED));
@@ -592,7 +593,7 @@ static struct single *single_of(const struct client_catalog *c, uint64_t inode)
     return l ? container_of(l, struct single, link) : NULL;
 }
 
-/* NULL is fine. */
+/* s may be NULL. */
 static void single_free(struct client_catalog *c, struct single *s)
 {
     if (!s)
@@ -613,7 +614,7 @@ static struct text copy_text(char *to, struct text t)
     return (struct text){t.n ? memcpy(to, t.p, t.n) : NULL, t.n};
 }
 
-/* NULL: no memory. */
+/* Allocates the single entry of a file. NULL: no memory. */
 static struct single *single_new(const struct rec_catalog_single *from, const struct curvine_attr *attr)
 {
     const struct rec_catalog_entry *e = &from->entry;
@@ -811,7 +812,7 @@ void client_catalog_end_renewal(struct client_catalog *c, uint64_t now_ns)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 struct client_catalog *client_catalog_new(uint64_t bytes_max)
 {
@@ -849,7 +850,7 @@ static bool has_attachment(const struct page *p, uint32_t attachment)
     return false;
 }
 
-/* Attachments that were listed at the same time share pages. */
+/* Removes one attachment's entries from a page. Attachments that were listed at the same time share pages. */
 static void page_drop(struct client_catalog *c, struct page *p, uint32_t attachment)
 {
     bool has_others = false;

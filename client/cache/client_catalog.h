@@ -29,7 +29,7 @@ struct catalog_file {
     uint64_t rights, parent;
     uint32_t name_n;
     char name[UINT8_MAX];
-    char inline_data[INLINE_MAX]; /* the layout points here */
+    char inline_data[INLINE_MAX]; /* the file's inline content, to which the layout points */
 };
 
 /* Flags of a LOOKUP whose caller only wants to open a file (OP_WANTS_FILE). */
@@ -45,7 +45,7 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
 bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret);
 /* Applies a NOTICE_CATALOG. True: a page had the entry, which is now in *ret. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
-/* A NOTICE_CATALOG_ATIMES. */
+/* Applies a NOTICE_CATALOG_ATIMES. */
 void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice *n);
 
 /* Counts a miss for this inode, for which the leader gave these attr.flags. Returns 1: fetch its page; 0: do not;
@@ -55,7 +55,7 @@ int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t fla
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t requested_ns);
-/* attr: the attributes of the single's file. */
+/* Stores the single entry of a file. attr: the attributes of that file. */
 void client_catalog_put_single(struct client_catalog *c, const struct rec_catalog_single *from,
                                const struct curvine_attr *attr);
 

@@ -16,7 +16,8 @@
 struct client_stamp {
     const _Atomic uint32_t *word; /* NULL: nothing takes these bytes away */
     uint32_t generation;
-    bool may_be_punched; /* then a reader that cannot check afterwards must not read in place */
+    /* The worker may punch holes here, so a reader that cannot check afterwards must not read in place. */
+    bool may_be_punched;
 };
 
 /* Call after the read. False: the bytes may not be the file's content. */

@@ -30,9 +30,9 @@ struct view_name {
 };
 
 struct client_view {
-    pthread_mutex_t lock;      /* guards everything */
-    uint64_t since_ns;         /* responses to earlier requests are ignored */
-    uint64_t until_ns;         /* of the session's last renewal */
+    pthread_mutex_t lock;      /* guards all fields */
+    uint64_t since_ns;         /* responses to requests from before this time are ignored */
+    uint64_t until_ns;         /* the end of the lease from the session's last renewal */
     struct view_inode *inodes; /* by id; the master gives out consecutive ids */
     struct view_name **names;
     uint64_t inode_count, set_count, uses;
@@ -104,7 +104,7 @@ static struct view_name *name_find(struct client_view *v, uint64_t hash, uint64_
     return NULL;
 }
 
-/* Replaces the least recently used name of its set. NULL: no memory. */
+/* Adds a name in place of the least recently used name of its set. NULL: no memory. */
 static struct view_name *name_add(struct client_view *v, uint64_t hash, uint64_t directory, struct text name)
 {
     struct view_name **set = &v->names[hash % v->set_count * WAYS], **place = set;
@@ -240,7 +240,7 @@ void client_view_written(struct client_view *v, uint64_t inode)
 
 /* ---- serving ---- */
 
-/* Lowers *until_ns to the end of the name's lease. */
+/* Returns the inode of the name that q looks up. Lowers *until_ns to the end of the name's lease. */
 static uint64_t child_of(struct client_view *v, const struct curvine_request *q, uint64_t now_ns, uint64_t *until_ns)
 {
     const struct text name = {q->name.p, q->name.n};

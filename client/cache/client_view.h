@@ -33,10 +33,11 @@ struct view_source {
     uint64_t stamp, requested_ns, now_ns;
 };
 
-/* Each returns false when a notice has overtaken the response. written: we have uncommitted writes to the inode. */
+/* Caches an inode's attributes. This function and the next return false when a notice has overtaken the response.
+ * written: we have uncommitted writes to the inode. */
 bool client_view_put_attr(struct client_view *v, const struct view_source *from, const struct curvine_attr *attr,
                           bool written);
-/* child 0: there is no such name. */
+/* Caches a name. child 0: there is no such name. */
 bool client_view_put_name(struct client_view *v, const struct view_source *from, uint64_t directory, struct text name,
                           uint64_t child, uint32_t good_ms);
 /* Marks a directory as empty, after client_view_put_attr() has accepted it. */

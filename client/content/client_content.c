@@ -13,8 +13,8 @@
 #include "client/rpc/client_query.h"
 
 #define DEFAULT_MEMORY  (128ull << 20)
-#define TICK_INODES     10000u      /* each this many inodes lengthen the pause between ticks */
-#define TICK_PAUSES_MAX UINT64_C(6) /* of CLIENT_TICK_MS; leases must be renewed in time */
+#define TICK_INODES     10000u      /* the pause between ticks gets longer with each this many open inodes */
+#define TICK_PAUSES_MAX UINT64_C(6) /* the longest pause, in units of CLIENT_TICK_MS; leases must be renewed in time */
 
 /* Fails the operation. Its calls in flight are cancelled, and it ends when the last of them has. */
 static void io_give_up(struct client_io *io, int error)
@@ -30,7 +30,7 @@ static void io_give_up(struct client_io *io, int error)
         client_pieces_cancel(io);
     else if (io->request->op == CURVINE_SEEK)
         client_seek_cancel(io);
-    else if (io->request->op != CURVINE_ADVISE) /* its call ends in a moment */
+    else if (io->request->op != CURVINE_ADVISE) /* the call of an ADVISE ends soon by itself */
         client_flush_leave(io);
 }
 
@@ -70,7 +70,7 @@ static bool uses_content(const struct curvine_request *q)
     return q->op == CURVINE_READ || q->op == CURVINE_WRITE || q->op == CURVINE_ALLOCATE || q->op == CURVINE_SEEK;
 }
 
-/* READ and SEEK must see gathered writes. */
+/* Runs a READ or SEEK, which must include the gathered writes. */
 static void read_or_seek(struct client_io *io)
 {
     const struct curvine_request *q = io->request;
@@ -92,7 +92,7 @@ static void advise(struct client_io *io)
     }
 }
 
-/* Serves a request on a light file. Returns false if the file was promoted instead. */
+/* Serves a request on a light file. Returns false if the file became an ordinary open file instead. */
 static bool ends_light(struct client_io *io)
 {
     if (!io->error && client_light_serve(io))
@@ -236,11 +236,12 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
         client_overwrites_noticed(in);
-        if (in->layout.call && cv->notices.listener) /* its response may be older, and refill the kernel's pages */
+        /* The layout call's response may be older than the notice, and refill the kernel's pages. */
+        if (in->layout.call && cv->notices.listener)
             client_layout_set_missed(in, true);
         client_layout_expire(in);
     } else if (n->kind == NOTICE_WRITE_LEASE &&
-               (in = client_inode_get(cv, n->inode))) { /* also for an open still in flight */
+               (in = client_inode_get(cv, n->inode))) { /* an open that is still in flight needs the notice too */
         client_write_lease_called(in, n->version == 1);
         client_inode_unref(in);
     }
@@ -358,7 +359,8 @@ int client_content_init(struct curvine *cv)
     return r ?: link_table_init(&c->inodes) ?: client_workers_init(cv) ?: client_lights_init(cv);
 }
 
-/* The loop has ended: nothing is in flight. Files that were not closed are freed with the rest. */
+/* Frees the content state after the loop has ended, when nothing is in flight. Files that were not closed are freed
+ * too. */
 void client_content_fini(struct curvine *cv)
 {
     struct client_content *c = cv->content;

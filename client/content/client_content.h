@@ -4,7 +4,7 @@
  *
  *      client_content.c   dispatch, the tick
  *      client_light_io.c  what light files do without the control loop
- *      client_light.c     the table of light files; their promotion
+ *      client_light.c     the table of light files; making them ordinary
  *      client_file.c      open files
  */
 #pragma once
@@ -41,25 +41,26 @@ bool client_light_read(struct client_io *io);  /* true: it ends on another threa
 
 /* ---- client_light.c ---- */
 
-/* Any thread. */
+/* Returns whether an object can be opened as a light file. Any thread. */
 bool client_light_suits(const struct curvine_attr *attr, const struct rec_layout *l);
 uint64_t client_light_stamp(const struct curvine *cv,
-                            uint64_t inode); /* take it before checking that the object is current */
-/* Takes *unsent_open if it succeeds. NULL: the object does not suit, something has changed since the stamp, or the
- * inode has a client_inode. */
+                            uint64_t inode); /* take the stamp before checking that the object is current */
+/* Opens a light file. Takes *unsent_open if it succeeds. NULL: the object does not suit, something has changed since
+ * the stamp, or the inode has a client_inode. */
 struct curvine_file *client_light_open(struct curvine *cv, const struct client_object *o, uint64_t stamp,
                                        struct buf *unsent_open);
-bool client_light_close(struct curvine_file *f);       /* also frees f. False: f was promoted */
+bool client_light_close(struct curvine_file *f);       /* also frees f. False: f has become an ordinary open file */
 bool client_light_holds(const struct curvine_file *f); /* f is light, and its object is still current */
 struct client_bytes *
-client_light_content(const struct curvine_file *f); /* with a reference; NULL: it has no current content */
+client_light_content(const struct curvine_file *f); /* returns a reference; NULL: f has no current content */
 /* Allocates content within the handle's memory limit. NULL: that is used up. client_light_keep() takes it over. */
 struct client_bytes *client_light_content_new(struct curvine *cv, uint32_t n);
 void client_light_content_free(struct curvine *cv, struct client_bytes *b); /* NULL is fine */
 void client_light_keep(struct curvine_file *f, struct client_bytes *content);
 
 /* On the loop. Call the two "changed" functions after the catalog or the lease has been updated. */
-int client_light_promote(struct curvine_file *f); /* any file is fine. Errors: -ENOMEM */
+/* Makes a light file an ordinary one; f may be either. Errors: -ENOMEM. */
+int client_light_promote(struct curvine_file *f);
 void client_lights_changed(struct curvine *cv, uint64_t inode);
 void client_lights_all_changed(struct curvine *cv);
 void client_lights_adopt(struct client_inode *in);
@@ -70,10 +71,11 @@ void client_lights_fini(struct curvine *cv);
 
 /* ---- client_file.c ---- */
 
-/* An ordinary open file without a handle. Takes *unsent_open if it succeeds. NULL: no memory, or a bad layout. */
+/* Creates an ordinary open file without a handle. Takes *unsent_open if it succeeds. NULL: no memory, or a bad
+ * layout. */
 struct curvine_file *client_file_of_object(struct curvine *cv, const struct client_object *o, struct buf *unsent_open);
-/* For light files. describe: sets the fields that are known at the open, on any thread. adopt: sets the rest at the
- * promotion. */
+/* Set up light files. describe: sets the fields that are known at the open, on any thread. adopt: sets the rest when
+ * the file becomes an ordinary one. */
 void client_file_describe(struct curvine_file *f, struct curvine *cv, const struct client_object *o);
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o);
 

@@ -23,7 +23,7 @@ static int take_layout(struct client_inode *in, struct curvine_request *q, const
     if (q->flags & O_TRUNC && !q->created && !first)
         client_truncated(in, &q->attr, NULL);
     bool older = q->index && q->index < in->layout.index;
-    if (!first && (older || client_inode_dirty(in) || !list_empty(&in->pending.writes))) { /* ours is newer */
+    if (!first && (older || client_inode_dirty(in) || !list_empty(&in->pending.writes))) { /* our layout is newer */
         client_layout_expire(in);
         return 0;
     }
@@ -45,7 +45,7 @@ void client_file_describe(struct curvine_file *f, struct curvine *cv, const stru
     f->ahead_job.run = client_ahead_job;
 }
 
-/* The file takes over a reference of the inode. */
+/* Adds an open file to its inode. The file takes over a reference of the inode. */
 static void add_to_inode(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                          const struct rec_layout *layout, bool overtaken)
 {
@@ -124,14 +124,15 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
     return f;
 }
 
-/* A ticket's layout may be older than that of another open file. */
+/* Attaches a file that was opened without the leader to its inode. A ticket's layout may be older than that of another
+ * open file. */
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o)
 {
     struct curvine_request q;
     fill_open_result(in->cv, o, &q);
     const bool overtaken = is_overtaken(in, &o->layout, o->opened_ns);
     if ((o->registers || list_empty(&in->open_files)) && take_layout(in, &q, &o->layout, o->opened_ns) < 0)
-        client_layout_expire(in); /* fetch it from the leader */
+        client_layout_expire(in); /* the next read fetches the layout from the leader */
     client_inode_ref(in);
     add_to_inode(in, f, &q, &o->layout, overtaken);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of light files (core/client_inode.h), and their promotion to ordinary files. An inode has light files or a
- * client_inode, never both: no light file is added beside a client_inode, and a new client_inode adopts all that exist.
- * So client_inode_get() promotes a file.
+ * The table of light files (core/client_inode.h), and their *promotion*, which turns them into ordinary open files. An
+ * inode has light files or a client_inode, never both: no light file is added beside a client_inode, and a new
+ * client_inode adopts all that exist. So client_inode_get() promotes a file.
  *
- * An opener reads its shard's stamp before it looks at the catalog. The loop changes the catalog first, and the stamp after that.
- * So either the opener sees the change, or the loop finds its file.
+ * An opener reads its shard's stamp before it looks at the catalog. The loop changes the catalog first, and the stamp
+ * after that. So either the opener sees the change, or the loop finds its file.
  *
  * The control loop publishes the links for light reads every 100 ms. Cancellations and notices take a lock that data
  * loops hold while they end a request, so they never meet one that is half ended.
@@ -28,12 +28,12 @@
 struct client_lights {
     struct curvine *cv;
     struct shard {
-        _Alignas(64) pthread_mutex_t lock; /* guards the shard, and its files' `content` and changes of is_light */
+        _Alignas(64) pthread_mutex_t lock; /* guards the shard, its files' `content`, and changes of their is_light */
         struct link_table files;
         struct list by_age;
         _Atomic uint64_t stamp;
     } shards[SHARDS];
-    _Atomic uint64_t bytes; /* of all contents */
+    _Atomic uint64_t bytes; /* the size of all light files' cached content */
     _Atomic bool is_watched, is_posted;
     struct loop_job watch_job;
     _Atomic uint64_t opens, promotions;
@@ -63,7 +63,8 @@ void client_light_content_free(struct curvine *cv, struct client_bytes *b)
     client_bytes_unref(b);
 }
 
-/* A change of a writable file waits for our recall, which promotes the file, but only while the lease lasts. */
+/* Returns whether the file's lease lasts. A change of a writable file waits for our recall only during the lease. The
+ * recall makes the file an ordinary one. */
 static bool is_leased(const struct client_light *l, uint64_t now_ns)
 {
     return l->object.layout.flags & LAYOUT_READ_ONLY || now_ns < l->file.cv->notices.until_ns;
@@ -71,7 +72,8 @@ static bool is_leased(const struct client_light *l, uint64_t now_ns)
 
 bool client_light_holds(const struct curvine_file *f)
 {
-    return is_leased(f->light, clock_ns()) && f->is_light; /* in this order: a new lease follows the promotion */
+    /* Check the lease first: a new lease begins only after the loop has made the light files ordinary ones. */
+    return is_leased(f->light, clock_ns()) && f->is_light;
 }
 
 void client_light_keep(struct curvine_file *f, struct client_bytes *content)
@@ -120,7 +122,7 @@ static void on_watch(struct loop_job *job)
         client_tick_start(s->cv);
 }
 
-/* NULL: no memory. */
+/* Allocates a light file for an object. NULL: no memory. */
 static struct client_light *light_new(struct curvine *cv, const struct client_object *o)
 {
     const struct text data = o->layout.inline_data;
@@ -193,7 +195,7 @@ bool client_light_close(struct curvine_file *f)
     return was_light;
 }
 
-/* ---- promotion: on the loop ---- */
+/* ---- turning light files into ordinary open files: on the loop ---- */
 
 void client_lights_adopt(struct client_inode *in)
 {
@@ -234,7 +236,7 @@ void client_lights_changed(struct curvine *cv, uint64_t inode)
         (void)promote(cv, inode); /* after an error the tick retries */
 }
 
-/* Promotes the files that were opened before before_ns. Returns whether light files remain. */
+/* Turns the light files that were opened before before_ns into ordinary ones. Returns whether light files remain. */
 static bool promote_older(struct curvine *cv, struct shard *s, uint64_t before_ns)
 {
     for (;;) {
@@ -277,7 +279,7 @@ bool client_lights_tick(struct curvine *cv, uint64_t now_ns)
     return some;
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
 struct client_light_counts client_light_counts(const struct curvine *cv)
 {

@@ -25,9 +25,9 @@ static void set_result(struct client_io *io, uint64_t inode, int result)
     client_report_request(io->cv, io->request, 0, NULL, inode, io->began_ns);
 }
 
-/* ---- at once ---- */
+/* ---- reads from memory ---- */
 
-/* Errors: -EAGAIN the content is not in memory. */
+/* Serves a read from the light file's cached content. Errors: -EAGAIN the content is not in memory. */
 static int use_content(struct curvine_request *q)
 {
     struct client_bytes *content = client_light_content(q->file);
@@ -74,10 +74,10 @@ bool client_light_serve(struct client_io *io)
     return r >= 0;
 }
 
-/* ---- by a worker ---- */
+/* ---- reads from a worker ---- */
 
-/* Only the error of a replaced object is final. Other errors go to the general path, which can try other workers, a
- * newer layout and pauses. */
+/* Ends a read from a worker. Only the error of a replaced object is final. Other errors go to the general path, which
+ * can try other workers, a newer layout and pauses. */
 static void end_read(struct light_read *r, int result)
 {
     struct client_io *io = r->io;

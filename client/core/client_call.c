@@ -78,7 +78,7 @@ static void slot_release(struct client_call *call)
     }
 }
 
-/* ---- the end ------------------------------------------------------------------------------------------------------------ */
+/* ---- ending calls ---- */
 
 /* Records the result for a successor, before the reuse of the slot makes the leader forget the change. */
 static void note_ended(const struct client_call *call)
@@ -225,7 +225,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     case -CV_SESSION_UNKNOWN:
         if (call->session == cv->session)
             cv->session_ops->lost_session(cv);
-        if (call->sent) { /* it may have been executed under the ended session; nobody can tell */
+        if (call->sent) { /* the call may have been executed under the ended session; its outcome is unknown */
             client_call_finish(call, -CV_SESSION_ENDED);
             return;
         }
@@ -251,7 +251,8 @@ static bool is_bound_to_session(const struct client_call *call)
            (type == MSG_open || type == MSG_reassert || type == MSG_write_grant || type == MSG_write_commit);
 }
 
-/* Another host may have the lock by now, and may have written under it. */
+/* Returns whether the request truncates a file whose lock was lost. Another host may have the lock by now, and may have
+ * written under it. */
 static bool truncates_without_lock(const struct curvine_request *q)
 {
     return q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->file && q->file->lock_lost;

@@ -28,14 +28,14 @@ static inline bool *client_request_goes_on(struct curvine_request *q)
     return (bool *)&q->reserved[CLIENT_RESERVED / sizeof(uint64_t) + 1];
 }
 
-/* A second call changes nothing. */
+/* Marks a request as running. A second call changes nothing. */
 static inline void client_request_begin(struct curvine_request *q)
 {
     if (*client_request_state(q) == REQUEST_IDLE)
         atomic_store_explicit(client_request_state(q), REQUEST_RUNNING, memory_order_release);
 }
 
-/* Runs done, so q may be gone afterwards. */
+/* Ends a request and runs its done(), so q may be gone afterwards. */
 static inline void client_request_end(struct curvine_request *q)
 {
     if (!*client_request_goes_on(q)) {

@@ -19,16 +19,16 @@
 
 #define CLIENT_OWNERS_MAX      8            /* workers tried for one block */
 #define CLIENT_CHUNK_BYTES     (256u << 10) /* a chunk in the cache of remote content; large ones have CLIENT_IO_MAX */
-#define CLIENT_FILL_BYTES      (1u << 20)   /* what one bit of client_block.readable covers */
-#define CLIENT_IO_MAX          (1u << 20)   /* of one block_read or block_write */
-#define CLIENT_LARGE_WRITE     (256u << 10) /* such a write waits for memory that is shared with the worker */
-#define CLIENT_SHIFT_MIN       12           /* of the size of blocks */
+#define CLIENT_FILL_BYTES      (1u << 20)   /* the bytes that one bit of client_block.readable covers */
+#define CLIENT_IO_MAX          (1u << 20)   /* the most bytes of one block_read or block_write */
+#define CLIENT_LARGE_WRITE     (256u << 10) /* a write of this size waits for memory that is shared with the worker */
+#define CLIENT_SHIFT_MIN       12           /* log2 of the smallest block size */
 #define CLIENT_SHIFT_MAX       30
 #define CLIENT_TICK_MS         100
 #define CLIENT_WATCH_MS        100
-#define CLIENT_READ_SILENT_MS  700  /* then another replica is read */
-#define CLIENT_WRITE_SILENT_MS 1000 /* then the replica becomes stale */
-#define CLIENT_WRITE_BUSY_MS   2000 /* likewise, if it responds that it is busy */
+#define CLIENT_READ_SILENT_MS  700  /* if a replica is silent for this long, another replica is read */
+#define CLIENT_WRITE_SILENT_MS 1000 /* a replica that is silent for this long during a write becomes stale */
+#define CLIENT_WRITE_BUSY_MS   2000 /* a replica that responds "busy" for this long becomes stale */
 
 /* ---- client_inode.c ---- */
 
@@ -46,18 +46,18 @@ void client_bytes_unref(struct client_bytes *b);        /* NULL is fine */
 struct client_pages {
     uint32_t set_count, ways;
     struct client_page_set {
-        pthread_mutex_t lock; /* for changes */
+        pthread_mutex_t lock; /* guards changes of the regions */
         uint32_t next;
         struct client_region {
-            struct client_map *_Atomic map; /* NULL: free */
+            struct client_map *_Atomic map; /* the region's mapping; NULL: the slot is free */
             _Atomic uintptr_t number;
         } regions[8];
     } sets[32];
 };
 
-/* read/client_routes.c. Any thread. */
+/* The workers' connections for reads that bypass the control loop: read/client_routes.c. Any thread. */
 struct client_routes {
-    pthread_rwlock_t lock; /* guards all but the last two */
+    pthread_rwlock_t lock; /* guards all fields but the last two */
     uint64_t until_ns;
     struct client_worker_map *map;
     struct client_link **links; /* `width` for each entry of the map; NULL: only the general path may use that worker */
@@ -67,7 +67,7 @@ struct client_routes {
     struct client_probes {
         _Atomic uint32_t refusals;
         _Atomic uint64_t refused_ns;
-    } probes[16]; /* by attachment: read/client_light_fetch.c */
+    } probes[16]; /* by attachment: whether this host's worker keeps copies (read/client_light_fetch.c) */
 };
 
 struct client_content {
@@ -77,13 +77,13 @@ struct client_content {
      * holds it for writing while it cancels a request or applies notices. So those never meet a request that is half
      * ended. */
     pthread_rwlock_t endings;
-    _Atomic uint64_t memory_bytes;    /* a copy of the option, which may grow, for other threads */
-    _Atomic uint64_t write_bytes_max; /* client_limit_memory() */
-    uint64_t slow_until_ns;           /* until then only one piece is in flight: client_piece.c */
+    _Atomic uint64_t memory_bytes;    /* a copy of the option memory_bytes for other threads; the value may grow */
+    _Atomic uint64_t write_bytes_max; /* the limit that client_limit_memory() sets */
+    uint64_t slow_until_ns;           /* until this time, only one piece of a write is in flight: client_piece.c */
     struct client_pages pages;
     struct client_tasks {
-        struct loop_group *loops; /* made with the first task */
-        uint32_t chosen_loops;    /* 0: as many as the load needs */
+        struct loop_group *loops; /* the data loops, which are created with the first task */
+        uint32_t chosen_loops;    /* the configured number of data loops; 0: as many as the load needs */
         unsigned count;           /* tasks that have not come back yet */
         bool memory_grows;        /* memory_bytes grows with the number of loops */
         _Atomic bool loops_help;  /* a data loop may stand in for the control loop */
@@ -92,28 +92,29 @@ struct client_content {
         void *closed_arg;
     } tasks; /* transport/client_task.c */
     struct client_spares {
-        struct buf stacks[2]; /* of client_bytes *: CLIENT_CHUNK_BYTES, CLIENT_IO_MAX */
+        struct buf stacks[2]; /* stacks of spare client_bytes *, of sizes CLIENT_CHUNK_BYTES and CLIENT_IO_MAX */
         uint64_t used_ns;
     } spares;
     struct client_readers {
         uint64_t second;
-        uint32_t counts[2]; /* by the second in which they last read */
+        uint32_t counts[2]; /* counts of readers, by the second in which they last read */
     } readers;              /* open files that are read ahead from other hosts: client_ahead.c */
     uint32_t ahead_calls;   /* read-ahead calls in flight, for all blocks */
     struct client_space {
         bool requesting;
         uint64_t responded_ns, bytes;
-        uint64_t ample_until_ns, tight_until_ns; /* from the free space that workers reported lately */
-        uint64_t no_uploads_until_ns;            /* from the master's last OUTLOOK_NONE */
-        uint64_t progress, progress_ns;          /* the uploads' progress, and when we saw it change */
-    } space;                                     /* client_space.c */
+        /* Until when space counts as ample or as tight, by the workers' recent reports. */
+        uint64_t ample_until_ns, tight_until_ns;
+        uint64_t no_uploads_until_ns;   /* until when no uploads are expected, by the master's last OUTLOOK_NONE */
+        uint64_t progress, progress_ns; /* the uploads' progress, and when we saw it change */
+    } space;                            /* client_space.c */
     struct curvine *cv;
     const struct client_inode_ops *ops;
     struct client_worker **workers;
-    struct link_table workers_by_id; /* also those that have left the cluster */
+    struct link_table workers_by_id; /* all workers, including those that have left the cluster */
     unsigned worker_count;
     pthread_mutex_t map_lock;             /* guards worker_map against other threads */
-    struct client_worker_map *worker_map; /* NULL: none yet */
+    struct client_worker_map *worker_map; /* the map of workers; NULL until the first one arrives */
     struct client_retries {
         uint32_t spent;
         uint64_t refilled_ns;
@@ -123,8 +124,8 @@ struct client_content {
     uint8_t map_digests[WORKER_MAP_DIGEST_BYTES];
     bool map_known, map_stale, map_has_digests;
     struct client_master_call *map_call;
-    struct list map_waiting; /* client_io */
-    char boot[UUID_STRING];  /* this boot of this host */
+    struct list map_waiting; /* the operations (client_io) that wait for a new map */
+    char boot[UUID_STRING];  /* the boot id of this host */
 
     pthread_rwlock_t inodes_lock; /* guards changes of `inodes`, and client_inode_exists() */
     struct link_table inodes;     /* client_inode.link */
@@ -133,18 +134,18 @@ struct client_content {
     unsigned block_count;
 
     struct list chunks;                /* client_chunk.lru, least recently used first */
-    uint64_t chunk_bytes, write_bytes; /* cached; written and not acknowledged */
+    uint64_t chunk_bytes, write_bytes; /* bytes in cached chunks; bytes that are written and not acknowledged */
     struct client_finalize_order finalize_order;
     struct list write_waiters; /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
 
-    uint64_t gather_bytes; /* memory of all buffers */
+    uint64_t gather_bytes; /* the memory of all buffers that gather writes */
 
     unsigned stale_files, reopens, reassertions; /* handles that the leader lacks; calls of each kind in flight */
     bool as_self;                                /* the master lets us act only as our own user */
-    bool report_done; /* once all handles are reasserted, tell the new leader that no more follow */
+    bool report_done; /* once all handles are reasserted, notify the new leader that no more follow */
 
-    uint64_t
-        noticed_ns[1024]; /* by inode: when its last notice came, which may have overtaken the response to an open */
+    /* By inode: when its last notice came. That notice may have overtaken the response to an open. */
+    uint64_t noticed_ns[1024];
 
     struct loop_timer tick;
 };
@@ -158,8 +159,8 @@ void client_rwlock_init(pthread_rwlock_t *lock); /* readers cannot starve a writ
 
 bool client_inode_exists(struct curvine *cv, uint64_t inode); /* any thread */
 struct client_inode *client_inode_find(struct curvine *cv, uint64_t inode);
-struct client_inode *client_inode_get(struct curvine *cv,
-                                      uint64_t inode); /* found or made, with a reference; NULL: no memory */
+/* Finds or creates the inode, with a reference; NULL: no memory. */
+struct client_inode *client_inode_get(struct curvine *cv, uint64_t inode);
 
 static inline void client_inode_ref(struct client_inode *in)
 {
@@ -184,7 +185,7 @@ static inline bool client_inode_dirty(const struct client_inode *in)
     return in->pending.dirty_generation != in->pending.committed_generation;
 }
 
-/* A window is a quarter of memory_bytes, between these two. */
+/* Returns the size of a window: a quarter of memory_bytes, clamped between least and most. */
 static inline uint64_t client_window(const struct curvine *cv, uint64_t least, uint64_t most)
 {
     return min(max(cv->options.memory_bytes / 4, least), most);
@@ -199,7 +200,8 @@ static inline uint64_t client_write_memory(const struct curvine *cv, uint64_t wi
 /* The size as writers see it. Any thread. */
 static inline uint64_t client_size(const struct client_inode *in)
 {
-    uint64_t gathered = in->pending.gathered_end; /* read first: the size grows before this falls */
+    /* Read gathered_end first: the size grows before gathered_end falls. */
+    uint64_t gathered = in->pending.gathered_end;
     return max(gathered, (uint64_t)in->layout.size);
 }
 
@@ -209,51 +211,53 @@ void client_tick_start(struct curvine *cv);
 
 struct client_io {
     struct loop_job job;
-    struct loop_timer timer; /* the deadline */
-    struct list link;        /* in the list where it waits, or in none */
+    struct loop_timer timer; /* fires at the operation's deadline */
+    struct list link;        /* links the operation into the list where it waits, if any */
     struct list order;       /* WRITE: in client_inode.pending.writes */
-    struct list subs;        /* client_fetch in flight for it, to be cancelled at the deadline */
+    struct list subs;        /* the operation's fetches in flight (client_fetch), which its deadline cancels */
     struct curvine *cv;
     struct curvine_request *request;
     struct client_inode *inode;
-    void (*resume)(struct client_io *io); /* called when its wait has ended */
+    void (*resume)(struct client_io *io); /* called when the operation's wait has ended */
     void (*go)(struct client_io *io);     /* WRITE, ALLOCATE: called when a piece has ended */
     uint64_t began_ns, deadline_ns;
     uint64_t position, end; /* the next byte to handle, and the end of the range that is read or written */
     uint64_t sequence;      /* orders writes and the operations that wait for them */
     uint64_t ordered_size;  /* WRITE: the file's size without the writes that were submitted after it */
-    uint64_t read_ns;       /* READ, SEEK: when it had its result */
+    uint64_t read_ns;       /* READ, SEEK: when the operation had its result */
     union {
         uint64_t reached;          /* WRITE: the highest end of its acknowledged pieces */
-        uint64_t finalized_change; /* FLUSH...: client_finalize_begin() */
+        uint64_t finalized_change; /* FLUSH, FSYNC, RELEASE: the result of client_finalize_begin() */
     };
-    uint64_t generation;     /* FLUSH...: done when committed_generation reaches this */
+    uint64_t generation;     /* FLUSH, FSYNC, RELEASE: ends when committed_generation reaches this value */
     uint32_t outstanding;    /* parts in flight */
-    uint32_t crc, crc_bytes; /* gathered: of all its data */
+    uint32_t crc, crc_bytes; /* a gathered write: the CRC of all its data, and the bytes that the CRC covers */
     uint16_t attempts;
     uint8_t state;
     bool expired;
-    bool started;       /* READ: its end is fixed; WRITE, ALLOCATE: it has its place, and truncations wait for it */
+    /* READ: the end is fixed; WRITE, ALLOCATE: the range is fixed, and truncations wait for the operation. */
+    bool started;
     bool grows;         /* WRITE: each of its pieces ends where the file ends, or beyond */
-    bool in_place;      /* WRITE, ALLOCATE: it changes bytes below the size */
+    bool in_place;      /* WRITE, ALLOCATE: the operation changes bytes below the file's size */
     bool unreserved;    /* ALLOCATE: the file will not fit into the cache, so only its size changes */
-    bool gathered;      /* WRITE: its writer has the response already, and request is NULL */
-    bool whole;         /* WRITE: it is probably all of the file */
+    bool gathered;      /* WRITE: the data is buffered and already acknowledged, and request is NULL */
+    bool whole;         /* WRITE: the data is probably the whole file */
     bool caller_copies; /* READ, WRITE: the thread that gets the result makes the large copies */
-    bool doubted;       /* READ: it has met damage, and has fetched the layout again */
+    bool doubted;       /* READ: the read has met damaged data, and has fetched the layout again */
     bool rewound;       /* READ: position went back, behind parts that may be in flight */
     bool exact;         /* READ: fetch only the requested bytes, since neighbours are damaged */
-    bool jumped;        /* READ: BLOCK_RANDOM */
-    bool by_message;    /* READ: the worker of this host has advised that */
+    bool jumped;        /* READ: the read is not sequential, so it is sent with BLOCK_RANDOM */
+    bool by_message;    /* READ: this host's worker has advised reading by message */
     int error;
-    int undoing;                            /* ALLOCATE: the error because of which the allocation is undone */
-    struct client_shared_slot *slot;        /* gathered: the shared slot that holds its data; NULL: none */
-    struct client_delivery *delivery;       /* READ: bytes that are not in its buffer yet */
-    struct client_light_fetch *light_fetch; /* READ: it runs on data loops, and the control loop has not begun it */
-    struct client_fill *fill;               /* WRITE: its bytes are not gathered yet */
-    struct rpc_call *requested;             /* the call that a SEEK waits for */
-    struct client_sync *sync;               /* the sync that an FSYNC waits for */
-    struct client_durable *durable;         /* or the request for a majority */
+    int undoing;                      /* ALLOCATE: the error because of which the allocation is undone */
+    struct client_shared_slot *slot;  /* a gathered write: the shared slot that holds its data; NULL: none */
+    struct client_delivery *delivery; /* READ: bytes that are not in the request's buffer yet */
+    /* READ: the fetch that runs on data loops before the control loop begins the read. */
+    struct client_light_fetch *light_fetch;
+    struct client_fill *fill;       /* WRITE: the pending copy of the data into the gather buffer */
+    struct rpc_call *requested;     /* the call that a SEEK waits for */
+    struct client_sync *sync;       /* the sync that an FSYNC waits for */
+    struct client_durable *durable; /* the request for a majority of masters that an FSYNC waits for */
 };
 
 static_assert(sizeof(struct client_io) <= CLIENT_RESERVED, "reserved is too small");
@@ -264,7 +268,7 @@ static inline struct client_io *io_of(struct curvine_request *q)
 }
 
 void client_io_wait(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
-void client_io_wake(struct list *where);                  /* resumes all that wait there */
+void client_io_wake(struct list *where);                  /* resumes all operations that wait in the list */
 void client_io_wake_error(struct list *where, int error); /* waiters with time left may retry */
 /* Restart the timeout of operations whose wait has made progress. Both return the latest deadline; 0: there is none. */
 uint64_t client_io_extend(struct client_io *io, uint64_t from_ns);
@@ -277,7 +281,7 @@ bool client_worker_error(int r); /* true: retry at another worker, or later */
 
 /* ---- client_bytes.c ---- */
 
-/* With undefined content. NULL: no memory. */
+/* Returns a spare or new buffer, with undefined content. NULL: no memory. */
 struct client_bytes *client_bytes_take(struct curvine *cv, uint32_t n);
 void client_bytes_give_back(struct curvine *cv, struct client_bytes *b); /* drops a reference; NULL is fine */
 bool client_bytes_tick(struct curvine *cv, uint64_t now_ns);             /* true: spare buffers remain */

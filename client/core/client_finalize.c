@@ -6,7 +6,7 @@
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
-#define HOLD_MS 5000 /* at most: the RELEASE may wait for space that a held removal would free */
+#define HOLD_MS 5000 /* the longest hold of a change: the RELEASE may wait for space that a held removal would free */
 
 void client_finalize_change(struct curvine_file *f, bool writes)
 {
@@ -104,7 +104,7 @@ void client_finalize_sent(struct curvine_file *f)
 {
     struct client_finalize_order *o = &f->cv->content->finalize_order;
     if (!f->finalization.holds || f->finalization.finished < f->finalization.changes ||
-        o->posted) /* then the end of the RELEASE sends them */
+        o->posted) /* the end of the RELEASE sends the held calls */
         return;
     o->posted = true;
     o->job.run = on_sent;

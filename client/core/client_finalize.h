@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * To *finalize* a file tells the master that its content is a finished version, which a store may get. That travels
+ * To *finalize* a file notifies the master that its content is a finished version, which a store may get. That travels
  * with a commit. These operations finalize what an open file has changed before them:
  *
- *      FLUSH     by the process that opened it, if it was written. Shells close a copy of the descriptor before they write.
+ *      FLUSH     by the process that opened it, if it was written. Shells close a copy of the descriptor before they
+ *      write.
  *                With --rw also by the last writer, and by an SDK, since that promises the bucket.
  *                With --rw, the opener's last descriptor also finalizes a file that was only created or truncated.
  *      FSYNC     of a mapping that has outlived its descriptor, and with --fsync bucket
@@ -19,9 +20,9 @@ struct client_inode;
 
 /* The state of one open file. Its changes are numbered from 1: reported <= finished <= changes. */
 struct client_finalization {
-    bool wanted; /* it is open for writing, and may be in an attachment */
+    bool wanted; /* the file is open for writing, and may be in an attachment */
     uint64_t changes, last_write;
-    uint64_t finished; /* the next commit finalizes the changes up to this one */
+    uint64_t finished; /* the next commit finalizes the changes up to this number */
     uint64_t reported;
     bool holds; /* the mount's later changes wait until this finalization is sent */
 };
@@ -30,7 +31,7 @@ struct client_finalization {
  * could overtake it. */
 struct client_finalize_order {
     unsigned holders;
-    struct list held; /* client_call */
+    struct list held; /* the calls (client_call) that wait behind a finalization */
     struct loop_job job;
     bool posted;
 };
@@ -45,10 +46,11 @@ uint64_t client_finalize_begin(const struct curvine_request *q);
 void client_finalize_finish(struct curvine_file *f, uint64_t change);
 
 bool client_finalize_is_due(const struct curvine_file *f);
-struct curvine_file *client_finalize_next(const struct client_inode *in); /* NULL: none is due */
+/* Returns a file whose finalization is due, or NULL. */
+struct curvine_file *client_finalize_next(const struct client_inode *in);
 /* enum commit_finalization for the next commit, or 0. f: client_finalize_next(). */
 uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f);
-void client_finalize_sent(struct curvine_file *f); /* after its commit was submitted */
+void client_finalize_sent(struct curvine_file *f); /* call after the file's finalizing commit was submitted */
 void client_finalize_forget(struct curvine_file *f);
 
 /* True: the call is held until earlier finalizations are sent, and is then sent itself. */

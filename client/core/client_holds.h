@@ -30,12 +30,12 @@
 
 /* A file of a local worker. */
 struct client_backing {
-    _Atomic uint32_t refs; /* one is the table's */
-    int fd;                /* -1: closed, and not yet reported to the worker */
-    bool reporting;        /* closed: the release in flight names it */
-    bool on_tmpfs;         /* there, touching a hole in a mapping allocates a page of zeros */
-    uint64_t file;         /* its id at the worker */
-    uint64_t order;        /* of the newest call that returned this file */
+    _Atomic uint32_t refs; /* the table holds one of the references */
+    int fd;                /* the descriptor; -1: closed, and not yet reported to the worker */
+    bool reporting;        /* the file is closed, and the release in flight names it */
+    bool on_tmpfs;         /* the file is on tmpfs, where touching a hole in a mapping allocates a page of zeros */
+    uint64_t file;         /* the file's id at the worker */
+    uint64_t order;        /* the number of the newest call that returned this file */
     struct client_holds *holds;
     struct list link;
 };
@@ -44,25 +44,25 @@ struct client_backing {
 struct client_opening {
     struct list link;
     uint64_t order;
-    struct client_backing *have; /* named in the call: the response may come without a descriptor */
+    struct client_backing *have; /* an open file that the call names, so the response may come without a descriptor */
 };
 
 struct client_holds {
-    struct list *files;          /* client_backing by hash of file; NULL: there was none yet */
+    struct list *files;          /* client_backing by hash of file; NULL until the first file */
     unsigned open_count, closed; /* closed: files whose closing is not reported yet */
     struct list openings;        /* client_opening, by order */
-    uint64_t order;              /* of the newest call */
+    uint64_t order;              /* the number of the newest call */
     uint64_t lost;               /* the order of the newest call that ended without a response; 0: none is unreported */
     bool ordered;                /* the worker respects the order; those of version 0.1 do not */
     bool reporting;              /* a release is in flight */
     uint64_t reporting_lost;
-    struct buf text; /* the ids in that release */
+    struct buf text; /* the file ids in the release in flight */
 };
 
 void client_holds_init(struct client_holds *h);
 void client_holds_fini(struct client_holds *h); /* closes everything */
 
-/* have: an open file to name in the call, or NULL. Errors: -ENOMEM. */
+/* Registers a call of block_open. have: an open file to name in the call, or NULL. Errors: -ENOMEM. */
 int client_opening_begin(struct client_holds *h, struct client_opening *o, struct client_backing *have);
 /* The call has ended without a response (lost), or with one that returns no file. */
 void client_opening_end(struct client_holds *h, struct client_opening *o, bool lost);

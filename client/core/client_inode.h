@@ -26,11 +26,11 @@ struct client_extent {
     uint8_t replica_count;
     bool granted;    /* we hold a grant for the block now */
     bool ours;       /* no other client has had a grant since ours */
-    bool carried;    /* the previous grant was ours too, so its data stays valid under this one */
+    bool carried;    /* the previous grant was ours too, so its data stays valid under the current grant */
     bool recount;    /* `holes` may be wrong: the worker has to count them */
     bool counted;    /* the next commit reports `holes` */
-    bool unsettled;  /* the master knows that its replicas may differ */
-    bool overwrites; /* the next grant must tell the master that the replicas will differ */
+    bool unsettled;  /* the master knows that the block's replicas may differ */
+    bool overwrites; /* the next grant must notify the master that the replicas will differ */
     bool renews;     /* the next grant must bring a new epoch, since a write to the same bytes may still reach `late` */
     bool failed;     /* a piece has failed, and the master does not know that the replicas may differ */
     uint32_t holes, sent;   /* unallocated bytes below `valid`; the end of the data that was sent */
@@ -42,7 +42,7 @@ struct client_extent {
     uint64_t session; /* the session that got the grant */
     uint64_t avoid;   /* a replica that did not take a piece under this grant; 0: none */
     uint64_t late;    /* a replica that has not responded to a piece under this epoch; UINT64_MAX: several; 0: none */
-    uint64_t written; /* client_inode.dirty_generation of the last write to it */
+    uint64_t written; /* client_inode.dirty_generation of the last write to the block */
     uint64_t replicas[CLIENT_REPLICAS_MAX];
 };
 
@@ -51,20 +51,20 @@ struct client_local_call {
     struct rpc_call rpc;
     struct client_worker *worker;
     struct client_opening opening;
-    uint64_t version, epoch; /* as in the request */
+    uint64_t version, epoch; /* the version and epoch that the request named */
     uint32_t valid;          /* block_open: the length in the request */
 };
 
 /* Whether the worker of this host keeps a copy of a clean block that another host owns: client_copy.c. */
 struct client_copy {
-    struct client_worker *worker; /* NULL: no worker was asked */
+    struct client_worker *worker; /* the worker that was queried; NULL: none was */
     uint64_t version;
     uint64_t fetched; /* bytes read from other hosts since the verdict */
     uint8_t verdict;  /* enum block_keep */
     bool requesting;
 };
 
-/* A block that a worker on this host has, or was asked about. */
+/* A block that a worker on this host has, or was queried for. */
 struct client_block {
     struct client_inode *inode;
     struct list lru;
@@ -73,24 +73,26 @@ struct client_block {
     uint64_t version, epoch, worker;
     struct client_map *map;
     uint64_t fd_offset, readable;
-    uint32_t length, valid; /* of the mapping; of the block, as we told the worker */
+    uint32_t length, valid; /* the length of the mapping; the length of the block, as we sent it to the worker */
     _Atomic uint64_t file_end;
     struct client_trust {
-        const _Atomic uint32_t *word; /* in the worker's table of generations; NULL: it has none */
-        uint32_t generation;          /* `readable` is valid while the word has this value */
-        uint32_t end;                 /* of the bytes that the worker has */
-        bool shows_pages;             /* the kernel tells us which pages of the file are in memory */
-        uint64_t watch;               /* chunks that are verified only while they stay in the page cache */
-        uint64_t gone;                /* watched chunks that have left it: to be reported to the worker */
-        _Atomic uint32_t seen[64];    /* when each chunk was last checked: client_trust.c */
+        /* The block's word in the worker's table of generations; NULL: the block has none. */
+        const _Atomic uint32_t *word;
+        uint32_t generation;       /* `readable` is valid while the word has this value */
+        uint32_t end;              /* the end of the bytes that the worker has */
+        bool shows_pages;          /* the kernel reports which pages of the file are in memory */
+        uint64_t watch;            /* chunks that are verified only while they stay in the page cache */
+        uint64_t gone;             /* watched chunks that have left the page cache, to be reported to the worker */
+        _Atomic uint32_t seen[64]; /* when each chunk was last checked: client_trust.c */
     } trust;
     struct client_copy copy;
-    uint64_t remote_until_ns; /* until then it is read like a block of another host */
-    uint64_t verify_until_ns; /* its file lacked data: until then workers verify it before they respond */
+    uint64_t remote_until_ns; /* until this time, the block is read like a block of another host */
+    /* The block's file lacked data, so until this time workers verify the block before they respond. */
+    uint64_t verify_until_ns;
 
     /* filling and opening: one call at a time, plus calls for read-ahead */
     uint64_t need;   /* chunks that readers wait for */
-    uint64_t filled; /* chunks that the worker was asked to fetch */
+    uint64_t filled; /* chunks that we have requested the worker to fetch */
     struct list waiting;
     bool busy;
     int error;
@@ -116,32 +118,33 @@ struct client_chunk {
 /* A file's size and blocks, from the master and with our writes: client_layout.c, client_extent.c. */
 struct client_layout {
     _Atomic uint64_t size, until_ns; /* until_ns: when the layout must be fetched again */
-    _Atomic bool used;               /* read since the last tick */
+    _Atomic bool used;               /* the layout was read since the last tick */
     struct client_times {
         uint64_t mtime_ns, ctime_ns; /* the current times, with our writes */
         uint64_t atime_ns;           /* set here and not committed yet; 0: none */
-        uint64_t reported_mtime_ns;  /* as the master knows it */
+        uint64_t reported_mtime_ns;  /* the mtime as the master knows it */
     } times;
     uint64_t version, base_version, base_bytes;
     /* Space in the cache: as the master reported it; written since; the part of that in the commit in flight. */
     uint64_t allocated_bytes, fresh_bytes, reported_bytes;
-    uint64_t size_limit; /* how far its quota lets it grow; 0: no limit */
+    uint64_t size_limit; /* how far the quota lets the file grow; 0: no limit */
     uint32_t attachment, lease_ms;
-    _Atomic uint32_t flags; /* readers read it without the lock */
+    _Atomic uint32_t flags; /* readers load the flags without the lock */
     uint8_t shift;
     bool marks;       /* the master accepts stale marks */
-    bool replicated;  /* and some block has had several replicas */
+    bool replicated;  /* the master accepts stale marks, and some block has had several replicas */
     unsigned marking; /* stale marks in flight */
     bool next_known;  /* extents after known_end are not known */
     uint32_t known_end;
     struct client_extent *extents; /* sorted by block */
     uint32_t extent_count, extent_capacity;
-    struct client_bytes *inline_data; /* the content is this, followed by zeros. NULL: it is in blocks */
-    uint64_t generation;              /* responses to requests of an earlier generation are not applied */
-    uint64_t index;                   /* the log index that this layout reflects */
+    /* The file's content, which zeros follow up to the size. NULL: the content is in blocks. */
+    struct client_bytes *inline_data;
+    uint64_t generation; /* responses to requests of an earlier generation are not applied */
+    uint64_t index;      /* the log index that this layout reflects */
     struct client_master_call *call;
     uint64_t requested_generation;
-    uint64_t noticed_ns; /* when a notice last said that it has changed */
+    uint64_t noticed_ns; /* when a notice last said that the layout has changed */
     bool missed;         /* notices were missed: the listener is notified if the file has changed */
     struct list waiting;
 };
@@ -150,19 +153,20 @@ struct client_layout {
 struct client_overwrites {
     _Atomic uint64_t reported; /* the highest rec_layout.overwrites */
     _Atomic uint64_t here;     /* overwrites by this client that the master counts only afterwards */
-    _Atomic uint64_t until_ns; /* until then a notice arrives before `reported` becomes outdated */
+    _Atomic uint64_t until_ns; /* until this time, a notice arrives before `reported` becomes outdated */
     uint64_t requested_ns;     /* `reported` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
-    bool finalized; /* under a delegation, whose layouts have no count: we still announce overwrites */
-    bool inlined;   /* we have overwritten inline content, and not committed it */
+    /* The file was finalized under a delegation, whose layouts have no count; we still announce overwrites. */
+    bool finalized;
+    bool inlined; /* we have overwritten inline content, and not committed it */
 };
 
 /* This client's uncommitted writes, as far as layouts and readers have to respect them. */
 struct client_pending {
     uint64_t dirty_generation, committed_generation;
     struct list writes;            /* client_io: WRITE, in order */
-    uint64_t size_next;            /* the size after these writes */
+    uint64_t size_next;            /* the file's size after the pending writes */
     _Atomic uint64_t gathered_end; /* the size with the gathered writes; 0: there are none. Any thread */
     struct client_master_call *grant_call, *commit_call;
     uint32_t grant_first, grant_count; /* the blocks of grant_call */
@@ -174,41 +178,42 @@ struct client_pending {
 
 /* Callbacks from lower files to upper ones. client_content.c fills them in. */
 struct client_inode_ops {
-    int (*init)(struct client_inode *in);             /* for a new inode. Errors: -ENOMEM */
-    void (*adopt)(struct client_inode *in);           /* after it has entered the table */
+    int (*init)(struct client_inode *in);             /* initializes a new inode. Errors: -ENOMEM */
+    void (*adopt)(struct client_inode *in);           /* called after the inode has entered the table */
     void (*advance)(struct client_inode *in);         /* a write, conversion or commit has ended: resume the waiters */
-    void (*reopened)(struct client_inode *in);        /* the leader knows all its handles again */
+    void (*reopened)(struct client_inode *in);        /* called when the leader knows all the inode's handles again */
     void (*marked)(struct client_inode *in);          /* no stale mark is in flight any more */
     void (*sync)(struct client_inode *in);            /* client_sync_ahead() */
     void (*lost)(struct client_inode *in, int error); /* client_error() */
-    void (*release)(struct client_inode *in);         /* its last reference is gone */
+    void (*release)(struct client_inode *in);         /* called when the inode's last reference is gone */
 };
 
 /* Read-ahead, as far as all readers of a file share it: client_ahead.c. Atomic fields are for any thread. */
 struct client_ahead {
     struct coverage coverage;
     _Atomic bool footer_first;    /* the file's end was read before any stretch of data */
-    _Atomic uint64_t extra_bytes; /* by which windows are wider, because readers have waited for the store */
+    _Atomic uint64_t extra_bytes; /* the bytes by which windows are wider, because readers have waited for the store */
     uint32_t misses;              /* reads that have had to wait */
-    uint32_t guess_calls;         /* in flight */
+    uint32_t guess_calls;         /* speculative prefetch calls in flight */
     bool guess_refused;
     uint64_t rest_earned;            /* how many bytes of the rest of the file may be prefetched */
     uint64_t rest_first, rest_bytes; /* the prefetched rest: from rest_first, wrapping at the end */
 };
 
 struct client_inode {
-    struct link link; /* key: its number */
+    struct link link; /* key: the inode number */
     struct list of_all;
     struct curvine *cv;
     uint64_t inode;
     const struct client_inode_ops *ops;
-    unsigned refs;                /* one for each open file, operation, piece and call in flight */
-    struct client_backing *whole; /* held while it is open: client_whole.c */
-    struct client_direct *direct; /* likewise: client_direct.c */
+    unsigned refs; /* one for each open file, operation, piece and call in flight */
+    /* The worker's file with the whole content, held while the inode is open: client_whole.c. */
+    struct client_backing *whole;
+    struct client_direct *direct; /* the files for curvine_extents(), held while the inode is open: client_direct.c */
     struct list open_files;
-    pthread_rwlock_t lock; /* see the top */
+    pthread_rwlock_t lock; /* guards what readers on other threads use: see the head of this file */
 
-    uint32_t uid, gid; /* the user who opened it */
+    uint32_t uid, gid; /* the user who opened the file */
     _Atomic bool had_locks;
     uint64_t coherent_version; /* up to this version, this host's caches have all writes of others: client_lock.c */
 
@@ -218,46 +223,47 @@ struct client_inode {
     struct client_writer *writer; /* private to write/ */
     struct client_overwrites overwrites;
 
-    struct client_block **blocks; /* by index */
+    struct client_block **blocks; /* the local blocks, by block index */
     uint32_t block_count, block_capacity;
     struct list chunks;
-    struct link_table chunk_table; /* made with the first chunk */
+    struct link_table chunk_table; /* the cached chunks; the table is created with the first chunk */
 };
 
 struct curvine_file {
     struct curvine *cv;
     struct client_inode *inode; /* NULL while the file is light */
-    struct client_light *light; /* NULL: it was never light. Any thread, like is_light */
+    struct client_light *light; /* NULL: the file was never light. Any thread may read this field and is_light */
     _Atomic bool is_light;
     _Atomic uint64_t handle; /* 0: the leader does not know that the file is open */
-    uint64_t register_ns;    /* when to register such a file with the leader; 0: never */
-    struct buf unsent_open;  /* the open message for that; may be empty */
+    uint64_t register_ns;    /* when to register a file without a handle with the leader; 0: never */
+    struct buf unsent_open;  /* the open message that registers the file with the leader; may be empty */
     int flags;
-    uint32_t attachment; /* for cv cost; 0: not known */
+    uint32_t attachment; /* the file's attachment, for cv cost; 0: not known */
     struct list link;    /* inode.open_files */
     /* read-ahead: where a sequential reader began; its next byte; the window's size; the end of what was requested */
     _Atomic uint64_t began, next, window, ahead;
     _Atomic uint64_t earned;          /* bytes read since `began`, less half of the chunks that were skipped */
-    _Atomic uint64_t ahead_of_owners; /* up to here the owners were asked to fetch */
-    _Atomic uint64_t ahead_due;       /* its share of the cache is full until it has read up to here */
-    uint64_t reader_second;           /* the second in which it counts in client_readers; 0: none */
+    _Atomic uint64_t ahead_of_owners; /* the workers that own the blocks were requested to fetch up to this offset */
+    _Atomic uint64_t ahead_due;       /* the reader's share of the cache is full until it has read up to this offset */
+    uint64_t reader_second;           /* the second in which the file counts in client_readers; 0: none */
     struct served_runs runs;
-    _Atomic bool ahead_posted; /* apart from the loop's flags, which gcc reads as one word */
-    _Atomic bool random;       /* by advice: no read-ahead */
+    /* A read-ahead job is posted. This flag lies apart from the loop's flags, which gcc reads as one word. */
+    _Atomic bool ahead_posted;
+    _Atomic bool random; /* CURVINE_ADVISE_RANDOM has turned read-ahead off */
     _Atomic uint64_t jumps;
-    _Atomic uint64_t first_bytes; /* of the first read after the last jump */
+    _Atomic uint64_t first_bytes; /* the size of the first read after the last jump */
     _Atomic uint64_t split_bytes; /* a first read of this size was only the start of a longer one; 0: not known */
     struct strides strides;
     uint64_t strides_end, strides_bytes;      /* the end of the strides that were prefetched; their total size */
     uint8_t small_reads;                      /* how many reads went by message: client_read.c */
-    bool stale, reopening, refused, recalled; /* client_reopen.c */
-    bool locked, lock_lost;                   /* a lock was taken through it; that lock ended with the session */
+    bool stale, reopening, refused, recalled; /* the state of the file's handle at the leader: client_reopen.c */
+    bool locked, lock_lost;                   /* a lock was taken through this file; that lock ended with the session */
     bool append_only;                         /* the inode was append-only at the open */
-    bool released;                            /* its RELEASE has begun */
-    bool closing;             /* its handle is being closed: it is not reopened, and may be freed at any time */
+    bool released;                            /* the file's RELEASE has begun */
+    bool closing;             /* the handle is being closed: the file is not reopened, and may be freed at any time */
     bool closes_later;        /* RELEASE does not wait until the master has closed its handle */
-    uint32_t errors_reported; /* client_writer.error_count when it last got the error */
-    uint32_t errors_closed;   /* the same, with those that only a close on a mount has reported */
+    uint32_t errors_reported; /* client_writer.error_count when this file last reported the error */
+    uint32_t errors_closed;   /* as errors_reported, but including errors that only a close on a mount has reported */
     int gather_error;         /* why gathered writes were lost; later writes fail, or zeros would take their place */
     struct client_original original; /* the source, if this file is a copy; else zeros */
     struct client_saves saves;
@@ -265,11 +271,11 @@ struct curvine_file {
     struct client_opened {
         bool checked; /* CURVINE_ONE_STATE, of a file that can change */
         uint64_t reported, here, size;
-    } state;                      /* the counts and size at the open */
+    } state;                      /* the overwrite counts and the size at the open */
     _Atomic int users;            /* operations in flight, except RELEASE. RELEASE subtracts 1, and continues at -1 */
-    struct loop_job *release_job; /* NULL: RELEASE has not subtracted yet */
+    struct loop_job *release_job; /* the job that continues the RELEASE; NULL until RELEASE has decremented `users` */
     struct loop_job ahead_job;
-    struct resume_file *_Atomic row; /* for a successor; may be NULL */
+    struct resume_file *_Atomic row; /* the file's record for a successor process; may be NULL */
     bool writes_lost;                /* the predecessor died with unsaved writes. Set before any request has the file */
 };
 
@@ -277,30 +283,31 @@ struct curvine_file {
 struct client_object {
     struct curvine_attr attr;
     struct rec_layout layout;
-    uint32_t flags, uid, gid; /* of the open */
+    uint32_t flags, uid, gid; /* the flags and the caller of the open */
     uint64_t opened_ns;
-    bool registers; /* it is registered with the leader if it stays open; false: opened by a ticket */
+    bool registers; /* the file is registered with the leader if it stays open; false: opened by a ticket */
 };
 
 enum client_light_copy { COPY_UNREQUESTED, COPY_REQUESTING, COPY_KEPT, COPY_REFUSED };
 
 /*
  * A light file is a small object that is open for reading, without a client_inode. Any thread opens, reads and closes
- * it. For anything else the loop promotes it, in place, to an ordinary open file: content/client_light.c.
+ * it. For anything else the loop promotes it: it turns the file, in place, into an ordinary open file:
+ * content/client_light.c.
  */
 struct client_light {
     struct curvine_file file;    /* must be first: both are freed as one */
-    struct client_object object; /* never changes */
+    struct client_object object; /* the object's description, which never changes */
     struct link link;            /* key: the inode */
     struct list by_age;
     struct client_bytes *content;        /* the whole content; NULL: not fetched */
     _Atomic enum client_light_copy copy; /* whether this host's worker keeps a copy */
-    _Atomic bool had_locks, had_setattr; /* such a request was submitted, and will promote the file */
-    char inline_data[];                  /* the object's layout points here */
+    _Atomic bool had_locks, had_setattr; /* such a request was submitted, and will make the file an ordinary one */
+    char inline_data[];                  /* the inline content, to which the object's layout points */
 };
 
 /* Returns the object of a light file, or NULL: then use f->inode. A thread other than the loop still gets the object
- * after a promotion. */
+ * after the file has become an ordinary one. */
 static inline const struct client_object *client_object_of(const struct curvine_file *f)
 {
     return f->light && (f->is_light || !loop_is_here(f->cv->loop)) ? &f->light->object : NULL;

@@ -49,8 +49,8 @@
 #include "rpc/rpc_leader_call.h"
 
 #define CLIENT_SLOTS_MAX  1024
-#define CLIENT_GROUPS_MAX 1024u      /* of one caller */
-#define CLIENT_READ_MAX   (1u << 30) /* of one request */
+#define CLIENT_GROUPS_MAX 1024u      /* the most supplementary groups of one caller */
+#define CLIENT_READ_MAX   (1u << 30) /* the most bytes of one read request */
 #define CLIENT_RESTART_MS 5000       /* a worker that is away for longer is not being restarted */
 
 /* The state of the handle's connection to the leader. */
@@ -64,7 +64,7 @@ enum client_state {
 
 /* A slot of the session: one mutation at a time, numbered; a retry carries the same number. */
 struct client_slot {
-    uint64_t sequence; /* of the newest mutation */
+    uint64_t sequence; /* the sequence number of the slot's newest mutation */
     uint32_t next_free;
 };
 
@@ -79,30 +79,31 @@ struct client_call {
     const struct client_op *op;
     uint64_t session, sequence, began_ns, sent_ns;
     uint64_t changes;  /* FSYNC: curvine.changes when the call was sent */
-    uint32_t slot;     /* UINT32_MAX: none */
-    bool once;         /* a mutation: needs a slot */
-    bool sent;         /* sent at least once, with an unknown outcome */
+    uint32_t slot;     /* the call's slot in the session; UINT32_MAX: none */
+    bool once;         /* the call is a mutation, so it needs a slot */
+    bool sent;         /* the call was sent at least once, with an unknown outcome */
     bool plain;        /* the message does not begin with an op_head */
-    bool opens;        /* its response holds a handle, which must be closed even if nobody waits any more */
-    bool repeats_open; /* it counts in client_resume.opens */
-    bool provisional;  /* it requests a provisional response, and counts in client_provisional.requesting */
-    bool passed;       /* no delegation can serve it locally */
-    uint64_t after;    /* it is sent when this change of the delegations' log is committed */
+    bool opens;        /* the response holds a handle, which must be closed even if nobody waits any more */
+    bool repeats_open; /* the call repeats a predecessor's open, and counts in client_resume.opens */
+    bool provisional;  /* the call requests a provisional response, and counts in client_provisional.requesting */
+    bool passed;       /* no delegation can serve the call locally */
+    uint64_t after;    /* the call is sent when this change of the delegations' log is committed */
     uint32_t retries : 24, yields : 8;
-    uint32_t uid, gid;       /* of its caller */
-    uint64_t groups;         /* a hash of the supplementary ones */
-    struct lease_mark lease; /* the lease that came with its response */
-    int result;              /* an error with which it ends before anything is sent */
+    uint32_t uid, gid;       /* the caller's ids */
+    uint64_t groups;         /* a hash of the caller's supplementary groups */
+    struct lease_mark lease; /* the lease that came with the response */
+    int result;              /* an error with which the call ends before anything is sent */
     struct buf *response;    /* client_query: where the response's body goes */
-    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* or its decoder */
+    int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* decodes the response */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
-    struct resume_change *record;             /* its progress, for a successor; may be NULL */
+    struct resume_change *record;             /* the call's progress, for a successor; may be NULL */
 };
-/* Two words follow for client_cancel.h. The rest is kept for fields to come: see curvine.h. */
+/* The bytes of curvine_request.reserved that a call may use. Two words follow for client_cancel.h. The rest is kept for
+ * future fields: see curvine.h. */
 #define CLIENT_RESERVED (56 * sizeof(uint64_t))
 static_assert(sizeof(struct client_call) <= CLIENT_RESERVED, "reserved is too small");
 
-/* For client_call.groups. */
+/* Returns the hash of the caller's supplementary groups, for client_call.groups. */
 static inline uint64_t client_groups_hash(const struct rec_op_head *head)
 {
     return head->groups.n ? hash_bytes(0, head->groups.p, head->groups.n) : 0;
@@ -126,17 +127,18 @@ static inline struct client_call *call_of(struct curvine_request *q)
 struct client_session_ops {
     void (*want)(struct curvine *cv); /* a call waits to be sent */
     void (*lost_leader)(struct curvine *cv, int error);
-    void (*lost_session)(struct curvine *cv);                 /* the master has ended it */
-    bool (*is_reopening)(struct curvine *cv, uint64_t inode); /* the leader lacks its open files */
-    void (*resumed)(struct curvine *cv, int result);          /* client_resume_continue() has ended */
-    void (*reassert)(struct curvine *cv);                     /* reports the open files that the leader still lacks */
-    void (*replay)(struct curvine *cv);                       /* the leader asks for the provisional changes */
+    void (*lost_session)(struct curvine *cv); /* called when the master has ended the session */
+    /* Returns whether the leader lacks the inode's open files. */
+    bool (*is_reopening)(struct curvine *cv, uint64_t inode);
+    void (*resumed)(struct curvine *cv, int result); /* client_resume_continue() has ended */
+    void (*reassert)(struct curvine *cv);            /* reports the open files that the leader still lacks */
+    void (*replay)(struct curvine *cv);              /* called when the leader requests the provisional changes */
 };
 
 /* Callbacks from calls and the session to the delegations. They run on the loop. */
 struct client_delegation_ops {
-    bool (*offer)(struct client_call *call);       /* before sending. True: the call was served locally, or waits */
-    void (*on_response)(struct client_call *call); /* after a success was decoded */
+    bool (*offer)(struct client_call *call); /* called before sending. True: the call was served locally, or waits */
+    void (*on_response)(struct client_call *call); /* called after a successful response was decoded */
     void (*called)(struct curvine *cv, uint64_t root);
     void (*session)(struct curvine *cv);    /* a session has begun or ended */
     void (*reasserted)(struct curvine *cv); /* the leader has accepted the open files */
@@ -144,10 +146,10 @@ struct client_delegation_ops {
 
 /* Notices that are not acknowledged yet. */
 struct client_unacked_notices {
-    uint64_t stamp;               /* of the last notice; 0: there are none */
-    uint64_t since_ns;            /* when the first came */
+    uint64_t stamp;               /* the stamp of the last notice; 0: there are none */
+    uint64_t since_ns;            /* when the first of the notices came */
     uint64_t work[LISTEN_QUEUES]; /* the work that the listener has to finish first */
-    uint64_t names_expire_ns;     /* the listener's work on names is needless from then on */
+    uint64_t names_expire_ns;     /* from this time on, the listener's work on names is needless */
 };
 
 /* client_notices.c */
@@ -158,12 +160,12 @@ struct client_key_user {
 
 struct client_notices {
     bool offered;                /* the leader sends notices */
-    bool catalogs;               /* and it serves pages of catalogs */
+    bool catalogs;               /* the leader serves catalog pages */
     bool missed;                 /* we had another holder id before, so notices were missed */
     uint64_t holder;             /* our id as a holder of leases; 0: we receive no notices now */
-    _Atomic uint64_t until_ns;   /* changes wait for our acknowledgement until then. Any thread */
-    uint64_t leased_until_ns;    /* the same, but it stays when the connection is lost */
-    uint64_t untracked_until_ns; /* the kernel may have names that no notice reaches */
+    _Atomic uint64_t until_ns;   /* changes wait for our acknowledgement until this time. Any thread */
+    uint64_t leased_until_ns;    /* as until_ns, but kept when the connection is lost */
+    uint64_t untracked_until_ns; /* until this time, the kernel may have names that no notice reaches */
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint32_t recalled;    /* open files that need a handle before we acknowledge */
@@ -180,7 +182,7 @@ struct client_path_lease {
     bool renewing;
 };
 
-/* client_resume.c */
+/* The state for continuing a session in another process: client_resume.c. */
 struct client_resume {
     struct resume_session *state; /* NULL: nobody will continue the session */
     struct change_log *log;
@@ -192,13 +194,13 @@ struct client_resume {
     uint64_t shown_until_ns;
 };
 
-/* client_provisional.c */
+/* The changes that the leader has acknowledged before their commit: client_provisional.c. */
 struct client_provisional {
     struct change_log *log,
         *change_log; /* log NULL: no provisional changes. change_log: the same log, if the library owns it */
     enum provisional_use use;
     uint64_t newest, done;   /* change numbers: the highest acknowledged; a majority has all up to `done` */
-    uint64_t newest_of[256]; /* by inode */
+    uint64_t newest_of[256]; /* by inode: the number of its newest provisional change */
     uint64_t requesting, requesting_bytes; /* calls in flight for which the log must keep space */
     bool replaying, syncing;               /* a replay or a sync is in flight */
     bool lost;                             /* a provisional change may be lost */
@@ -212,7 +214,7 @@ struct curvine {
     struct curvine_options options;
     char *program, *mount_point;
     uint32_t pid;
-    uint32_t fork_generation; /* of the process that opened it */
+    uint32_t fork_generation; /* the fork generation of the process that opened the handle */
     struct rpc_leader *leader;
     char sockets[108]; /* directory of the masters' unix sockets, where the known incarnations are kept; or "" */
     enum client_state state;
@@ -222,12 +224,12 @@ struct curvine {
     bool one_master;
     struct auth_ring *ring; /* the handle's own keys, or those of the process */
 
-    uint64_t session; /* 0: none */
+    uint64_t session; /* the session's id; 0: none */
     uint32_t lease_ms;
     struct rpc_call session_call, renew_call, report_call;
     uint64_t session_sent_ns, renew_sent_ns;
     uint32_t session_timeout_ms; /* the master ends the session after this much silence; 0: not known */
-    uint32_t own_dir_ms;         /* the same while it has delegations; 0: the master supports none */
+    uint32_t own_dir_ms; /* the session timeout while the session has delegations; 0: the master supports none */
     uint64_t session_contact_ns; /* the master's last contact with the session was after this time */
 
     const struct client_delegation_ops *delegation_ops; /* NULL: the handle uses no delegations */
@@ -240,8 +242,8 @@ struct curvine {
     _Atomic bool may_cite_kernel;
     bool acks_early;
     _Atomic uint64_t losses_reported; /* losses that a directory's fsync has reported */
-    uint64_t acks_known_until_ns;     /* acks_early == false is reliable until then */
-    uint64_t generation;              /* of the master's early acknowledgements; 0: not known */
+    uint64_t acks_known_until_ns;     /* acks_early == false is reliable until this time */
+    uint64_t generation;              /* the generation of the master's early acknowledgements; 0: not known */
     uint64_t changes, synced;         /* changes acknowledged so far; of these, the ones known to be durable */
     bool lost;                        /* some changes may be lost, and no fsync has reported that */
 
@@ -251,21 +253,22 @@ struct curvine {
     struct client_key_user key_user;
     pthread_mutex_t path_lock; /* guards changes of path_leases, and reads by other threads */
     struct client_path_lease path_leases[16];
-    _Atomic uint64_t ticket_seed; /* client_ticket.c; 0: only the loop can determine it */
-    uint64_t early_renewal_ns;    /* when a ticket that was still valid last caused a fill */
-    struct client_view *view;     /* NULL: it caches no names */
+    /* The checksum seed of tickets (client_ticket.c); 0: only the loop can determine it. */
+    _Atomic uint64_t ticket_seed;
+    uint64_t early_renewal_ns; /* when a ticket that was still valid last caused a fill */
+    struct client_view *view;  /* the name cache; NULL: the handle caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 
     struct loop_timer renew;
     struct client_slot slots[CLIENT_SLOTS_MAX];
     uint32_t slot_count, free_slot;
 
-    uint32_t head_flags; /* of every request: enum op_flag */
+    uint32_t head_flags; /* the flags of every request: enum op_flag */
 
     struct rpc_leader_calls calls; /* calls that wait for the session or for their response */
     struct list slot_waiting;      /* calls that wait for a free slot */
     struct list pausing;           /* calls that wait for their retry timer */
-    unsigned open_clients;         /* while closing */
+    unsigned open_clients;         /* RPC clients that are still open while the handle closes */
 
     sem_t opened; /* posted once, when the first session is open */
     bool opened_posted;
@@ -281,13 +284,13 @@ struct curvine {
     struct client_report *report;
 };
 
-/* The master keeps the session's locks until then. */
+/* Returns the time until which the master keeps the session's locks. */
 static inline uint64_t client_locks_until_ns(const struct curvine *cv)
 {
     return cv->session_timeout_ms ? cv->session_contact_ns + cv->session_timeout_ms * NS_PER_MS : UINT64_MAX;
 }
 
-/* The master does not end the session before then. */
+/* Returns the earliest time at which the master may end the session. */
 static inline uint64_t client_session_until_ns(const struct curvine *cv)
 {
     return min(client_locks_until_ns(cv),
@@ -311,7 +314,7 @@ int client_provisional_reserve(struct client_provisional *p); /* Errors: -ENOMEM
 /* Returns whether closing the file has to wait until a majority has a provisional change of it. */
 bool client_provisional_holds_close(const struct curvine *cv, uint64_t inode);
 
-/* Any thread. */
+/* Returns whether some provisional changes are not known to be committed. Any thread. */
 static inline bool client_has_provisional(const struct curvine *cv)
 {
     return cv->provisional.log && change_log_used(cv->provisional.log);
@@ -332,7 +335,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
 void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
                            struct buf *response, bool plain, int error);
 
-/* client_call.c, on the loop. */
+/* client_call.c: initializes the call of a request. The functions after it run on the loop. */
 struct client_call *client_call_init(struct curvine *cv, struct curvine_request *q,
                                      const struct client_op *op); /* any thread */
 void client_call_on_response(struct client_call *call, int result, const struct rpc_frame *f);
@@ -342,7 +345,7 @@ void client_call_finish(struct client_call *call, int result);
 bool client_nobody_takes(struct curvine *cv);
 /* Resets the wait of client_nobody_takes(), because a worker has taken data or another master leads. */
 void client_refusals_ended(struct curvine *cv);
-void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle); /* closes it in the background */
+void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle); /* closes a handle in the background */
 void client_calls_send(struct curvine *cv);             /* sends the waiting calls, once the session is open */
 void client_calls_fail(struct curvine *cv, int result); /* ends the waiting calls when the handle closes */
 
@@ -352,11 +355,12 @@ struct client_master_call {
     struct curvine_request q;
     struct client_op op;
     struct buf response;
-    void (*done)(struct client_master_call *m, int result); /* on the loop; m->response: the body */
+    void (*done)(struct client_master_call *m, int result); /* runs on the loop; m->response has the body */
     void *user;
 };
 
-/* record begins with an op_head, unless plain. mutation: the master executes it exactly once. */
+/* Sends one of the library's own requests. record begins with an op_head, unless plain. mutation: the master executes
+ * it exactly once. */
 void client_master_call(struct curvine *cv, struct client_master_call *m, uint16_t type, bool mutation, bool plain,
                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns,
                         void (*done)(struct client_master_call *m, int result));

@@ -58,7 +58,7 @@ static void on_timer(struct loop_timer *timer)
     drop_older(container_of(timer, struct client_open_cache, timer), clock_ns());
 }
 
-/* NULL: no memory. */
+/* Returns the handle's cache of opens, and creates it at the first use. NULL: no memory. */
 static struct client_open_cache *open_cache_of(struct curvine *cv)
 {
     if (cv->open_cache)

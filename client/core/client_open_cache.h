@@ -12,9 +12,9 @@
 bool client_open_cache_take(struct client_call *call);
 /* Call when the leader has responded to an OPEN. */
 void client_open_cache_add(const struct client_call *call, const struct rpc_frame *f);
-/* True: the handle stays open, and is closed later. */
+/* Offers a closed file's handle to the cache. True: the handle stays open, and is closed later. */
 bool client_open_cache_close(struct curvine *cv, uint64_t inode, uint64_t handle);
 
-/* inode 0: all. */
+/* Drops the cached open of an inode; 0: of all inodes. */
 void client_open_cache_drop(struct curvine *cv, uint64_t inode);
 void client_open_cache_fini(struct curvine *cv);

@@ -14,8 +14,9 @@
 #include "wire/meta_flags.h"
 
 #define BODY_MAX     (8u << 10)
-#define RECORD_BYTES 192u              /* beside the body, at most */
-#define QUIET_NS     (200 * NS_PER_MS) /* then the leader is asked whether a majority has the rest */
+#define RECORD_BYTES 192u /* the most bytes that a log record needs beside the body */
+/* After this long without changes, we query whether a majority has the remaining ones. */
+#define QUIET_NS (200 * NS_PER_MS)
 
 static bool may_be_provisional(const struct client_provisional *p, uint16_t type)
 {
@@ -29,7 +30,8 @@ static uint64_t record_bytes(const struct client_call *call)
     return call->lead.body.n + RECORD_BYTES;
 }
 
-/* A change that finds no space waits for the journal, and its response empties the log. */
+/* Returns whether the log has space for the call. A change that finds no space waits for the journal, and its response
+ * empties the log. */
 static bool has_space(const struct client_provisional *p, const struct client_call *call)
 {
     return call->lead.body.n <= BODY_MAX && p->newest - p->done + p->requesting < bound(client_provisional) &&

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Counts a handle's operations, bytes and latencies, and reports them to the master for cv top. */
 #include "client/session/client_report.h"
 
 #include <errno.h>
@@ -16,22 +17,22 @@
 #include "report/served.h"
 #include "wire/writeback_flags.h"
 
-#define SHARDS       64 /* threads that read at once seldom share one, so its lock is free and its memory is theirs */
+#define SHARDS       64 /* concurrent readers seldom share a shard, so they do not contend for its lock or its memory */
 #define SHARD_SLOTS  64
-#define HOT_REPORTED 16    /* inodes in one report */
-#define SPAN_MIN_MS  500   /* rates over less would be spikes */
+#define HOT_REPORTED 16    /* the most inodes in one report */
+#define SPAN_MIN_MS  500   /* rates over a shorter time would be spikes */
 #define WAITS        128   /* long calls to workers that are remembered */
 #define WAIT_PARTS   8     /* a call is long if so many of them would make an operation slow */
 #define SLOW_NAME    1024u /* bytes of a path in a slow operation */
 #define CALL_TYPES   127   /* a hash table, with a slot for every message that a client sends */
 
 struct shard {
-    pthread_mutex_t lock; /* guards all */
-    bool used;            /* since the last report */
+    pthread_mutex_t lock; /* guards all fields of the shard */
+    bool used;            /* the shard was used since the last report */
     struct heat total, slots[SHARD_SLOTS];
 };
 
-/* Made at an operation's first use. */
+/* The statistics of one operation, which are created at its first use. */
 struct op {
     uint16_t type;
     struct histogram ns;
@@ -44,13 +45,13 @@ struct client_report {
     const struct client_report_mount *_Atomic mount;
     struct reporter reporter;
     struct served served;
-    pthread_mutex_t waits_lock; /* guards what follows */
+    pthread_mutex_t waits_lock; /* guards the fields below */
     struct long_wait {
         uint64_t inode, worker, ns, ended_ns;
         bool queried_store;
     } waits[WAITS];
     uint64_t wait_count;
-    struct rows slow; /* for the next report */
+    struct rows slow; /* the slow operations for the next report */
     uint64_t slow_count, slow_skipped;
 };
 
@@ -130,20 +131,21 @@ static struct op *op_of_call(struct client_report *p, uint16_t type)
     return NULL;
 }
 
-/* The cluster failed. "No such file" and its like are answers. */
+/* Returns whether the cluster failed. "No such file" and its like are normal results. */
 static bool is_failure(int result)
 {
     int e = result < 0 ? cv_error_errno(result) : 0;
     return e == EIO || e == ETIMEDOUT || e == ENOSPC || e == EHOSTUNREACH || e == ENOMEM;
 }
 
-/* These wait for others on purpose: their time is no latency, and their deadline is no failure. */
+/* Returns whether the request waits for others on purpose. Its time is then no latency, and its deadline is no
+ * failure. */
 static bool waits_for_news(uint16_t type)
 {
     return type == MSG_locks_wait || type == MSG_writeback_wait;
 }
 
-/* The caller's texts may be gone. Messages about a name begin like a lookup. */
+/* Reads the name from the message, since the caller's texts may be gone. Messages about a name begin like a lookup. */
 static struct text name_in(uint16_t type, const struct buf *body)
 {
     const struct wire_desc *d = type ? message_desc(type) : NULL;
@@ -154,7 +156,8 @@ static struct text name_in(uint16_t type, const struct buf *body)
     return (struct text){m.name.p, min(m.name.n, SLOW_NAME)};
 }
 
-/* A program does not check in as a mount does, and may use several clusters. So each session's report carries its own. */
+/* Keeps a slow operation for the session's next report. A program does not check in as a mount does, and may use
+ * several clusters. */
 static void keep_slow(struct curvine *cv, struct rec_history_entry e, enum hop hop, uint64_t began_ns)
 {
     struct client_report *p = cv->report;
@@ -239,7 +242,8 @@ void client_report_filled(struct curvine *cv, uint64_t inode, uint32_t attachmen
     count_served(cv, attachment, SERVED_FETCHED_BYTES, a.missed);
 }
 
-/* The kernel may answer the reads from its own cache, but a direct reader would fetch a small file at each open. */
+/* Counts an open for `cv cost`. The kernel may serve the reads from its cache, but a direct reader would fetch a small
+ * file at each open. */
 void client_report_opened(struct curvine *cv, uint32_t attachment, uint64_t size)
 {
     count_served(cv, attachment, SERVED_OPENS, 1);
@@ -409,5 +413,5 @@ void client_report_set_mount(struct curvine *cv, const struct client_report_moun
 {
     if (cv->report)
         cv->report->mount = m;
-    loop_call(cv->loop, nothing, NULL); /* a report that uses the former one has ended */
+    loop_call(cv->loop, nothing, NULL); /* waits for a report that still uses the former mount */
 }

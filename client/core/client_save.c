@@ -35,13 +35,15 @@ static void finish(struct saving *s, int result)
     *client_request_goes_on(q) = false;
     q->done = s->done;
     q->user = s->user;
-    /* Such a change has happened in both the store and the cluster. The wait only lets write-back tidy up. */
+    /* A change of a name with ATTR_STORE_FIRST has happened in both the store and the cluster. The wait only lets
+     * write-back tidy up. */
     q->result = s->requesting && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
     free(s);
     client_request_end(q);
 }
 
-/* The store's ENOENT or EEXIST would mislead the caller, and after ESTALE the kernel repeats a change of names. */
+/* Maps the store's error to the caller's. The store's ENOENT or EEXIST would mislead the caller, and after ESTALE the
+ * kernel repeats a change of names. */
 static int error_for(const struct saving *s, uint32_t error)
 {
     bool plain = error == EACCES || error == ENOSPC || error == EFBIG || error == ENAMETOOLONG ||

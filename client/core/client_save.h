@@ -10,11 +10,11 @@
 /* What an open file has to wait for. */
 struct client_saves {
     uint32_t flags; /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
-    bool written;   /* since the file last waited for the bucket */
-    /* Truncated or created. Only the last close waits for that, because shells close a copy of the descriptor before
-     * they write. */
+    bool written;   /* the file was written since it last waited for the bucket */
+    /* The file was truncated or created. Only the last close waits for that, because shells close a copy of the
+     * descriptor before they write. */
     bool truncated;
-    bool may_be_mapped; /* a truncation has extended it, so a mapping may fill it after the last close */
+    bool may_be_mapped; /* a truncation has extended the file, so a mapping may fill it after the last close */
 };
 
 /* Notes an operation that begins on the file. Returns whether it has to wait for the bucket. */
@@ -22,7 +22,8 @@ bool client_saves_note(struct client_saves *s, const struct curvine_request *q);
 
 /* Makes the request wait for the bucket before its done() runs. Errors: -ENOMEM. */
 int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t inode);
-/* The same for a request that has its response, if it changed a name and its attachment requires the wait. */
+/* As client_save_after(), for a request that has its response, if it changed a name and its attachment requires the
+ * wait. */
 int client_save_name(struct curvine *cv, struct curvine_request *q);
 
 /* Returns whether the request was waiting for the bucket. It then ends soon. */

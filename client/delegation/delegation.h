@@ -17,15 +17,16 @@
 
 struct delegations;
 
-/* uid, gid: of this process. view: it forgets the directories that are given back; may be NULL. NULL: no memory. */
+/* Creates the state of a handle's delegations. uid, gid: of this process. view: it forgets the directories that are
+ * given back; may be NULL. NULL: no memory. */
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid);
 struct delegations *delegation_free(struct delegations *o);
 
 /* Forget everything and serve this session; 0: none. Returns the number of changes that were still in the log. */
 uint64_t delegation_reset(struct delegations *o, uint64_t session);
 
-/* Instead of a reset: the log is a predecessor's, and client_resume.c sends it. Its directories are given back by
- * delegation_on_recall() and delegation_tick(). */
+/* Call instead of delegation_reset() if the log is a predecessor's, and client_resume.c sends it. Its directories are
+ * given back by delegation_on_recall() and delegation_tick(). */
 void delegation_inherit_log(struct delegations *o);
 
 /* The leader has made this directory for us. The first change in it claims it. */
@@ -41,8 +42,8 @@ struct delegation_request {
     uint16_t type;
     struct text body;
     uint64_t now_ns, wall_ns;
-    int result;                   /* with DELEGATION_SERVED, like `response` */
-    struct buf *response;         /* the caller's; gets the response's body */
+    int result;                   /* the request's result; valid with DELEGATION_SERVED */
+    struct buf *response;         /* the caller's buffer, which gets the response's body */
     uint64_t after;               /* with DELEGATION_PASS: the change that the leader must have first */
     struct change_log_note *note; /* gets the change that is logged; may be NULL */
 };
@@ -54,20 +55,21 @@ enum delegation_verdict delegation_lookup(struct delegations *o, struct curvine_
 /* Replaces the leader's attributes of a delegated directory, which may be old. */
 void delegation_patch(struct delegations *o, struct curvine_attr *attr);
 
-/* NOTICE_GIVE_BACK. */
+/* Handles a NOTICE_GIVE_BACK: gives the directory tree back to the leader. */
 void delegation_on_recall(struct delegations *o, uint64_t root);
 /* Gives back idle directories. Returns whether the terms are to be renewed. */
 bool delegation_tick(struct delegations *o, uint64_t now_ns);
 
 struct delegation_state {
     uint64_t logged, committed; /* numbers of changes */
-    uint64_t directories;       /* claimed, or being claimed */
-    uint64_t inherited;         /* of those, by a predecessor */
+    uint64_t directories;       /* directories that are claimed, or being claimed */
+    uint64_t inherited;         /* the directories that a predecessor has claimed */
 };
 struct delegation_state delegation_state(const struct delegations *o);
 
 /* Composes the next message, valid until the next call. One is in flight at a time, and may be sent any number of
  * times. Errors: -ENOMEM. */
 int delegation_next_message(struct delegations *o, uint64_t now_ns, struct msg_changes *ret);
-/* Takes that message's response, unless it says `ended`. NULL: the leader accepts no such message. */
+/* Applies the response to the message of delegation_next_message(), unless it says `ended`. NULL: the leader accepts no
+ * such message. */
 void delegation_on_response(struct delegations *o, const struct msg_changes_response *a, uint64_t now_ns);

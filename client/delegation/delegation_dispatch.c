@@ -20,7 +20,8 @@ union message {
     struct msg_accessed accessed;
 };
 
-/* 0: the leader may have ended the session by now. */
+/* Returns for how many ms the leader's terms remain valid, up to DELEGATION_SHOWN_MS. 0: the leader may have ended the
+ * session by now. */
 static uint32_t terms_left_ms(const struct delegations *o, uint64_t now_ns)
 {
     uint64_t until_ns = o->terms_sent.at_ns + o->terms.lease_ms * NS_PER_MS;
@@ -124,7 +125,8 @@ static bool concerns_us(uint16_t type)
 #undef OP
 }
 
-/* Such a request changes nothing and is about one inode. So the leader needs the log only up to the last give-back. */
+/* Returns whether a request may overtake the log. Such a request changes nothing and is about one inode, so the leader
+ * needs the log only up to the last give-back. */
 static bool may_overtake(uint16_t type, const union message *m)
 {
     return type == MSG_lookup || type == MSG_getattr || type == MSG_readdir || type == MSG_readlink ||

@@ -79,7 +79,8 @@ void delegation_note_mkdir(struct delegations *o, uint64_t directory)
 
 /* ---- giving back ---- */
 
-/* Nothing is claimed meanwhile, so all entries are the predecessor's. */
+/* Gives back the directories that a predecessor has claimed. This process claims none before that, so all entries of
+ * the log's roots are the predecessor's. */
 static void give_back_inherited(struct delegations *o)
 {
     for (uint32_t i = 0; o->inherited && i < CHANGE_LOG_ROOTS; i++) {
@@ -102,8 +103,8 @@ static void give_back_unused(struct delegations *o, uint64_t now_ns)
     }
 }
 
-/* The leader repeats its recalls. So we may ignore one that overtakes the response to its claim, or that the log may
- * already satisfy. */
+/* Gives a recalled tree back. The leader repeats its recalls, so we may ignore one that overtakes the response to its
+ * claim, or that the log may already satisfy. */
 void delegation_on_recall(struct delegations *o, uint64_t root)
 {
     if (!root)

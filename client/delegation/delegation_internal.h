@@ -20,7 +20,8 @@
 #include "wire/meta_flags.h"
 #include "wire/quota.h"
 
-#define DELEGATION_BODY_MAX       (12u << 10) /* of a request that may be logged, and of its response */
+/* The largest body of a request that may be logged, and of its response. */
+#define DELEGATION_BODY_MAX       (12u << 10)
 #define DELEGATION_REPLICAS_BYTES 32u
 #define DELEGATION_CANDIDATES     4093u
 
@@ -39,19 +40,19 @@ struct delegation_node {
     struct list of_tree;
     struct delegation_tree *tree;
     struct rec_attr attr;
-    struct delegation_node *parent; /* of a directory; NULL: it is the claimed one */
+    struct delegation_node *parent; /* a directory's parent; NULL: this is the claimed directory */
     struct delegation_name *names;
     char *data;                      /* inline content, or the target of a symlink */
-    struct delegation_block *blocks; /* from block 0 on, without gaps */
+    struct delegation_block *blocks; /* the file's blocks, from block 0 on, without gaps */
     uint32_t data_bytes;
     uint8_t block_count, block_shift;
-    uint8_t name_bytes;               /* of a directory */
+    uint8_t name_bytes;               /* the length of a directory's name */
     uint64_t open, writing, reported; /* a bit for each handle; reported: its opening is in the log */
 };
 
 struct delegation_budget {
     uint64_t quota;
-    struct quota_headroom headroom; /* from the last response */
+    struct quota_headroom headroom; /* the quota's free space, from the leader's last response */
     uint32_t trees;                 /* trees under this quota; 0: the budget is unused */
 };
 
@@ -59,10 +60,10 @@ struct delegation_budget {
 struct delegation_tree {
     struct list by_use, nodes;
     struct delegation_node *root;
-    struct delegation_budget *budget; /* NULL: it lies below no quota */
+    struct delegation_budget *budget; /* the budget of the tree's quota; NULL: the tree lies below no quota */
     uint64_t used_ns;
     uint32_t attachment;
-    uint32_t entry;        /* its index in change_log.roots */
+    uint32_t entry;        /* the tree's index in change_log.roots */
     uint32_t key_space;    /* as in changes_response */
     uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
@@ -73,28 +74,29 @@ struct delegations {
     struct change_log *log;
     struct client_view *view;
     struct rec_op_head self;
-    uint64_t logged, committed, last_give_back; /* numbers of changes */
+    /* Change numbers: the last logged, the last committed, and the last that gives a tree back. */
+    uint64_t logged, committed, last_give_back;
 
     struct link_table nodes;
-    struct list trees; /* least recently used first */
+    struct list trees; /* the claimed trees, least recently used first */
     uint64_t tree_count, bytes, names_made;
     uint32_t inherited, next_entry; /* entries of change_log.roots without a tree; where to look for a free one */
 
     uint64_t candidates[DELEGATION_CANDIDATES]; /* by inode: directories that may be claimed */
-    uint64_t claim, near;                       /* for the next message */
+    uint64_t claim, near;                       /* the fields `claim` and `near` of the next message */
     struct delegation_sent {
         uint64_t at_ns, claim, near;
     } sent, terms_sent; /* the message in flight; the one that brought the terms */
     struct rec_delegation_terms terms;
     struct delegation_replicas replicas;
-    uint64_t terms_ns; /* when the terms came */
+    uint64_t terms_ns; /* when the leader's terms for delegations arrived */
     uint64_t next_id, time_ns;
 
     struct delegation_budget budgets[DELEGATION_QUOTAS_MAX];
     char budget_list[DELEGATION_QUOTAS_MAX * sizeof(uint64_t)];
     struct quota_headroom unreported; /* what the log adds to quotas, at most */
 
-    struct buf record, body, list, message; /* for encoding */
+    struct buf record, body, list, message; /* scratch buffers for encoding */
 };
 
 /* A request about a delegated inode. */
@@ -110,7 +112,7 @@ struct delegation_run {
 /* Operations return 0, a negative code for the caller, or one of these. */
 enum { DELEGATION_CANNOT = 1, DELEGATION_LATER = 2 };
 
-/* OP(message, does it log?). All begin with an op_head and an inode. */
+/* The operations that delegations serve: OP(message, whether it is logged). All begin with an op_head and an inode. */
 // clang-format off
 #define DELEGATION_OPS_(OP) \
     OP(lookup, false) OP(readdir, false) OP(readlink, false) OP(getattr, false) OP(layout, false) OP(write_turn, false) \
@@ -133,23 +135,25 @@ static inline struct inode_times delegation_times(const struct rec_attr *a)
 
 /* ---- delegation_budget.c ---- */
 
-struct delegation_budget *delegation_budget_get(struct delegations *o, uint64_t quota); /* NULL: all are in use */
+/* NULL: all budgets are in use. */
+struct delegation_budget *delegation_budget_get(struct delegations *o, uint64_t quota);
 struct text delegation_budgets_list(struct delegations *o);
 void delegation_budgets_take(struct delegations *o, struct text headrooms);
-/* 0, DELEGATION_LATER or DELEGATION_CANNOT. */
+/* Checks whether `wanted` fits into the tree's budget. Returns 0, DELEGATION_LATER or DELEGATION_CANNOT. */
 int delegation_budget_check(const struct delegation_run *u, struct quota_headroom wanted);
 int delegation_budget_check_size(const struct delegation_run *u, uint64_t size);
 void delegation_budget_spend(const struct delegation_run *u, struct quota_headroom spent);
-uint64_t delegation_size_limit(const struct delegation_run *u, uint64_t size); /* layout.size_limit */
+/* Returns the value for layout.size_limit. */
+uint64_t delegation_size_limit(const struct delegation_run *u, uint64_t size);
 
-/* ---- delegation_tree.c. What allocates returns NULL or false without memory ---- */
+/* ---- delegation_tree.c. Functions that allocate return NULL or false without memory ---- */
 
 struct delegation_node *delegation_node_find(const struct delegations *o, uint64_t inode);
 struct delegation_node *delegation_node_new(struct delegations *o, struct delegation_tree *t,
                                             const struct rec_attr *attr);
 void delegation_node_free(struct delegations *o, struct delegation_node *n);
 void delegation_node_free_unused(struct delegations *o,
-                                 struct delegation_node *n); /* if it has neither a name nor a handle */
+                                 struct delegation_node *n); /* frees n if it has neither a name nor a handle */
 bool delegation_node_set_data(struct delegations *o, struct delegation_node *n, struct text data);
 struct delegation_name *delegation_name_new(struct delegations *o, struct text name);
 void delegation_name_free(struct delegations *o, struct delegation_name *e);
@@ -166,6 +170,7 @@ void delegation_log_request(struct delegation_run *u, struct rec_change chosen);
 void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns);
 void delegation_log_note(const struct delegation_run *u, uint64_t inode); /* notes the next change as the request's */
 
-/* These return false when the log is full: try again later. */
+/* Log a node's open handles, or the return of a tree to the leader. Both return false when the log is full: retry
+ * later. */
 bool delegation_log_handles(struct delegations *o, struct delegation_node *n);
 bool delegation_return(struct delegations *o, uint64_t root);

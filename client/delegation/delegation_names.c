@@ -25,7 +25,7 @@ static bool comes_after(const struct delegation_name *a, const struct delegation
     return text_compare(delegation_name_text(a), delegation_name_text(b)) > 0;
 }
 
-/* e goes where its priority puts it, and the subtree that was there is split between its sides. */
+/* Inserts e where its priority puts it. The subtree that was there is split between the two sides of e. */
 void delegation_names_add(struct delegation_name **root, struct delegation_name *e)
 {
     while (*root && (*root)->priority > e->priority)
@@ -41,7 +41,7 @@ void delegation_names_add(struct delegation_name **root, struct delegation_name 
     *ends[0] = *ends[1] = NULL;
 }
 
-/* The two subtrees of e are merged into its place. */
+/* Removes e, and merges its two subtrees into its place. */
 void delegation_names_remove(struct delegation_name **root, struct delegation_name *e)
 {
     while (*root != e)

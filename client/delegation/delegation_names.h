@@ -17,7 +17,7 @@ static inline struct text delegation_name_text(const struct delegation_name *e)
     return (struct text){e->text, e->n};
 }
 
-/* NULL: there is none. */
+/* Returns the entry with this name, or NULL. */
 struct delegation_name *delegation_names_find(struct delegation_name *root, struct text name);
 struct delegation_name *delegation_names_after(struct delegation_name *root, struct text name);
 

@@ -11,10 +11,11 @@
 #include "base/bytes.h"
 #include "client/delegation/delegation_internal.h"
 
-#define BLOCKS_MAX         64u /* of a delegated file, so that they fit into one response */
+#define BLOCKS_MAX         64u /* the most blocks of a delegated file, so that they fit into one response */
 #define DELEGATED_SIZE_MAX (1ull << 40)
 
-/* The list lies in the buffer that delegation_new() has reserved. */
+/* Returns the file's layout from block `first` on. Its list of extents lies in the buffer that delegation_new() has
+ * reserved. */
 static struct rec_layout layout_from(const struct delegation_run *u, uint32_t first)
 {
     const struct delegation_node *n = u->node;
@@ -39,7 +40,7 @@ static struct rec_layout layout_from(const struct delegation_run *u, uint32_t fi
     };
 }
 
-/* While the content is inline, granted blocks do not count. */
+/* Returns the file's layout. While the content is inline, granted blocks do not count. */
 static struct rec_layout layout_of(const struct delegation_run *u)
 {
     struct rec_layout l = layout_from(u, 0);
@@ -73,7 +74,8 @@ static bool is_owner(const struct delegation_run *u)
     return u->head->uid == 0 || u->head->uid == u->node->attr.uid;
 }
 
-/* Truncating blocks needs a new epoch, which only the leader gives. */
+/* Returns whether the delegation can serve this SETATTR. Truncating blocks needs a new epoch, which only the leader
+ * gives. */
 static bool may_set(const struct delegation_run *u, const struct msg_setattr *m)
 {
     const struct rec_attr *a = &u->node->attr;
@@ -129,7 +131,7 @@ int delegation_op_setattr(struct delegation_run *u, const struct msg_setattr *m)
                                   m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
 }
 
-/* ---- extended attributes: a delegated inode has none. But ls asks, and cp -a sets modes as ACLs ---- */
+/* ---- extended attributes: a delegated inode has none. But ls queries them, and cp -a sets modes as ACLs ---- */
 
 #define ACCESS_ACL  TEXT("system.posix_acl_access")
 #define DEFAULT_ACL TEXT("system.posix_acl_default")

@@ -42,7 +42,7 @@ static int check_free(const struct delegation_run *u, const struct delegation_no
     return r == 0 ? -EEXIST : r == -ENOENT ? 0 : r;
 }
 
-/* Counts a '/' before each name below the tree's root. */
+/* Returns the length of a directory's path below the tree's root, with a '/' before each name. */
 static uint32_t path_bytes(const struct delegation_node *dir)
 {
     uint32_t bytes = 0;
@@ -71,7 +71,7 @@ int delegation_op_lookup(struct delegation_run *u, const struct msg_lookup *m)
 {
     struct delegation_name *e;
     int r = find_name(u, u->node, m->name, 0, &e);
-    if (r == -ENOENT) /* without a lease, so the kernel does not cache the miss */
+    if (r == -ENOENT) /* a miss gets no lease, so the kernel does not cache it */
         (void)DELEGATION_RESPOND(u, lookup, .parent = m->parent);
     return r ? r : DELEGATION_RESPOND(u, lookup, e->node->attr, u->lease_ms, m->parent, u->node->attr.version);
 }
@@ -146,7 +146,8 @@ static struct rec_attr new_attr(const struct delegation_run *u, uint32_t mode, u
     };
 }
 
-/* No delegated file has a set-id bit, so none of the rules for those is needed here. */
+/* Creates an inode under a new name. No delegated file has a set-id bit, so none of the rules for those is needed
+ * here. */
 static int make_inode(struct delegation_run *u, struct text name, uint32_t mode, struct text target,
                       struct delegation_node **ret)
 {
@@ -239,7 +240,8 @@ static void detach(struct delegations *o, struct delegation_node *dir, struct de
     delegation_name_free(o, e);
 }
 
-/* Logs the file's handles first: the leader keeps a file without a name only if it knows a handle. */
+/* Prepares the removal of a name. It logs the file's handles first: the leader keeps a file without a name only if it
+ * knows a handle. */
 static int prepare_removal(struct delegation_run *u, struct delegation_node *n, bool directory)
 {
     if (S_ISDIR(n->attr.mode) != directory)
@@ -247,7 +249,7 @@ static int prepare_removal(struct delegation_run *u, struct delegation_node *n, 
     return n->names ? -ENOTEMPTY : delegation_log_handles(u->o, n) ? 0 : DELEGATION_LATER;
 }
 
-/* Returns the inode's last attributes. */
+/* Removes a name from its directory. Returns the inode's last attributes. */
 static struct rec_attr drop_link(struct delegation_run *u, struct delegation_node *dir, struct delegation_name *e)
 {
     struct delegation_node *n = e->node;
@@ -259,7 +261,7 @@ static struct rec_attr drop_link(struct delegation_run *u, struct delegation_nod
     return attr;
 }
 
-/* For unlink and rmdir, whose responses have the same fields. */
+/* Serves unlink and rmdir, whose responses have the same fields. */
 static int remove_name(struct delegation_run *u, struct text name, bool directory)
 {
     struct delegation_name *e;

@@ -22,7 +22,7 @@ struct client_chunk *client_chunk_find(const struct client_inode *in, uint32_t b
     return NULL;
 }
 
-/* A large chunk must not overlap an existing one. */
+/* Returns whether the chunk at this offset may be a large one. A large chunk must not overlap an existing chunk. */
 static bool may_be_large(const struct client_inode *in, uint32_t block, uint32_t offset)
 {
     const uint64_t end = ((uint64_t)block << in->layout.shift) + offset + CLIENT_IO_MAX;
@@ -30,7 +30,8 @@ static bool may_be_large(const struct client_inode *in, uint32_t block, uint32_t
            bound(client_chunk_bytes) > CLIENT_IO_MAX && !link_table_find(&in->chunk_table, key_of(block, offset));
 }
 
-/* A small object gets a chunk of its own size. If the file grows, its block gets another version. */
+/* Returns the size of a new chunk. A small object gets a chunk of its own size; if the file grows, its block gets
+ * another version. */
 static uint32_t chunk_bytes(const struct client_inode *in, uint32_t block, uint32_t offset, bool large)
 {
     const uint64_t base_bytes = in->layout.base_bytes;
@@ -107,11 +108,11 @@ static void chunk_drop(struct client_chunk *c)
         return;
     }
     pthread_rwlock_wrlock(&c->inode->lock);
-    c->stale = true; /* on_fetched() frees it */
+    c->stale = true; /* on_fetched() frees the chunk when its fetch ends */
     pthread_rwlock_unlock(&c->inode->lock);
 }
 
-/* n UINT32_MAX: all written blocks. */
+/* Drops the cached chunks of a range. n UINT32_MAX: those of all written blocks. */
 void client_chunks_drop(struct client_inode *in, uint32_t block, uint32_t offset, uint32_t n)
 {
     list_for_each_safe (e, &in->chunks) {

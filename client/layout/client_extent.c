@@ -83,8 +83,9 @@ static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
 }
 
 /* Returns whether another client has been granted our block since, so that its worker has truncated it to the length
- * that the master knew. A grant without `before` does not tell. Nor does a response after our session ended, since that
- * brings new epochs too. A worker that we did not write to has only what the master knew, so a move counts as well. */
+ * that the master knew. A grant without `before` does not show that. Nor does a response after our session ended, since
+ * that brings new epochs too. A worker that we did not write to has only what the master knew, so a move counts as
+ * well. */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted)
 {
@@ -92,14 +93,15 @@ bool client_extent_taken(const struct client_inode *in, const struct client_exte
            (has_moved(e, r) || (e->session == in->cv->session && (!granted || (r->before && r->before != e->epoch))));
 }
 
-/* Under the lock. If the grant is the same as before, our uncommitted length is kept. */
+/* Adds or updates the extent of a block, under the lock. If the grant is the same as before, our uncommitted length is
+ * kept. */
 int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool granted)
 {
     uint32_t i = extent_place(in, r->block);
     bool there = i < in->layout.extent_count && in->layout.extents[i].block == r->block;
     if (r->valid_length > client_block_bytes(in) || r->replicas.n % 8 || !r->replicas.n)
         return -CV_BAD_MESSAGE;
-    if (there && in->layout.extents[i].epoch > r->epoch) /* older than what we have */
+    if (there && in->layout.extents[i].epoch > r->epoch) /* the response is older than our extent */
         return 0;
     if (!there) {
         int err = extent_reserve(in);
@@ -112,7 +114,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     }
     struct client_extent *e = &in->layout.extents[i];
     bool same = there && e->version == r->version && e->epoch == r->epoch;
-    /* Acknowledged data is gone. If the file was truncated meanwhile, that may be correct. */
+    /* Acknowledged data is gone. That may be correct if the file has been truncated since our write. */
     bool truncated = there && r->valid_length < e->committed;
     bool lost = there && (truncated ? e->written > in->pending.committed_generation : e->valid > e->committed);
     if (lost && (!in->pending.commit_call || e->valid > r->valid_length) && client_extent_taken(in, e, r, granted))
@@ -199,7 +201,7 @@ void client_block_desc(const struct client_inode *in, uint32_t block, struct rec
     };
 }
 
-/* Of replicas that may differ, only the first is read. */
+/* Lists the workers that may have the block. Of replicas that may differ, only the first is read. */
 unsigned client_block_owners(struct client_inode *in, uint32_t block, uint64_t ret[CLIENT_OWNERS_MAX])
 {
     const struct client_extent *e = client_extent_find(in, block);

@@ -25,7 +25,7 @@
 static int set_inline(struct client_inode *in, struct text data)
 {
     in->pending.inline_reported |= data.n > 0;
-    if (in->pending.inline_dirty) /* ours is newer */
+    if (in->pending.inline_dirty) /* our inline content is newer than the response's */
         return 0;
     struct client_bytes *b = NULL;
     if (data.n) {
@@ -82,7 +82,8 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     return r;
 }
 
-/* A write that waits for the layout has no position yet. It must not preserve a size that another client has truncated. */
+/* Returns where the pending writes end. A write that waits for the layout has no position yet, and must not preserve a
+ * size that another client has truncated. */
 static uint64_t end_of_writes(struct client_inode *in)
 {
     uint64_t end = 0;
@@ -181,7 +182,8 @@ static void on_layout(struct client_master_call *m, int result)
         client_io_wake_error(&in->layout.waiting, result);
     else if (!alone || client_layout_ready(in, 0))
         client_io_wake(&in->layout.waiting);
-    if (in->layout.noticed_ns >= sent_ns) /* the waiters have used it, so a busy writer cannot starve them */
+    /* The waiters have already used the layout, so a busy writer cannot starve them. */
+    if (in->layout.noticed_ns >= sent_ns)
         client_layout_expire(in);
     if (result == 0 && in->layout.missed)
         client_layout_want(in, 0, UINT64_MAX);
@@ -235,7 +237,7 @@ void client_attr_patch(struct curvine *cv, struct curvine_attr *attr, uint64_t i
         attr->blocks = client_blocks(in);
         client_times_patch(in, attr);
     } else if (attr->version != in->layout.version && in->layout.version)
-        client_layout_expire(in); /* somebody else changed it */
+        client_layout_expire(in); /* another client has changed the file */
 }
 
 bool client_attr_learn(const struct client_call *call, const struct curvine_attr *attr)

@@ -32,7 +32,8 @@ static inline void client_layout_expire(struct client_inode *in)
     in->layout.until_ns = 0;
 }
 
-/* Call before the layout is used. sent_ns: when it was requested; 0: it brings no lease. */
+/* Updates the counts of overwrites; call before the layout is used. sent_ns: when it was requested; 0: it brings no
+ * lease. */
 void client_overwrites_update(struct client_inode *in, const struct rec_layout *l, uint64_t sent_ns);
 void client_overwrites_noticed(struct client_inode *in);
 /* Puts attributes from the call's response into the view. False: they have no lease, or are outdated. */
@@ -43,14 +44,14 @@ void client_attr_learn_from(struct client_master_call *m, const struct rec_attr 
 
 struct client_extent *client_extent_find(const struct client_inode *in, uint32_t block);
 struct client_extent *client_extent_from(const struct client_inode *in,
-                                         uint32_t block); /* that block's or the next; NULL: none */
+                                         uint32_t block); /* the extent of that block, or else the next; NULL: none */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted);
 int client_extent_put(struct client_inode *in, const struct rec_extent *e, bool granted);
-/* Could a worker that lacks the block tell from our request that it has lost it? e may be NULL. */
+/* Returns whether our request lets a worker that lacks the block detect that it has lost it. e may be NULL. */
 bool client_extent_shows_past(const struct client_inode *in, const struct client_extent *e);
 bool client_extent_has(const struct client_extent *e, uint64_t worker);
-/* Under the lock, or on the loop. */
+/* Returns whether the extent may be read from this worker. Call under the lock, or on the loop. */
 bool client_extent_reads_from(const struct client_extent *e, uint64_t worker);
 /* Under the lock: keeps only the replicas that the master still names, and adopts its `unsettled` flag. */
 void client_extent_narrow(struct client_extent *e, const struct rec_extent *r);
@@ -64,7 +65,7 @@ unsigned client_block_owners(struct client_inode *in, uint32_t block, uint64_t r
 
 /* ---- client_replica.c ---- */
 
-/* Asks the master to mark workers stale (MSG replica_stale). Its response is applied to the extents before done() runs.
+/* Has the master mark workers stale (MSG replica_stale). Its response is applied to the extents before done() runs.
  * refused: it has not marked them, for whatever reason. done may be NULL, and never runs inside this call. Errors:
  * -ENOMEM. */
 struct client_stale {
@@ -78,14 +79,15 @@ struct client_stale {
 };
 
 int client_replicas_mark(struct client_inode *in, const struct client_stale *s);
-/* The same for one block, in place of s.blocks. */
+/* As client_replicas_mark(), for one block in place of s.blocks. */
 int client_replicas_mark_block(struct client_inode *in, uint32_t block, struct client_stale s);
 
 /* ---- client_chunk.c ---- */
 
 struct client_chunk *client_chunk_find(const struct client_inode *in, uint32_t block, uint32_t offset);
-void client_chunks_drop(struct client_inode *in, uint32_t block, uint32_t offset, uint32_t n); /* for changed bytes */
-void client_chunks_drop_stale(struct client_inode *in); /* drops those of other versions than the layout's */
+/* Call for bytes that have changed. */
+void client_chunks_drop(struct client_inode *in, uint32_t block, uint32_t offset, uint32_t n);
+void client_chunks_drop_stale(struct client_inode *in); /* drops the chunks whose version differs from the layout's */
 /* Makes an empty chunk that contains offset. large: it may have CLIENT_IO_MAX bytes. NULL: no memory. */
 struct client_chunk *client_chunk_new(struct client_inode *in, uint32_t block, uint32_t offset, bool large);
 void client_chunk_free(struct client_chunk *c);
@@ -96,17 +98,21 @@ bool client_chunks_make_space(struct curvine *cv, uint32_t n);
 /* ---- client_state.c ---- */
 
 void client_state_open(struct curvine_file *f, const struct rec_layout *l);
-/* Call after bytes were copied. Any thread. Errors: -CV_FILE_CHANGED; -EAGAIN only the master can tell. */
+/* Checks that a CURVINE_ONE_STATE file is unchanged; call after bytes were copied. Any thread. Errors:
+ * -CV_FILE_CHANGED; -EAGAIN only the master knows. */
 int client_state_check(const struct curvine_file *f);
-void client_state_finish(struct client_io *io, int result); /* client_io_finish() after that check */
+void client_state_finish(struct client_io *io, int result); /* client_state_check(), and then client_io_finish() */
 
 /* ---- client_times.c ---- */
 
-void client_times_written(const struct client_io *io); /* we have changed the content just now */
-void client_times_set_here(struct client_inode *in, const struct curvine_request *q); /* for the next commit */
-void client_times_update(struct client_inode *in, const struct curvine_attr *attr); /* from a response of the master */
-void client_times_set(struct client_inode *in, const struct curvine_attr *attr); /* as an operation of ours left them */
-void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q); /* after a successful SETATTR */
+void client_times_written(const struct client_io *io); /* call when we have just changed the content */
+/* Keeps the request's times for the next commit. */
+void client_times_set_here(struct client_inode *in, const struct curvine_request *q);
+/* Takes the times from a response of the master. */
+void client_times_update(struct client_inode *in, const struct curvine_attr *attr);
+/* Takes the times that an operation of ours has left. */
+void client_times_set(struct client_inode *in, const struct curvine_attr *attr);
+void client_times_on_setattr(struct curvine *cv, const struct curvine_request *q); /* call after a successful SETATTR */
 /* A commit that sent mtime_ns has got a response with these times. */
 void client_times_committed(struct client_inode *in, uint64_t mtime_ns, uint64_t response_mtime_ns,
                             uint64_t response_ctime_ns);

@@ -27,11 +27,12 @@ void client_state_open(struct curvine_file *f, const struct rec_layout *l)
 
 int client_state_check(const struct curvine_file *f)
 {
-    if (f->is_light || !f->state.checked) /* a change promotes a light file first */
+    if (f->is_light || !f->state.checked) /* a light file becomes an ordinary one before any change */
         return 0;
     const struct client_overwrites *o = &f->inode->overwrites;
     const uint64_t now = clock_ns();
-    const bool leased = now < f->cv->notices.until_ns && now < o->until_ns; /* first: a lease follows its count */
+    /* Read the lease first: it is stored after its count. */
+    const bool leased = now < f->cv->notices.until_ns && now < o->until_ns;
     if (o->reported != f->state.reported || o->here != f->state.here)
         return -CV_FILE_CHANGED;
     return leased ? 0 : -EAGAIN;

@@ -29,7 +29,7 @@ enum request_state { BEHIND, PUBLISHING, UNREPORTED, REQUESTING, SLEEPING };
 
 struct request {
     struct client_locks *locks;
-    struct curvine_request *q; /* NULL: it was cancelled, and only cleans up */
+    struct curvine_request *q; /* NULL: the request was cancelled, and only cleans up */
     struct list link;
     struct link by_waiter_id, by_inode;
     struct list line; /* the circular queue of requests for this file */
@@ -42,7 +42,7 @@ struct request {
     struct client_master_call call; /* call.q also serves for PUBLISHING */
 };
 
-/* In curvine_request.reserved, on the way to the loop. */
+/* A lock request on its way to the loop. It lives in curvine_request.reserved. */
 struct submission {
     struct loop_job job;
     struct curvine_request *q;
@@ -151,8 +151,9 @@ static void sleep_for(struct request *r, uint64_t ms)
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
 
-/* close(2) does not wait for the kernel's RELEASE, so a program's next request can overtake it. This helps where the
- * leader is of 0.4 or before, which does not ask the holder. */
+/* Returns whether a RELEASE of a file with locks is queued for the same inode. close(2) does not wait for the kernel's
+ * RELEASE, so a program's next request can overtake it. This helps where the leader is of 0.4 or before, which does not
+ * query the holder. */
 static bool close_follows(const struct request *r)
 {
     list_for_each (e, &r->line) {
@@ -197,7 +198,7 @@ static void on_response(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
-    if (r->message.round != k->round) /* the new round has undone whatever the request did */
+    if (r->message.round != k->round) /* a newer report of all our locks has undone whatever the request did */
         return send_request(r);
     if (result == 0 && a.outcome != LOCK_UNREPORTED)
         return apply_outcome(r, &a);
@@ -211,7 +212,8 @@ static void on_response(struct client_master_call *m, int result)
 
 /* ---- requesting ---- */
 
-/* FLUSH ends the fcntl locks of its owner; RELEASE all that were taken through its file. */
+/* Returns the holder whose locks a close releases. FLUSH ends the fcntl locks of its owner; RELEASE all that were taken
+ * through its file. */
 static struct lock_holder *closed_holder(const struct client_locks *k, const struct curvine_request *q)
 {
     struct lock_holder *h = lock_table_first(&k->copy.table, q->file->inode->inode);
@@ -220,14 +222,14 @@ static struct lock_holder *closed_holder(const struct client_locks *k, const str
     return h;
 }
 
-/* Releases the locks of a close in the copy only. The next round reports that to the leader. */
+/* Releases the locks of a close in our copy of the lock table only. The next report of all locks informs the leader. */
 static void close_here(struct client_locks *k, const struct curvine_request *q)
 {
     for (struct lock_holder *h; (h = closed_holder(k, q));)
         client_locks_drop(k, h);
 }
 
-/* Removes from the copy what the request releases. */
+/* Removes from our copy of the lock table what the request releases. */
 static int forget_released(struct request *r)
 {
     struct client_locks *k = r->locks;
@@ -302,7 +304,7 @@ static void send_request(struct request *r)
                        on_response);
 }
 
-/* An error of the commit stays with the file, for its next fsync or close. */
+/* Continues after our writes are committed. An error of the commit stays with the file, for its next fsync or close. */
 static void on_published(struct curvine_request *q)
 {
     struct request *r = container_of(q, struct request, call.q);

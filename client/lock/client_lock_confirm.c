@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Confirms our locks when the leader asks whether they are still held, one question at a time. One confirmation serves
- * all questions that came during the previous one. */
+/* Confirms our locks when the leader queries whether they are still held, one query at a time. One confirmation serves
+ * all queries that came during the previous one. */
 #include "base/clock.h"
 #include "client/lock/client_locks.h"
 
@@ -20,7 +20,7 @@ static void begin(struct client_locks *k)
     loop_timer_start(k->cv->loop, &k->confirm.timer, 0);
 }
 
-/* After an error, the leader repeats its question with the next response to locks_wait. */
+/* After an error, the leader repeats its query with the next response to locks_wait. */
 static void on_confirmed(struct client_master_call *m, int result)
 {
     struct client_locks *k = container_of(m, struct client_locks, confirm.call);
@@ -57,7 +57,8 @@ void client_locks_confirm_init(struct client_locks *k)
     loop_timer_init(&k->confirm.timer, poll_confirm);
 }
 
-/* A release leaves the copy first, and stays at the head of its queue until the leader has responded. */
+/* Returns whether the leader may have a lock of ours on the inode. A release leaves our copy first, and stays at the
+ * head of its queue until the leader has responded. */
 bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
 {
     return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->queue_heads, inode);

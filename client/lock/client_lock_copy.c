@@ -4,7 +4,7 @@
 
 #include "client/lock/client_locks.h"
 
-#define SLACK 64u /* entries before the journal is worth compacting */
+#define SLACK 64u /* the journal is compacted only when it has this many surplus entries */
 
 static struct resume_lock entry_of(const struct rec_lock *l, const struct curvine_file *f)
 {

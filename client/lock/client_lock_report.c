@@ -36,7 +36,7 @@ static void lose_refused(struct client_locks *k, const struct wire_list *refused
     k->round += refused->count > 0; /* the leader still has those owners' other ranges */
 }
 
-/* ---- rounds ---- */
+/* ---- rounds: reports of all our locks (client_locks.h) ---- */
 
 static void on_report_done(struct client_master_call *m, int result)
 {

@@ -22,7 +22,7 @@ struct client_locks {
     struct locks copy;
     struct locker *self; /* our session in the copy. lock_holder.user is the file that the owner last locked through */
     uint64_t round;
-    bool reported; /* the leader knows this round, so requests may be sent */
+    bool reported; /* the leader has the current report of our locks, so requests may be sent */
     bool listed;   /* our session's row may say that it uses locks */
     uint64_t generation, used_ns;
     struct loop_timer tick;
@@ -33,11 +33,11 @@ struct client_locks {
         bool busy;
     } report, wait;
     bool reporting_idle;
-    uint64_t seen; /* of MSG locks_wait */
+    uint64_t seen; /* the field `seen` of the next MSG locks_wait */
 
-    struct client_closes *closes; /* NULL: we learn of each close in time */
+    struct client_closes *closes; /* a mount's pending closes; NULL: we learn of each close in time */
     struct {
-        struct msg_locks_confirm received, begun; /* the leader's last question; the last that we began to confirm */
+        struct msg_locks_confirm received, begun; /* the leader's last query; the last that we began to confirm */
         bool busy;
         uint32_t checks;
         struct loop_timer timer;
@@ -48,12 +48,12 @@ struct client_locks {
     struct link_table by_waiter_id, queue_heads; /* all requests by waiter id; the first of each inode's queue */
     uint64_t last_waiter_id;
     uint32_t queued;                                          /* requests that wait at the leader */
-    void (*wake)(struct client_locks *k, uint64_t waiter_id); /* 0: all */
+    void (*wake)(struct client_locks *k, uint64_t waiter_id); /* wakes a waiting request; waiter_id 0: all */
 };
 
 /* ---- client_lock.c ---- */
 
-int client_locks_init(struct curvine *cv); /* -ENOMEM */
+int client_locks_init(struct curvine *cv); /* Errors: -ENOMEM */
 void client_locks_stop(struct curvine *cv);
 void client_locks_fini(struct curvine *cv);
 
@@ -64,13 +64,13 @@ bool client_lock_cancel(struct curvine *cv, struct curvine_request *q);
 /* ---- client_lock_report.c ---- */
 
 void client_locks_start(struct client_locks *k);
-/* Reports this round, unless the leader knows it. wake() is called when it does. */
+/* Reports all our locks, unless the leader has the current report. wake() is called when it has. */
 void client_locks_report(struct client_locks *k);
-/* Begins a new round, because the leader's locks may differ from our copy. */
+/* Begins a new report of all our locks, because the leader's locks may differ from our copy. */
 void client_locks_doubt(struct client_locks *k);
 /* The session has ended, and its locks with it. */
 void client_locks_lost(struct client_locks *k);
-/* Polls the leader for wake-ups of waiting requests, and for its questions. */
+/* Polls the leader for wake-ups of waiting requests, and for its queries. */
 void client_locks_listen(struct client_locks *k);
 
 struct rec_op_head client_locks_head(void);

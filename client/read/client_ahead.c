@@ -1,37 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Read-ahead. While a reader continues where it stopped, a window of data ahead of it is fetched. The window grows to
- * four times what was read in sequence, at first up to 128 MiB from a worker on this host (which keeps the data on its disk)
- * and 32 MiB from another one, or more with much memory. We keep the latter in memory, which all such readers share. The owner is
- * asked to fetch what a reader's share does not hold. Any other read closes the window: then only the requested bytes are fetched.
+ * four times what was read in sequence, at first up to 128 MiB from a worker on this host (which keeps the data on its
+ * disk) and 32 MiB from another one, or more with much memory. We keep the latter in memory, which all such readers
+ * share. The owner is requested to fetch what a reader's share does not hold. Any other read closes the window: then
+ * only the requested bytes are fetched.
  *
  *      began      next                  ahead
- *        | was read | readable, on its way |   not asked for yet
+ *        | was read | readable, on its way |   not requested yet
  *                   |<------- window ---------->|
  *
- * A worker is asked by block_fill with BLOCK_AHEAD. Each call becomes one range request to the under file system, of a
+ * A worker gets a block_fill with BLOCK_AHEAD. Each call becomes one range request to the under file system, of a
  * sixteenth of the window and 1 to 4 MiB, or 8 MiB in the widest windows. So a reader has at least 16 ranges in flight
  * from its first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are in
  * flight, the next ones are a quarter of their window.
  *
- * The limit of a file's windows and guesses follows the store and the readers. If a reader has waited while a range was fetched,
- * the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and lowers the limit. The worker's
- * queue decides how many of the ranges run at once, as it does for cv load.
+ * The limit of a file's windows and guesses follows the store and the readers. If a reader has waited while a range was
+ * fetched, the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and
+ * lowers the limit. The worker's queue decides how many of the ranges run at once, as it does for cv load.
  *
- * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count together here,
- * because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps gets the *rest* of the file:
+ * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count
+ * together here, because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps
+ * gets the *rest* of the file:
  *
  *      32 times all that was read   if the longest stretch without a gap is a quarter of that, and a 256th of the file
  *      8 times that stretch         otherwise, if the stretch is a 64th of the file
  *
  * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip).
  *
- * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much as it has read.
+ * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much
+ * as it has read.
  *
  * Both guesses need a file of 16 MiB or more. A pattern is followed up to 32 ranges ahead.
  *
- * The kernel splits a long read into requests of one size. After the first has ended, it sends the second and reads a third ahead.
- * So if the last jump with a read of that size was continued, the chunks of all three are fetched at once.
+ * The kernel splits a long read into requests of one size. After the first has ended, it sends the second and reads a
+ * third ahead. So if the last jump with a read of that size was continued, the chunks of all three are fetched at once.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -62,15 +65,16 @@
 #define REST_RATIO   8u
 #define DENSE_PART   256u
 #define DENSE_RATIO  32u
-#define GUESS_CALLS  48u          /* guesses in flight, without extra_bytes */
-#define SPLIT_LEAST  (128u << 10) /* the size of the kernel's requests depends on its version and settings */
+#define GUESS_CALLS  48u /* speculative prefetch calls in flight, while extra_bytes is 0 */
+/* The smallest read that the kernel may have split; that size depends on its version and settings. */
+#define SPLIT_LEAST  (128u << 10)
 #define SPLIT_MOST   (1u << 20)
 #define SPLIT_NONE   1u
 #define SPLIT_READS  3u
 #define STRIDE_BYTES (32u << 10) /* smaller reads do not count for a pattern */
 #define FILL_MS      30000
 #define OPEN_MS      5000
-#define REFILL_BYTES (4u << 20) /* a full share is topped up in such steps, not after each read */
+#define REFILL_BYTES (4u << 20) /* a reader's full share of the cache is refilled in such steps, not after each read */
 
 /* ---- the pattern: any thread --------------------------------------------------------------------------------------------- */
 
@@ -120,8 +124,8 @@ static void note_coverage(struct curvine_file *f, uint64_t offset, uint64_t end,
         client_ahead_post(f);
 }
 
-/* Notes a jump, and whether the previous jump's first read was continued. A run that reached the file's end says
- * nothing about that. */
+/* Notes a jump, and whether the previous jump's first read was continued. A sequential read that reached the file's end
+ * says nothing about that. */
 static void note_split(struct curvine_file *f, uint64_t bytes)
 {
     const uint64_t first = get(&f->first_bytes);
@@ -250,7 +254,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
         call_end(a); /* the next open of the block finds the new chunks */
 }
 
-/* Asks the worker to fetch chunks of a block. Returns false if that is not possible now. */
+/* Requests that the worker fetch chunks of a block. Returns false if that is not possible now. */
 static bool request_chunks(struct client_inode *in, struct client_worker *w, uint32_t index, uint32_t first,
                            uint32_t count, bool guess)
 {
@@ -323,7 +327,8 @@ uint64_t client_ahead_share(struct curvine_file *f)
 
 /* ---- the window, on the loop ----------------------------------------------------------------------------------------------- */
 
-/* Small ranges only serve to keep many connections busy. Each is a request that the store bills. */
+/* Returns the size of the next range to prefetch. Small ranges only serve to keep many connections busy, and the store
+ * bills each as a request. */
 static uint64_t next_range_bytes(const struct curvine *cv, uint64_t window)
 {
     const bool is_crowded = cv->content->ahead_calls >= CROWD_CALLS && window < RANGES * RANGE_BYTES;
@@ -353,7 +358,7 @@ static uint64_t window_at_owners(const struct curvine_file *f)
     return min(get(&f->window), remote_window(f->cv) + get(&f->inode->ahead.extra_bytes));
 }
 
-/* An object store is slow, so the owners fetch [from, end) though we have no memory for it. */
+/* Has the owning workers fetch [from, end) though we have no memory for it, because an object store is slow. */
 static void ahead_at_owners(struct curvine_file *f, uint64_t from, uint64_t end)
 {
     struct client_inode *in = f->inode;
@@ -404,7 +409,7 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
     }
 }
 
-/* ---- guesses ---- */
+/* ---- speculative prefetching ---- */
 
 /* Has the worker that would serve a read at `at` fetch the range. Returns the bytes covered; 0: none for now. */
 static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
@@ -429,7 +434,8 @@ static uint64_t guess_range(struct client_inode *in, uint64_t at, uint64_t end)
     return request_range(in, at, min(range, end - at), true);
 }
 
-/* Each call that ends starts the next ones, because the reader may be waiting somewhere else. */
+/* Prefetches the rest of the file. Each call that ends starts the next ones, because the reader may be waiting
+ * somewhere else. */
 static void fetch_rest(struct client_inode *in)
 {
     struct client_ahead *a = &in->ahead;

@@ -46,10 +46,10 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
     struct client_worker *w = container_of(call, struct client_worker, release);
     client_holds_release_done(&w->holds, result);
     if (result == 0)
-        notify_worker(w); /* otherwise the next sweep does */
+        notify_worker(w); /* otherwise the next sweep notifies the worker */
 }
 
-/* An evicted file takes space at the worker until we report that we have closed it. */
+/* Reports our closed files to a worker. An evicted file takes space at the worker until then. */
 static void notify_worker(struct client_worker *w)
 {
     struct msg_block_release m;
@@ -102,7 +102,7 @@ static void unmap_block(struct client_block *b)
     client_map_unref(m);
 }
 
-/* Closes a quarter of the share at a time, since a sweep visits every file. */
+/* Closes descriptors to stay within the limit: a quarter of the share at a time, since a sweep visits every file. */
 bool client_backings_make_space(struct curvine *cv)
 {
     descriptors_refresh();
@@ -244,7 +244,7 @@ static void call_ended(struct client_block *b, int error)
     client_inode_unref(in);
 }
 
-/* After a failure the block is read like one of another host for a while. */
+/* Handles a failed call to the local worker: the block is read like one of another host for a while. */
 static void call_failed(struct client_block *b, int result)
 {
     if (result == -CV_STALE_EPOCH)
@@ -392,8 +392,8 @@ void client_blocks_let_go_of(struct client_inode *in)
             unmap_block(in->blocks[i]);
 }
 
-/* The read at an open only checks the object. A large file is often read from its end, so its open does not wait for
- * the first chunk. */
+/* Returns whether the read only checks the object, as the one at an open does. A large file is often read from its end,
+ * so its open does not wait for the first chunk. */
 static bool only_checks_object(const struct client_io *io)
 {
     return io->request->flags == CLIENT_READ_FIRST && io->inode->layout.flags & LAYOUT_PREFETCH;
@@ -430,7 +430,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
     if (result == 0)
         open_block(b);
     else if (client_worker_error(result) || result == -CV_NO_SPACE || result == -CV_STALE_EPOCH || result == -ESTALE ||
-             b->inode->layout.replicated) /* another replica may have it */
+             b->inode->layout.replicated) /* another replica may have the block */
         call_failed(b, result);
     else
         call_ended(b, result);
@@ -459,7 +459,8 @@ static void fill_block(struct client_block *b, uint64_t missing)
     rpc_client_call(conn, &b->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, attempt_deadline(b->deadline_ns));
 }
 
-/* Read-ahead has requested the chunks of sequential reads, so they lose nothing if they wait one after the other. */
+/* Returns whether all waiting reads are sequential. Read-ahead has requested their chunks, so they lose nothing if they
+ * wait one after the other. */
 static bool all_read_in_sequence(const struct client_block *b)
 {
     list_for_each (e, &b->waiting)
@@ -468,7 +469,8 @@ static bool all_read_in_sequence(const struct client_block *b)
     return true;
 }
 
-/* The fill has served earlier reads. It does not count as an attempt of those that came later. */
+/* Wakes the waiting reads after a fill. The fill does not count as an attempt of the reads whose chunks it did not
+ * cover. */
 static void wake_for_next_fill(struct client_block *b)
 {
     list_for_each (e, &b->waiting) {
@@ -495,7 +497,7 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
         fill_block(b, missing);
     else if (!(missing & b->filled) && all_read_in_sequence(b))
         wake_for_next_fill(b);
-    else /* evicted again, since the disk is too small; or the readers are far apart */
+    else /* the chunks were evicted again, since the disk is too small; or the readers are far apart */
         call_failed(b, 0);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Host copies (docs/operating/sizing.md). Before the first read of a clean block that another host owns, the worker of
- * this host (the *home* worker) is asked whether it keeps a copy. If it does, it is read as if it were the owner.
+ * this host (the *home* worker) is queried whether it keeps a copy. If it does, it is read as if it were the owner.
  * Otherwise the owner is read, and may still redirect us to the home worker when many hosts read the block. After any
  * error at the home worker, the owner is read.
  */
@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "client/read/client_read.h"
 
-#define UNREQUESTED_MS 10000 /* a worker that is too slow is not asked for this long */
+#define UNREQUESTED_MS 10000 /* a worker that is too slow gets no request for this long */
 
 struct client_worker *client_copy_worker(struct curvine *cv)
 {

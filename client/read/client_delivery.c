@@ -9,7 +9,7 @@
 #include "client/cache/client_stamp.h"
 #include "client/read/client_read.h"
 
-#define COPIES_MAX 8 /* so that a long read does not pin the cache's memory */
+#define COPIES_MAX 8 /* the most deferred copies, so that a long read does not pin the cache's memory */
 static_assert(2 * COPIES_MAX < CLIENT_VECTOR_MAX, "parts of the buffer may lie between them");
 
 struct client_delivery {
@@ -22,7 +22,7 @@ struct client_delivery {
         struct client_bytes *bytes;
         uint8_t *from, *to;
         uint32_t n;
-    } copies[COPIES_MAX]; /* in the order of the buffer */
+    } copies[COPIES_MAX]; /* the pending copies, in the order of the buffer */
 };
 
 static void delivery_free(struct client_delivery *d)

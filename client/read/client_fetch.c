@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads from workers on other hosts (block_read), checked against their CRC32C. When a worker does not respond, the
- * next one is asked, then all of them again after a pause, until the deadline. That counts from the last progress of
+ * next one is tried, then all of them again after a pause, until the deadline. That counts from the last progress of
  * the worker's fetch.
  *
  * A worker that responds may still be useless: its store refuses it, or it is far too slow. Then the read goes to the
@@ -20,8 +20,8 @@
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
 #define CROWD_BYTES  (128u << 10) /* smaller reads are not worth a copy of their chunk */
-#define LOST_MS      1000         /* a worker that is up again has registered with the master by then */
-#define RETRY_TOKENS 16u          /* and one more each second */
+#define LOST_MS      1000         /* within this time, a worker that is up again has registered with the master */
+#define RETRY_TOKENS 16u          /* the budget of retries, which gains one token each second */
 #define RETRY_REWARD 4u
 
 static void attempt(struct client_fetch *f);
@@ -154,7 +154,8 @@ static void next_owner(struct client_fetch *f, int error)
     }
     f->at = 0;
     const struct client_extent *e = client_extent_find(f->inode, f->block.index);
-    if (f->inode->layout.marks && e && e->epoch > f->block.epoch && f->block.epoch) /* it may have other replicas now */
+    /* The block may have other replicas now. */
+    if (f->inode->layout.marks && e && e->epoch > f->block.epoch && f->block.epoch)
         return fetch_end(f, -CV_STALE_EPOCH);
     bool leaves = leaves_first_replica(f, error), down = !leaves && f->owner_unreachable && owners_are_down(f);
     f->owner_unreachable |= leaves;
@@ -170,7 +171,7 @@ static void next_owner(struct client_fetch *f, int error)
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 
-/* NULL if the block has been freed or has changed since. */
+/* Returns the local block that the fetch is for, or NULL if it has been freed or has changed since. */
 static struct client_block *block_of(const struct client_fetch *f)
 {
     struct client_block *b = client_block_find(f->inode, f->block.index);
@@ -197,7 +198,8 @@ static void leave_home(struct client_fetch *f)
     attempt(f);
 }
 
-/* Errors: -EXDEV the block is crowded. */
+/* Accepts the data of a block_read response. Errors: -EXDEV the owner has too many readers of the block, and redirects
+ * us. */
 static int take_data(struct client_fetch *f)
 {
     const struct msg_block_read_response a = f->transfer.response.read;
@@ -210,7 +212,8 @@ static int take_data(struct client_fetch *f)
     return 0;
 }
 
-/* The store has refused this worker. Another worker has other credentials and another route. */
+/* Returns whether to try another worker after the store has refused this one. Another worker has other credentials and
+ * another route. */
 static bool another_may_fetch(struct client_fetch *f, int error)
 {
     const bool of_worker = error == -CV_UFS_FAILED || error == -EACCES || error == -EPERM || error == -EIO;
@@ -238,7 +241,8 @@ static void on_read(struct client_transfer *t, int result)
         return;
     }
     loop_timer_stop(f->cv->loop, &f->timer);
-    if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch)) /* our timer */
+    /* Our timer cancelled the call. */
+    if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch))
         result = -CV_UNREACHABLE;
     if (result == 0)
         result = take_data(f);
@@ -250,7 +254,7 @@ static void on_read(struct client_transfer *t, int result)
     if (result == -CV_STORE_WORKS || (result == 0 && f->got < f->n))
         return continue_with_step(f, result == 0 ? 2 * requested : requested / 2);
     if (result == -CV_BAD_CHECKSUM &&
-        !f->requested_again) { /* damaged in transit, or on the worker, which then fetches it again */
+        !f->requested_again) { /* the data was damaged in transit, or on the worker, which then fetches it again */
         f->requested_again = true;
         f->flags |= BLOCK_VERIFY;
         attempt(f);
@@ -303,7 +307,7 @@ static void on_first(struct loop_timer *timer)
     on_pause(timer);
 }
 
-/* done() never runs inside this call. */
+/* Starts to read a range from a worker. done() never runs inside this call. */
 void client_fetch_start(struct client_fetch *f, struct client_inode *in, uint32_t block)
 {
     f->cv = in->cv;
@@ -392,7 +396,8 @@ struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, u
     return c;
 }
 
-/* When the handle closes, its connections are gone. So any remaining read-ahead pauses between two attempts. */
+/* Frees an inode's chunks when the handle closes. The connections are gone by then, so any remaining read-ahead is
+ * pausing between two attempts. */
 void client_chunks_forget(struct client_inode *in)
 {
     list_for_each (e, &in->chunks) {

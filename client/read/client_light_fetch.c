@@ -19,9 +19,9 @@
 #include "client/rpc/client_read_response.h"
 
 #define PROBE_EVERY  64u /* one inode in this many is a probe */
-#define REFUSALS_MIN 4u  /* refused probes before the others skip; a kept copy subtracts two */
+#define REFUSALS_MIN 4u  /* after this many refused probes, other inodes skip block_keep; a kept copy subtracts two */
 #define REFUSALS_MAX 5u
-#define SKIP_MS      10000 /* after the last refusal */
+#define SKIP_MS      10000 /* block_keep is skipped for this long after the last refusal */
 #define WATCH_NS     (CLIENT_WATCH_MS * NS_PER_MS)
 
 static void route_to_data_loop(struct client_light_fetch *f);
@@ -45,7 +45,8 @@ static bool skips_home(const struct client_light_fetch *f)
     return !is_probe(f) && p->refusals >= REFUSALS_MIN && clock_ns() < p->refused_ns + SKIP_MS * NS_PER_MS;
 }
 
-/* Threads may lose each other's counts, which only shifts when skipping begins or ends. */
+/* Counts whether a probe inode got a copy. Threads may lose each other's counts, which only shifts when skipping begins
+ * or ends. */
 static void note_probe(const struct client_light_fetch *f, bool keeps)
 {
     struct client_probes *p = probes_of(f);
@@ -72,7 +73,8 @@ static bool is_shunned(const struct client_worker *w)
     return is_sick || w->pace.avoided;
 }
 
-/* A slow response may be a fetch from a store, so time alone is no reason to leave the worker. */
+/* Checks the worker of a pending read. A slow response may be a fetch from a store, so time alone is no reason to leave
+ * the worker. */
 static void on_watch(struct loop_timer *timer)
 {
     struct client_light_fetch *f = container_of(timer, struct client_light_fetch, watch);
@@ -116,7 +118,7 @@ static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *fr
     leave_home(f);
 }
 
-/* Uses half of the remaining time, since the general path may need the rest. */
+/* Sends block_read with half of the remaining time, since the general path may need the rest. */
 static void send_read(struct client_light_fetch *f, uint32_t flags)
 {
     const uint64_t now = clock_ns(), left = f->deadline_ns - min(now, f->deadline_ns);
@@ -148,8 +150,8 @@ static void request_from_home(struct client_light_fetch *f)
     call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
 }
 
-/* The worker counts a second block_keep as a second use. So only one read of an open file sends it, and others
- * meanwhile read what is cached. */
+/* Starts the read on its data loop. The worker counts a second block_keep as a second use. So only one read of an open
+ * file sends it, and concurrent reads take what is cached. */
 static void on_arrived(struct loop_job *job)
 {
     struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);

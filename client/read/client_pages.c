@@ -38,7 +38,7 @@ void client_map_unref(struct client_map *m)
     free(m);
 }
 
-/* NULL: the map is being unmapped. */
+/* Takes a reference to a mapping. NULL: it is being unmapped. */
 static struct client_map *try_ref(struct client_map *m)
 {
     for (uint32_t refs = m ? m->refs : 0; refs;)

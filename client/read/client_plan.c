@@ -10,7 +10,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
     uint32_t chunk = offset / CLIENT_FILL_BYTES, end = chunk;
     const struct client_extent *written = client_extent_find(in, b->index);
     /* Bytes that others added since our block_open may have been lost in a power cut before it. Only the worker can
-     * tell that from a hole. */
+     * distinguish that from a hole. */
     uint32_t length = written && !written->ours ? min(b->length, b->valid) : b->length;
     if (chunk >= 64 || offset >= length || !client_trust_holds(b))
         return miss;
@@ -61,7 +61,7 @@ struct client_seg client_plan(const struct client_inode *in, uint64_t offset, ui
         struct client_seg s = plan_file(in, b, at, n);
         if (s.kind != SEG_MISS)
             return s;
-        miss = s; /* not in the file, for lack of space, but it may have come by message */
+        miss = s; /* the worker's file lacks the range for lack of space, but it may have come by message */
     }
     struct client_chunk *c = client_chunk_find(in, block, at);
     if (c && c->ready) {

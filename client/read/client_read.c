@@ -93,7 +93,8 @@ static void fetch_part(struct part *p, uint32_t offset)
     client_fetch_start(&p->fetch, p->io->inode, p->block);
 }
 
-/* The block's generation changed while its file was read. Most changes are harmless, so only this part is read again, by messages. */
+/* Reads a part again by message, after the block's generation changed during its read. Most changes are harmless, so
+ * only this part is repeated. */
 static void fetch_rest(struct part *p)
 {
     struct client_io *io = p->io;
@@ -191,7 +192,7 @@ static int read_remote(struct client_io *io, const struct client_seg *s)
     return 0;
 }
 
-/* Returns true if the READ has to wait. A part that ends then resumes it. */
+/* Reads a range through messages. Returns true if the READ has to wait; a part that ends then resumes it. */
 static bool read_by_message(struct client_io *io, struct client_seg *s)
 {
     if (io->outstanding >= bound(client_read_parts))
@@ -201,7 +202,8 @@ static bool read_by_message(struct client_io *io, struct client_seg *s)
     return false;
 }
 
-/* Most small files are read once. One message costs less than a descriptor, its mapping and its release. */
+/* Returns whether the file is probably read only once, as most small files are. One message then costs less than a
+ * descriptor, its mapping and its release. */
 static bool is_read_once(const struct curvine_file *f)
 {
     return f->inode->layout.size <= SMALL_BYTES && f->small_reads < SMALL_READS;
@@ -244,7 +246,8 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     }
     bool locally = w && io->attempts++ < bound(client_read_turns);
     uint64_t chunk_end = (io->position + s->n + CLIENT_FILL_BYTES - 1) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES;
-    if (locally && f->window && io->position + f->window > chunk_end) /* fetch it in one range with the read-ahead */
+    /* Fetch the chunk in one range with the read-ahead. */
+    if (locally && f->window && io->position + f->window > chunk_end)
         client_ahead_run(f, io->position);
     /* Get the block only now, because read-ahead frees blocks that nobody waits for. */
     struct client_block *b = w ? client_block_get(in, s->block) : NULL;
@@ -259,7 +262,7 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     const bool caches = window >= CLIENT_CHUNK_BYTES;
     struct client_chunk *c = caches ? client_chunk_get(in, s->block, s->offset, window, io->deadline_ns) : NULL;
     if (sequential && !caches)
-        client_ahead_run(f, io->position + s->n); /* has the owners prefetch */
+        client_ahead_run(f, io->position + s->n); /* makes the owning workers prefetch */
     if (c && !c->ready) {
         client_ahead_run(f, io->position);
         client_io_wait(io, &c->waiting, read_advance);
@@ -319,12 +322,12 @@ static void read_advance(struct client_io *io)
                 (void)client_ahead_note(q->file, q->offset, io->end);
             continue;
         }
-        if (io->position >= in->layout.size) { /* the file has shrunk meanwhile */
+        if (io->position >= in->layout.size) { /* the file has shrunk during the read */
             io->end = io->position;
             break;
         }
         struct client_seg s = client_plan(in, io->position, io->end - io->position);
-        /* A written block may end in a hole. Only the worker can tell that from a loss. */
+        /* A written block may end in a hole. Only the worker can distinguish that from a loss. */
         if (s.kind == SEG_TRUNCATED && !client_extent_find(in, s.block)) {
             client_block_distrust(in, s.block);
             continue;
@@ -364,5 +367,5 @@ void client_read(struct client_io *io)
     io->position = q->offset;
     atomic_store_explicit(&io->inode->layout.used, true, memory_order_relaxed);
     read_advance(io);
-    /* io may be gone */
+    /* read_advance() may have freed io. */
 }

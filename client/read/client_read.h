@@ -34,13 +34,13 @@ struct client_block *client_block_get(struct client_inode *in, uint32_t index);
 struct client_worker *client_block_local(struct client_inode *in, uint32_t index);
 /* The worker on this host whose verdict on a copy of b is at least `least`, or NULL. b may be NULL. */
 struct client_worker *client_block_home(const struct client_block *b, enum block_keep least);
-/* Makes the chunks readable. io waits for that. */
+/* Makes the chunks readable, and lets io wait for that. */
 void client_block_need(struct client_block *b, struct client_worker *w, uint64_t chunks, struct client_io *io,
                        void (*resume)(struct client_io *));
 /* Sends block_open for b to c->worker; c->rpc.done follows. Errors: -CV_NO_WORKER it cannot be reached now; -ENOMEM. */
 int client_block_open(struct client_block *b, struct client_local_call *c, uint64_t deadline_ns);
-/* Takes the response of block_open. Returns its result, or why it is unusable. Unless `wanted`, b is unchanged and the
- * file is closed again. */
+/* Applies the response of block_open. Returns its result, or why it is unusable. Unless `wanted`, b is unchanged and
+ * the file is closed again. */
 int client_block_opened(struct client_block *b, struct client_local_call *c, int result, const struct rpc_frame *f,
                         bool wanted);
 /* Call when the block's file lacks data, because of a bad sector or a truncation. For a while the block is read by
@@ -64,10 +64,10 @@ enum client_seg_kind { SEG_ZEROS, SEG_BYTES, SEG_FILE, SEG_TRUNCATED, SEG_MISS }
 struct client_seg {
     enum client_seg_kind kind;
     uint32_t n;
-    uint32_t block, offset; /* FILE, TRUNCATED, MISS: n bytes of content from here */
+    uint32_t block, offset; /* FILE, TRUNCATED, MISS: where the n bytes of content begin */
     struct client_bytes *bytes;
     struct client_map *map;
-    struct client_block *local; /* FILE */
+    struct client_block *local; /* FILE: the local block that has the bytes */
     uint64_t at;                /* the offset in `bytes`, or in the file */
 };
 
@@ -80,7 +80,7 @@ struct client_seg client_plan(const struct client_inode *in, uint64_t offset, ui
 void client_pages_init(struct client_pages *p);
 void client_pages_limit(struct client_pages *p, uint64_t bytes); /* call before the first client_pages_note() */
 void client_pages_note(struct client_pages *p, struct client_map *m, const void *from,
-                       uint32_t n); /* after touching the pages */
+                       uint32_t n); /* call after touching the pages */
 void client_map_unref(struct client_map *m);
 
 /* ---- client_copy.c ---- */
@@ -90,8 +90,9 @@ void client_map_unref(struct client_map *m);
 /* Returns the verdict in the response of a block_keep. Any thread. */
 enum block_keep client_copy_verdict(struct client_worker *w, int result, const struct rpc_frame *f);
 struct client_worker *client_copy_worker(struct curvine *cv); /* the worker that keeps host copies; NULL: none */
-/* Call before the block is read from another host, from offset on. Returns the block while our worker is being asked
- * whether it keeps a copy: then wait on its list. May free blocks like client_block_get(). */
+/* Queries whether this host's worker keeps a copy of the block. Call before the block is read from another host, from
+ * offset on. Returns the block while the query is in flight: then wait on its list. May free blocks like
+ * client_block_get(). */
 struct client_block *client_copy_request(struct client_inode *in, uint32_t index, uint32_t offset);
 
 /* ---- client_fetch.c ---- */
@@ -103,10 +104,10 @@ struct client_fetch {
     struct curvine *cv;
     struct client_inode *inode; /* the caller holds the reference */
     uint64_t sent_ns;
-    uint64_t lost_since_ns; /* since when no owner of the block responds; 0: not yet */
+    uint64_t lost_since_ns; /* since when no owner of the block responds; 0: no failure yet */
     struct rec_block block;
     uint64_t owners[CLIENT_OWNERS_MAX];
-    struct client_worker *home; /* asked for a host copy before the owners; may be NULL */
+    struct client_worker *home; /* this host's worker, which is tried for a copy before the owners; may be NULL */
     unsigned owner_count, at, rounds;
     uint32_t offset, n, flags;
     uint32_t got, step; /* bytes received of n; bytes per call, 0: all */
@@ -117,7 +118,7 @@ struct client_fetch {
     bool owner_unreachable;  /* an owner that may have the block was unreachable, so another round follows */
     int error;
     uint64_t (*advanced)(struct client_fetch *f);     /* extends the waiters' deadlines, like client_io_extend() */
-    void (*done)(struct client_fetch *f, int result); /* 0: buffer is filled; may free f */
+    void (*done)(struct client_fetch *f, int result); /* result 0: the buffer is filled. The function may free f */
     void *user;
 };
 
@@ -126,7 +127,7 @@ void client_fetch_cancel(struct client_fetch *f);
 /* Finds the chunk, or begins to fetch it. window: the reader's read-ahead window. NULL: no memory. */
 struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, uint32_t offset, uint64_t window,
                                       uint64_t deadline_ns);
-void client_chunks_forget(struct client_inode *in); /* when the handle is closed */
+void client_chunks_forget(struct client_inode *in); /* call when the handle is closed */
 
 /* ---- client_routes.c ---- */
 
@@ -137,12 +138,12 @@ struct client_route {
     struct client_worker *worker;
     bool is_local;
     bool has_home; /* the owner is on another host, and this one has a worker for copies */
-    bool is_home;  /* the route leads to that worker */
+    bool is_home;  /* the route leads to this host's worker for copies */
 };
 
 void client_routes_init(struct client_routes *s);
 void client_routes_fini(struct client_routes *s);
-void client_routes_publish(struct curvine *cv); /* unless the routes are fresh, or the workers unknown */
+void client_routes_publish(struct curvine *cv); /* does nothing if the routes are fresh, or the workers unknown */
 /* Any thread. Finds the route to an object's first block, and posts the job. Errors: -EAGAIN the routes have expired;
  * -CV_NO_WORKER. */
 int client_routes_send(struct curvine *cv, uint64_t inode, bool tries_home, struct client_route *route);
@@ -152,14 +153,14 @@ int client_routes_send(struct curvine *cv, uint64_t inode, bool tries_home, stru
 struct client_light_fetch {
     struct curvine *cv;
     struct msg_block_read read;
-    uint8_t *buffer; /* lent until done() */
+    uint8_t *buffer; /* the caller lends the buffer until done() */
     uint64_t deadline_ns;
     _Atomic enum client_light_copy *copy; /* points at client_light.copy */
     /* Runs on a data loop or the control loop, never inside the starting call. 0: the buffer is filled and checked. */
     void (*done)(struct client_light_fetch *f, int result);
     _Atomic bool cancelled; /* any thread sets it; done() follows within CLIENT_WATCH_MS */
 
-    /* Private. */
+    /* The fields below are private to client_light_fetch.c. */
     struct client_route route;
     struct rpc_call rpc;
     struct rpc_pinned_buffers pinned;
@@ -191,22 +192,23 @@ void client_ahead_run(struct curvine_file *f, uint64_t from);
 
 /* ---- client_trust.c ---- */
 
-/* Under the lock, or on the loop. holds: the worker has not revoked its verification of b. stayed: the bytes of this
- * SEG_FILE have not left the page cache since. */
+/* Call these under the lock, or on the loop. client_trust_holds(): the worker has not revoked its verification of b.
+ * client_trust_stayed(): the bytes of this SEG_FILE have not left the page cache since. */
 static inline bool client_trust_holds(const struct client_block *b)
 {
     return !b->trust.word || *b->trust.word == b->trust.generation;
 }
 
 bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns);
-void client_trust_lose(const struct client_seg *s); /* they have left it: the worker has to verify them again */
+/* The bytes have left the page cache: the worker has to verify them again. */
+void client_trust_lose(const struct client_seg *s);
 /* Must this SEG_FILE be copied by its descriptor? Only such a read finds a hole on tmpfs, and leaves it a hole. Under the lock. */
 bool client_trust_needs_copy(const struct client_seg *s);
 void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
 /* Maps the worker's table of generations, which came with a block_open. fd: the table's, or -1. Errors: -ENOMEM. */
 int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);
 void client_trust_take(struct client_block *b, const struct client_worker *w,
-                       const struct msg_block_open_response *a); /* under the lock */
+                       const struct msg_block_open_response *a); /* call under the lock */
 
 /* ---- client_whole.c ---- */
 
@@ -220,7 +222,7 @@ int client_whole_on_response(struct client_worker *w, struct client_opening *o, 
 
 struct client_direct {
     uint32_t count;
-    struct client_backing **backings; /* by block; NULL: its extent is not there yet */
+    struct client_backing **backings; /* by block: the worker's file; NULL: the block has no extent yet */
     struct curvine_extent extents[];
 };
 

@@ -56,7 +56,7 @@ int client_routes_send(struct curvine *cv, uint64_t inode, bool tries_home, stru
 
 /* ---- on the control loop ---- */
 
-/* Uses the same loops as client_task_place(), so large reads share these connections. */
+/* Creates a worker's links on the same loops as client_task_place(), so large reads share these connections. */
 static void make_links(struct client_worker *w, uint32_t loops, uint32_t width, struct client_link **links)
 {
     struct loop *control = w->cv->loop;

@@ -3,8 +3,10 @@
  * We read the files of a worker on this host without checksums, so we read only what that worker has verified. That
  * trust ends in two ways:
  *
- *   - The worker finds damage, or sees pages leave the page cache. It changes the block's word in a table that we have mapped.
- *   - A page leaves the page cache, and would come from the disk again. We ask the kernel before each read, and tell the worker.
+ *   - The worker finds damage, or sees pages leave the page cache. It changes the block's word in a table that we have
+ *     mapped.
+ *   - A page leaves the page cache, and would come from the disk again. We query the kernel before each read, and
+ *     notify the worker.
  *
  * Either way the block is opened again, and the worker verifies what it has to (worker/block/state/block_trust.c).
  */
@@ -16,7 +18,7 @@
 #include "base/page_cache.h"
 #include "client/read/client_read.h"
 
-#define SMALL_BYTES (64u << 10) /* for a smaller read, asking the kernel takes a notable share of the time */
+#define SMALL_BYTES (64u << 10) /* for a smaller read, querying the kernel takes a notable share of the time */
 #define SEEN_MS     10u
 
 /* ---- reading: any thread ---- */
@@ -28,8 +30,9 @@ static bool is_in_page_cache(const struct client_block *b, uint32_t from, uint32
     return at >= end || page_cache_has(b->map->backing->fd, at, end - at, b->map->p ? b->map->p + from : NULL);
 }
 
-/* Frequent small reads share one check of their whole chunk, for SEEN_MS. `seen` has the time of the last check, and in
- * its lowest bit whether that check covered the whole chunk. */
+/* Returns whether a small read's pages stayed in the page cache. Frequent small reads share one check of their whole
+ * chunk, for SEEN_MS. `seen` has the time of the last check, and in its lowest bit whether that check covered the whole
+ * chunk. */
 static bool small_read_stayed(struct client_block *b, uint32_t offset, uint32_t n, uint64_t now_ns)
 {
     uint32_t chunk = offset / CLIENT_FILL_BYTES, now = (uint32_t)(now_ns / NS_PER_MS) << 1;
@@ -79,7 +82,8 @@ void client_trust_lose(const struct client_seg *s)
     pthread_rwlock_unlock(&b->inode->lock);
 }
 
-/* If the call is lost, the next read finds the missing pages again. */
+/* Adds the chunks that left the page cache to a block_open. If the call is lost, the next read finds the missing pages
+ * again. */
 void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
 {
     m->flags |= (w->shows_pages ? BLOCK_WATCHES : 0) | (w->has_generations ? 0 : BLOCK_GENERATIONS_WANTED);
@@ -105,5 +109,5 @@ void client_trust_take(struct client_block *b, const struct client_worker *w, co
     b->trust.end = a->length;
     b->trust.shows_pages = w->shows_pages;
     b->trust.watch = w->shows_pages ? a->watch : 0;
-    b->readable &= ~b->trust.gone; /* these left the page cache during the call */
+    b->readable &= ~b->trust.gone; /* these chunks left the page cache during the call */
 }

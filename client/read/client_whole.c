@@ -9,7 +9,7 @@
 #include "client/rpc/client_query.h"
 #include "wire/data_flags.h"
 
-#define WAIT_MS 50 /* short, since an open waits for the call */
+#define WAIT_MS 50 /* the call's timeout is short, since an open waits for it */
 
 struct whole_call {
     struct rpc_call rpc;

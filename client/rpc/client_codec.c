@@ -84,7 +84,7 @@ ENCODE(symlink, .parent = q->inode, .name = in(q->name), .target = in(q->value))
 DECODE_NEW(symlink)
 ENCODE(link, .inode = q->inode2, .parent = q->inode, .name = in(q->name))
 DECODE_NEW(link)
-/* A step of api/client_publish.c. */
+/* PUBLISH is sent only as a step of api/client_publish.c. */
 ENCODE(publish, .inode = q->inode2, .parent = q->inode, .name = in(q->name), .condition = (uint8_t)(q->flags + 1),
        .if_inode = q->if_inode, .if_version = q->if_version, .flags = q->mode, .umask = q->umask, .source = q->offset,
        .source_version = q->size, .old_name = q->inode2 ? in(q->value) : TEXT(""),
@@ -200,7 +200,8 @@ const struct client_op *client_op_of(enum curvine_op op)
     return (unsigned)op < CURVINE_OP_COUNT && ops[op].type ? &ops[op] : NULL;
 }
 
-/* Behind the record's length: u64 session, u32 slot, u64 sequence (messages_meta.def). */
+/* Patches an encoded op_head. After the record's length come u64 session, u32 slot and u64 sequence
+ * (messages_meta.def). */
 void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64_t sequence)
 {
     put_le64(body->p + 4, session);
@@ -210,14 +211,14 @@ void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64
 
 static uint8_t *head_flags_in(const struct buf *body)
 {
-    return body->p + 36 + get_le32(body->p + 32); /* after the groups */
+    return body->p + 36 + get_le32(body->p + 32); /* the flags follow the groups */
 }
 
 void client_head_set_age(struct buf *body, uint64_t age_ns)
 {
     uint8_t *at = head_flags_in(body);
     if (get_le32(at) & OP_PATIENT)
-        put_le64(at + 8, max(age_ns, (uint64_t)1)); /* after the pid */
+        put_le64(at + 8, max(age_ns, (uint64_t)1)); /* the age follows the pid */
 }
 
 void client_head_add_flags(struct buf *body, uint32_t flags)

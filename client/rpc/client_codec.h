@@ -14,19 +14,19 @@
 struct client_op {
     const char *name;
     uint16_t type; /* enum message_type; 0: no such operation */
-    bool mutation; /* needs a slot: exactly once */
+    bool mutation; /* the operation needs a session slot, so that it is executed exactly once */
     /* Append the encoded message. head is filled by the caller. */
     int (*encode)(const struct curvine_request *q, const struct rec_op_head *head, struct buf *body);
     /* Fills the results from a successful response; texts and entries borrow from the body. NULL: no results. */
     int (*decode)(struct curvine_request *q, const void *body, size_t n);
 };
 
-/* NULL for numbers that are no operation. */
+/* Returns the table row of an operation, or NULL for a number that is no operation. */
 const struct client_op *client_op_of(enum curvine_op op);
 
 /* An encoded request begins with its op_head: fill in what is known only when it is sent. */
 void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64_t sequence);
-/* Only a head with OP_PATIENT gets an age. */
+/* Stores the request's age in an encoded op_head. Only a head with OP_PATIENT gets an age. */
 void client_head_set_age(struct buf *body, uint64_t age_ns);
 void client_head_add_flags(struct buf *body, uint32_t flags);
 

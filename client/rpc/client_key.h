@@ -9,7 +9,8 @@
 #include "auth/auth_key.h"
 #include "client/curvine.h"
 
-/* Without an id: the newest key of this holder. Errors: those of MSG key_secret and of client_query(). */
+/* Fetches a key from the leader. Without an id, it fetches the newest key of this holder. Errors: those of MSG
+ * key_secret and of client_query(). */
 int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret);
 /* Appends the path that this key is confined to, if any. An older master does not report it. */
 int client_key_subtree(struct curvine *cv, struct text id, struct buf *path);

@@ -19,8 +19,9 @@ struct uuid client_cluster(const struct curvine *cv);
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);
 uint32_t client_timeout_ms(const struct curvine *cv);
 
-/* Call before the first file is opened. write_bytes limits each of these: gathered writes, writes in flight, and the
- * memory shared with one worker. mapped_bytes limits the pages that client_piece_touched() leaves in the process. */
+/* Limits the handle's memory. Call before the first file is opened. write_bytes limits each of these: gathered writes,
+ * writes in flight, and the memory shared with one worker. mapped_bytes limits the pages that client_piece_touched()
+ * leaves in the process. */
 void client_limit_memory(struct curvine *cv, uint64_t write_bytes, uint64_t mapped_bytes);
 
 /* Notes that the caller has read the mapping of this piece, which was the only one of its pin. Any thread. */
@@ -37,7 +38,8 @@ int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc
  * since its name was looked up, and the first read would fail with -CV_STALE_IDENTITY. So an open by name reads one
  * byte first, and after that error looks the name up again. Call in done() of CURVINE_OPEN. */
 bool client_file_needs_store(const struct curvine_file *file);
-/* Flags of that CURVINE_READ. It brings all of a small file, so the reads that follow need no request. */
+/* Flags of the CURVINE_READ that follows client_file_needs_store(). It brings all of a small file, so later reads need
+ * no request. */
 #define CLIENT_READ_FIRST 0x1305a7c1u
 
 /* True: until this open, nobody had ever truncated the file or changed one of its bytes. False also if the master does not count that. */
@@ -46,7 +48,7 @@ bool client_file_only_grew(const struct curvine_file *file);
 /* As curvine_submit() of a request by inode, if it needs no control loop: it opens, reads or closes a small unchanged object. Then done
  * runs inside this call or on any thread of the library. False: nothing has happened. */
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q);
-/* How many light files were opened, and how many of them needed the control loop later. Any thread. */
+/* Counts of how many light files were opened, and how many of them needed the control loop later. Any thread. */
 struct client_light_counts {
     uint64_t opens, promotions;
 };
@@ -69,13 +71,13 @@ int client_file_whole(const struct curvine_file *file);
 /* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it finalizes the file
  * (client/core/client_finalize.h). */
 enum client_closer {
-    CLIENT_FLUSH_BY_OPENER = 0x5ea10, /* the process that opened the file */
-    CLIENT_FLUSH_BY_WRITER,           /* another process, which has written last */
+    CLIENT_FLUSH_BY_OPENER = 0x5ea10, /* a close by the process that opened the file */
+    CLIENT_FLUSH_BY_WRITER,           /* a close by another process, which has written last */
     CLIENT_FLUSH_BY_OTHER,
-    CLIENT_FSYNC_OF_MAPPING, /* a mapping that has outlived the opener's descriptor */
+    CLIENT_FSYNC_OF_MAPPING, /* an fsync of a mapping that has outlived the opener's descriptor */
     CLIENT_RELEASE_UNAWAITED,
     CLIENT_RELEASE_UNFINISHED, /* the mount ends while a program writes the file */
-    CLIENT_FSYNC_OF_NFS,       /* by an NFS server: it may stand for its client's close */
+    CLIENT_FSYNC_OF_NFS,       /* an fsync by an NFS server, which may stand for its client's close */
     CLIENT_FLUSH_OF_LAST,      /* with --rw: the opener has written nothing, and closes its last descriptor */
 };
 
@@ -92,7 +94,7 @@ void client_file_copies(struct curvine_file *file, struct client_original origin
 /* From now on names are served as the master knows them, and no store is queried. Call while no request runs. */
 void client_disable_store_queries(struct curvine *cv);
 
-/* As client_query(), but to a worker, by its id from MSG workers. A worker on this host is reached over its unix
+/* As client_query(), but sent to a worker, by its id from MSG workers. A worker on this host is reached over its unix
  * socket. data: is sent along, may be NULL. For block_read, *response gets the data, checked against its checksums.
  * Errors: as client_query; -CV_NO_WORKER the cluster has no such worker; -CV_UNREACHABLE. */
 int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, const struct wire_desc *desc,

@@ -9,7 +9,7 @@
 
 #define UNIT_BYTES (1u << 16)
 
-/* The response's checksums: one for all of the data, or one for each unit of the block that it touches. */
+/* Verifies the response's checksums: one for all of the data, or one for each unit of the block that it touches. */
 static bool checksums_match(uint32_t offset, const struct msg_block_read_response *a, const uint8_t *p)
 {
     if (!(a->flags & BLOCK_CRC_UNITS))

@@ -7,14 +7,14 @@
 #include "io/loop.h"
 #include "wire/meta_flags.h"
 
-#define POLL_MS 100 /* between two checks of give_up */
+#define POLL_MS 100 /* the time between two checks of give_up */
 
 _Thread_local struct client_thread client_thread;
 
 uint32_t client_thread_flags(void)
 {
     const uint64_t ticks = client_thread.fresh_ms ? clock_ms() - client_thread.fresh_ms : 0;
-    const uint32_t age = ticks > 1 ? (uint32_t)(64 - __builtin_clzll(ticks - 1)) : 0; /* rounded down */
+    const uint32_t age = ticks > 1 ? (uint32_t)(64 - __builtin_clzll(ticks - 1)) : 0; /* the age is rounded down */
     return client_thread.head_flags | min(age << OP_AGE_SHIFT, OP_AGE_MASK);
 }
 

@@ -12,7 +12,7 @@
 #include "wire/message.h"
 
 struct client_thread {
-    const struct curvine_caller *caller; /* for requests that name none; NULL: this process */
+    const struct curvine_caller *caller; /* the caller of requests that name none; NULL: this process */
     uint32_t head_flags;                 /* enum op_flag */
     const _Atomic bool *give_up;         /* once it is true, a call that waits is cancelled; may be NULL */
     uint64_t fresh_ms;  /* with OP_FRESH: accept names that were listed since this clock_ms(); 0: none */
@@ -21,10 +21,10 @@ struct client_thread {
 
 extern _Thread_local struct client_thread client_thread;
 
-/* head_flags, with the age that fresh_ms allows now. */
+/* Returns this thread's head_flags, with the age that fresh_ms allows now. */
 uint32_t client_thread_flags(void);
 
-/* What a job's calls by path send beside those flags: see REC op_head. */
+/* The fields that a job's calls by path send beside client_thread_flags(): see REC op_head. */
 struct client_job {
     uint64_t fresh_ms;
     uint32_t names;

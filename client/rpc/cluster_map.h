@@ -9,7 +9,7 @@
 struct cluster_map {
     struct buf body;
     struct msg_workers_response response; /* borrows from body */
-    struct place_member *members;         /* in the response's order */
+    struct place_member *members;         /* the workers' placement data, in the response's order */
     struct rec_worker *workers;           /* texts borrow from body */
     unsigned count;
 };
@@ -17,7 +17,7 @@ struct cluster_map {
 int cluster_map_get(struct curvine *cv, struct cluster_map *ret);
 void cluster_map_fini(struct cluster_map *m);
 
-/* How many workers the leader awaits. A new leader knows their space only when they have registered with it. */
+/* Returns how many workers the leader awaits. A new leader knows their space only when they have registered with it. */
 unsigned cluster_awaited(const struct cluster_map *m);
 
 /* Fetches the map again until the leader awaits no worker, but not for longer than it takes to find a dead one. Errors:
@@ -34,17 +34,17 @@ bool cluster_any_up(const struct cluster_map *m, uint64_t except);
 struct block_place {
     struct rec_block block;
     uint64_t worker;
-    struct text replicas; /* if written: all workers that hold it, as packed u64; borrowed for the call */
+    struct text replicas; /* for a written block: all workers that hold it, as packed u64; borrowed for the call */
     bool written;
 };
 bool cluster_has_replica(const struct block_place *b, uint64_t worker);
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,
                        int (*each)(const struct block_place *b, void *arg), void *arg);
-/* The same for the blocks that one layout covers. It sends no request. */
+/* Calls each() for the blocks that one layout covers. It sends no request. */
 int cluster_layout_blocks(const struct cluster_map *m, const struct rec_attr *attr, const struct rec_layout *layout,
                           int (*each)(const struct block_place *b, void *arg), void *arg);
 
-/* What all workers that are up hold of these inodes, added up: sums[i] is of inodes[i]. Up to PRESENCE_MAX at once. The
+/* Adds up what all workers that are up hold of these inodes: sums[i] is of inodes[i]. Up to PRESENCE_MAX at once. The
  * workers are queried in parallel. Errors: of the first worker that does not respond; -ENOMEM. */
 #define PRESENCE_MAX 1000
 struct held {
@@ -54,6 +54,6 @@ struct held {
 };
 int cluster_held(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, unsigned n,
                  struct held *sums);
-/* The same, but only workers[i] is queried for inodes[i]. NULL: all are. */
+/* As cluster_held(), but only workers[i] is queried for inodes[i]. workers NULL: all are. */
 int cluster_held_at(struct curvine *cv, const struct cluster_map *m, const uint64_t *inodes, const uint64_t *workers,
                     unsigned n, struct held *sums);

@@ -36,7 +36,7 @@ static void copy_out(const struct change_log *l, uint64_t from, uint8_t *to, siz
     memcpy(to + first, l->bytes, n - first);
 }
 
-/* A record begins with its length and its number. */
+/* Returns the end of the record at `at`. A record begins with its length and its number. */
 static uint64_t record_end(const struct change_log *l, uint64_t at, uint64_t *ret_number)
 {
     uint8_t start[sizeof(uint32_t) + sizeof(uint64_t)];

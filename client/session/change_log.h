@@ -14,13 +14,13 @@
 
 /* A request's note of the change that was logged for it. It is written first, and counts if the log has reached the number. */
 struct change_log_note {
-    _Atomic uint64_t number; /* 0: none */
+    _Atomic uint64_t number; /* the change's number; 0: none */
     uint64_t inode;          /* the inode that the change made, or concerns */
 };
 
 struct change_log {
-    _Atomic uint64_t session;    /* 0: none */
-    _Atomic uint64_t head, tail; /* byte counts, without wrapping */
+    _Atomic uint64_t session;    /* the session that the changes belong to; 0: none */
+    _Atomic uint64_t head, tail; /* the ends of the ring, as byte counts that do not wrap */
     uint64_t capacity;
     _Atomic uint64_t last; /* number of the newest change; change_log_recover() corrects it */
     /* Directories that the leader may count as ours, and that the log does not give back; 0: free. The first is the
@@ -30,7 +30,7 @@ struct change_log {
 };
 
 size_t change_log_size(void);
-void change_log_init(struct change_log *l); /* in change_log_size() bytes */
+void change_log_init(struct change_log *l); /* l must have change_log_size() bytes */
 /* Forget everything and serve this session. Returns the number of changes that were still in the log. */
 uint64_t change_log_reset(struct change_log *l, uint64_t session);
 /* Repairs a log whose writer has died in this session. */
@@ -41,11 +41,11 @@ static inline uint64_t change_log_used(const struct change_log *l)
     return l->tail - l->head;
 }
 
-/* record: encoded as an element of a list. The caller has checked that it fits. */
+/* Appends a record, encoded as an element of a list. The caller has checked that it fits. */
 void change_log_add(struct change_log *l, const struct buf *record);
 /* Copies the oldest changes, as many as one message takes, into *to. Errors: -ENOMEM. */
 int change_log_oldest(const struct change_log *l, struct buf *to, struct wire_list *ret);
-/* The same for all changes of a log of provisional changes (client_provisional.h). */
+/* As change_log_oldest(), for all changes of a log of provisional changes (client_provisional.h). */
 int change_log_all(const struct change_log *l, struct buf *to, struct wire_list *ret);
 /* Forget the changes up to this number. Returns how many those were. */
 uint64_t change_log_drop(struct change_log *l, uint64_t number);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lets the lock code wait for a mount's pending closes. A mount learns of a close only after close(2) has returned.
- * lock/locks.h says why the leader asks about that. */
+ * lock/locks.h says why the leader queries that. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,14 +8,14 @@
 
 struct curvine;
 
-/* Both run on the library's thread, and do not wait. */
+/* A mount's callbacks about its pending closes. Both run on the library's thread, and do not wait. */
 struct client_closes {
     void (*begin)(struct client_closes *c);
     /* Have all files with locks been released that programs closed before begin()? Polled until they have. */
     bool (*are_served)(struct client_closes *c);
 };
 
-/* Call before the first lock, and not on the library's thread. NULL: no more calls. */
+/* Sets the callbacks, or removes them if c is NULL. Call before the first lock, and not on the library's thread. */
 void client_closes_set(struct curvine *cv, struct client_closes *c);
 
 /* May the leader have a lock of ours on this inode? On the library's thread. */

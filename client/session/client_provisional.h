@@ -12,12 +12,14 @@
 #define PROVISIONAL_LOG_BYTES (sizeof(struct change_log) + (256u << 10))
 
 enum provisional_use {
-    PROVISIONAL_NONE,   /* only what a predecessor has left is replayed */
-    PROVISIONAL_FILES,  /* closing a file waits for the journal */
-    PROVISIONAL_COPIES, /* closing does not; the rename that names each new file does. After a loss, all renames fail */
+    PROVISIONAL_NONE,  /* only what a predecessor has left is replayed */
+    PROVISIONAL_FILES, /* closing a file waits for the journal */
+    /* The rename that names a new file waits for the journal, not its close. After a loss, all renames fail. */
+    PROVISIONAL_COPIES,
 };
 
-/* Before the first change. log: PROVISIONAL_LOG_BYTES that are zero or a predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
+/* Turns provisional changes on; call before the first change. log: PROVISIONAL_LOG_BYTES that are zero or a
+ * predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
 int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use);
 
 /* Waits up to timeout_ms until a majority has all changes. Otherwise curvine_close() leaves the session open. */

@@ -41,7 +41,7 @@ struct client_report_mount {
     void (*rows)(const struct client_report_mount *m, struct reporter *r);
     void (*cells)(const struct client_report_mount *m, struct reporter *r);
 };
-/* Not on the loop. NULL removes the mount's callbacks. */
+/* Sets the mount's callbacks; NULL removes them. Do not call this on the loop. */
 void client_report_set_mount(struct curvine *cv, const struct client_report_mount *m);
 
 /* Any thread: add the operations and the client's own row to a report that has begun. */

@@ -28,7 +28,7 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
  * Errors: those of curvine_open(). */
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state);
 
-/* Call in done() of the request that opened the file. Keeps *row up to date until the file is released. */
+/* Keeps *row up to date until the file is released. Call in done() of the request that opened the file. */
 void client_file_track(struct curvine_file *file, struct resume_file *row, uint64_t number);
 
 /* As curvine_submit() for a request by inode. A change takes place once, even if a successor submits it again with the same record. */
@@ -36,16 +36,16 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
 
 /* ---- the successor, before client_resume() ---- */
 
-/* The file is tracked in the same row. Errors: -ENOMEM. */
+/* Opens a predecessor's file from its row, and tracks it in the same row. Errors: -ENOMEM. */
 int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret);
-/* Call after all files are restored. file_of() may return NULL. Errors: -ENOMEM. */
+/* Restores the predecessor's locks. Call after all files are restored. file_of() may return NULL. Errors: -ENOMEM. */
 int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(void *arg, uint64_t number), void *arg);
 /* Announces a request that will be submitted again. opens: it is an OPEN or a CREATE. */
 void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens);
 
-/* shown_ms: as in MSG session_resume. */
+/* Continues the session after everything is restored. shown_ms: as in MSG session_resume. */
 void client_resume(struct curvine *cv, uint32_t shown_ms);
-bool client_is_resuming(const struct curvine *cv); /* no leader has responded yet. Any thread */
+bool client_is_resuming(const struct curvine *cv); /* true until a leader has responded. Any thread */
 
 /* ---- the predecessor ---- */
 

@@ -13,7 +13,7 @@
 #include "client/session/change_log.h"
 
 #define RESUME_UNSYNCED 3
-#define RESUME_LOCKS    32768u /* more than bound(lock_ranges) */
+#define RESUME_LOCKS    32768u /* entries of the lock journal: more than bound(lock_ranges) */
 
 /* An open file. */
 struct resume_file {
@@ -21,21 +21,21 @@ struct resume_file {
     uint64_t inode;
     _Atomic uint64_t handle;
     uint32_t flags, attr_flags, uid, gid;
-    int32_t error, gather_error; /* error: not reported to the file yet */
+    int32_t error, gather_error; /* error: the write error that was not reported to the file yet */
     uint8_t writes_lost, lock_lost;
     _Atomic uint8_t dirty; /* the inode has writes that are acknowledged and not committed */
     uint8_t unused[3];
     _Atomic uint16_t dirty_changes; /* how often `dirty` has changed */
     struct resume_unsynced {
-        _Atomic uint64_t worker; /* 0: none */
+        _Atomic uint64_t worker; /* a worker with unsynced writes of the file; 0: none */
         uint64_t boot;
     } unsynced[RESUME_UNSYNCED];
 };
 
 enum resume_stage {
     RESUME_NEW,   /* nothing has happened, unless logged.number is set */
-    RESUME_SENT,  /* with session, slot and sequence */
-    RESUME_ENDED, /* with result, inode, handle and parent_flags */
+    RESUME_SENT,  /* the change was sent; session, slot and sequence are valid */
+    RESUME_ENDED, /* the change has ended; result, inode, handle and parent_flags are valid */
 };
 
 /* How far a change of names or attributes has come. All zero before it begins. */

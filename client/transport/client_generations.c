@@ -6,7 +6,8 @@
 
 #include "client/transport/client_transport.h"
 
-/* Readers on other threads read the table at any time, so a new one is mapped at the old address. fd -1: zeros. */
+/* Maps a worker's table of generations. Other threads read the table at any time, so a new one is mapped at the old
+ * address. fd -1: zeros. */
 int client_generations_map(struct client_worker *w, int fd)
 {
     int how = (fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED) | (w->generations ? MAP_FIXED : 0);

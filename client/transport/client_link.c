@@ -13,7 +13,7 @@
 #include "client/transport/client_transport.h"
 
 #define WORKER_PORT     8997
-#define SOCKET_AGAIN_MS 1000 /* after a unix socket could not be connected to */
+#define SOCKET_AGAIN_MS 1000 /* the pause after a connection to a unix socket has failed */
 #define RECONNECT_MS    200
 #define SILENT_MS       5000                       /* a connection is closed after this much silence */
 #define LINKS           (2 * (LOOP_GROUP_MAX + 1)) /* links to one worker */
@@ -59,7 +59,8 @@ static bool shares_resources(void *worker)
     return w->shared || w->holds.order;
 }
 
-/* Only the control loop's connection to a unix socket speaks for the session, and has descriptors and shared memory. */
+/* Opens a connection to a worker. Only the control loop's connection to a unix socket speaks for the session, and has
+ * descriptors and shared memory. */
 static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w, const char *address, bool local,
                                      bool is_link)
 {
@@ -106,7 +107,7 @@ struct rpc_client *client_connect(struct loop *loop, struct client_worker *w, co
     return connect_to(loop, w, address, local, false);
 }
 
-/* Nothing to do: both a response and the end of the connection end the silence. */
+/* A ping needs no handling: both a response and the end of the connection end the silence. */
 static void on_ping(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }

@@ -20,15 +20,17 @@
 
 #define RESPONSE_BYTES (64u << 10) /* a round trip counts as this many bytes */
 #define SLOW_FACTOR    10u
-#define SLOW_MIN_NS    (20 * NS_PER_MS) /* a seek, or a wait for a processor */
+#define SLOW_MIN_NS    (20 * NS_PER_MS) /* a faster read is never slow: it may be a seek, or a wait for a processor */
 #define OTHERS_MAX     15u              /* the median of up to this many other workers is the measure */
 #define STRIKES_AVOID  6u
 #define STRIKES_MAX    12u
 #define SLOW_FOR_NS    (500 * NS_PER_MS)
-#define FAILING_FOR_NS (3 * NS_PER_S) /* longer than a restart. A refused connection costs a reader little */
-#define AVOID_MIN_NS   NS_PER_S       /* doubles with each relapse */
+/* A worker counts as failing after this time, which is longer than a restart. A refused connection costs a reader
+ * little. */
+#define FAILING_FOR_NS (3 * NS_PER_S)
+#define AVOID_MIN_NS   NS_PER_S /* the shortest time for which a worker is avoided; it doubles with each relapse */
 #define RELAPSES_MAX   5u
-#define REPORT_BYTES   2048 /* about 80 workers: a thousand clients report each second */
+#define REPORT_BYTES   2048 /* a report holds about 80 workers, since a thousand clients report each second */
 #define RELAPSE_NS     (60 * NS_PER_S)
 
 struct client_pace_mark client_pace_mark(const struct client_worker *w)
@@ -71,7 +73,8 @@ bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mar
 {
     const uint64_t ns = clock_ns() - mark.sent_ns, delivered = w->pace.delivered - mark.delivered;
     const uint32_t cost = cost_of(ns, delivered + bytes + RESPONSE_BYTES);
-    return is_slow(w, ns, cost) || (!delivered && ns >= FAILING_FOR_NS); /* the others may not have been measured */
+    /* The other workers may not have been measured. */
+    return is_slow(w, ns, cost) || (!delivered && ns >= FAILING_FOR_NS);
 }
 
 static enum client_outcome outcome_of_read(struct client_worker *w, struct client_pace_mark mark, uint64_t ns,
@@ -101,7 +104,7 @@ static enum client_outcome outcome_of_error(const struct msg_block_read *read, i
     }
 }
 
-/* Under pace.lock, like count(). */
+/* Marks the worker as avoided. Call under pace.lock. */
 static void avoid(struct client_worker *w, uint64_t now, enum client_outcome outcome)
 {
     struct client_pace *p = &w->pace;

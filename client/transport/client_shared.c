@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Memory shared with a worker of this host. A write puts its content into a slot there, and only a message goes through
- * the socket. The worker gives the memory (MSG block_memory), one for each connection. Until it is here, for short pieces when all
- * slots are taken, and with workers that give none, the content follows the message through the socket.
+ * the socket. The worker gives the memory (MSG block_memory), one for each connection. Until it is here, for short
+ * pieces when all slots are taken, and with workers that give none, the content follows the message through the socket.
  *
  * A slot may be used again only when the worker has responded, otherwise the worker could write somebody else's bytes.
  * So after a write that ended without a response (deadline, cancelled, connection lost) the whole memory is abandoned:
- * nothing in it changes any more, it is freed with its last slot, and the next write asks for another.
+ * nothing in it changes any more, it is freed with its last slot, and the next write requests another.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -19,20 +19,20 @@
 #include "client/transport/client_transport.h"
 
 #define SLOT_BYTES CLIENT_IO_MAX
-#define SLOTS      64          /* a worker gives no more */
+#define SLOTS      64          /* the most slots that a worker gives */
 #define SMALL      (16u << 10) /* a smaller write is not worth a slot */
 #define AGAIN_MS   10000       /* the pause after a worker gave no memory */
-#define IDLE_MS    1000        /* then the slots' pages are released */
+#define IDLE_MS    1000        /* after this idle time, the slots' pages are released */
 
 struct client_shared {
-    struct client_worker *worker; /* valid until `left` */
+    struct client_worker *worker; /* the worker that gave the memory; valid until `left` is set */
     uint8_t *p;
     uint32_t bytes;
     uint32_t count;                   /* usable slots */
-    uint32_t free[SLOTS], free_count; /* a stack, so that few slots ever get pages */
+    uint32_t free[SLOTS], free_count; /* a stack of free slots, so that few slots ever get pages */
     uint32_t warm;                    /* slots [0, warm) may have pages */
     uint64_t used_ns;
-    bool left; /* abandoned: no slot is taken any more */
+    bool left; /* the memory is abandoned: no slot is taken any more */
 };
 
 static void free_when_unused(struct client_shared *m)
@@ -156,7 +156,7 @@ static void release_pages(struct client_shared *m)
     if (madvise(m->p, (size_t)m->warm * SLOT_BYTES, MADV_REMOVE) == 0)
         m->warm = 0;
     else
-        m->used_ns = clock_ns(); /* tried again later */
+        m->used_ns = clock_ns(); /* the release is retried later */
 }
 
 bool client_shared_tick(struct curvine *cv)

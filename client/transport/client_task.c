@@ -31,7 +31,7 @@
 #include "client/client_options.h"
 #include "client/transport/client_transport.h"
 
-#define LOOP_MEMORY (UINT64_C(64) << 20) /* enough to keep one data loop busy */
+#define LOOP_MEMORY (UINT64_C(64) << 20) /* the memory that keeps one data loop busy */
 
 struct client_tuning client_tuning;
 
@@ -66,7 +66,8 @@ void client_tasks_fini(struct curvine *cv)
     loop_group_free(take(cv->content->tasks.loops));
 }
 
-/* With at most one data loop, little runs in parallel, so a hand-over pays only for larger copies. */
+/* Returns whether a copy of this size is worth a task. With at most one data loop, little runs in parallel, so only
+ * larger copies are. */
 bool client_task_pays(const struct curvine *cv, uint64_t bytes)
 {
     const bool small_host = !cv->content->tasks.chosen_loops && host_defaults()->client_data_loops == 1;
@@ -87,7 +88,7 @@ uint32_t client_task_loops(struct curvine *cv)
     return loops;
 }
 
-/* With many workers, each is reached from a few loops only. */
+/* Chooses a data loop for a task. With many workers, each is reached from a few loops only. */
 struct loop_choice client_task_place(struct curvine *cv, const struct client_worker *w)
 {
     const uint32_t loops = client_task_loops(cv);

@@ -36,7 +36,8 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
     const bool has_body =
         f && (result == 0 || (result == -ETIME && !t->pinned.into)); /* the body of -ETIME has the worker's clock */
     t->result = has_body ? take_response(t, f) ?: result : result;
-    if (result == -CV_BUSY && !t->pinned.into && f && f->header.body_len) /* see MSG block_write */
+    /* This response has a body: see MSG block_write. */
+    if (result == -CV_BUSY && !t->pinned.into && f && f->header.body_len)
         t->result = -CV_STORE_WORKS;
     t->outcome =
         client_pace_note(t->worker, t->mark, t->pinned.into ? &t->message.read : NULL, t->result, &t->response.read);

@@ -27,29 +27,29 @@
 
 /* How well one worker has served this client. Any thread. */
 struct client_pace {
-    _Atomic bool avoided;       /* it is much slower than the others, or fails */
-    _Atomic uint32_t cost;      /* recent ns per KiB of data that it had cached; 0: not known */
-    _Atomic uint64_t delivered; /* bytes, with a fixed amount for each response */
-    pthread_mutex_t lock;       /* guards all below */
-    struct outcomes outcomes;   /* since the last report */
+    _Atomic bool avoided;       /* the worker is much slower than the others, or fails */
+    _Atomic uint32_t cost;      /* recent ns per KiB of data that the worker had cached; 0: not known */
+    _Atomic uint64_t delivered; /* the bytes that the worker has delivered, plus a fixed amount for each response */
+    pthread_mutex_t lock;       /* guards the fields below */
+    struct outcomes outcomes;   /* the outcomes of requests since the last report */
     unsigned strikes, relapses;
-    uint64_t bad_since_ns;        /* of the first strike */
+    uint64_t bad_since_ns;        /* when the current series of slow or failed reads began */
     uint64_t changed_ns;          /* when `avoided` last changed */
     struct msg_block_read sample; /* the last slow or failed read; length 0: none */
 };
 
 /* ---- client_worker.c ---- */
 
-/* A worker stays at the same address in memory until the handle is closed. */
+/* A worker as this client knows it. A worker stays at the same address in memory until the handle is closed. */
 struct client_worker {
     struct curvine *cv;
     struct link by_id;
     uint64_t id;
-    char *address, *socket; /* "": none */
-    bool local;             /* it reports the boot id of this host */
+    char *address, *socket; /* the TCP address and the unix socket; "": none */
+    bool local;             /* the worker reports the boot id of this host */
     bool in, up;
-    bool listed;   /* the master's map has it */
-    bool retired;  /* it has left the cluster, and was removed from client_content.workers */
+    bool listed;   /* the master's map has the worker */
+    bool retired;  /* the worker has left the cluster, and was removed from client_content.workers */
     uint8_t avoid; /* enum worker_avoid */
     struct client_pace pace;
     struct client_retest *retest; /* NULL: no retest is running */
@@ -58,42 +58,45 @@ struct client_worker {
     uint32_t weight;
     struct rpc_client *tcp, *unix_socket;
     struct rpc_call tcp_ping, unix_ping;
-    uint64_t socket_failed_until_ns;         /* TCP is used until then */
-    _Atomic uint64_t keeps_nothing_until_ns; /* it is not asked about host copies till then */
-    struct client_link **links;              /* by loop_choice.index, TCP then unix; made with the first */
-    _Atomic uint64_t last_contact_ns;        /* when a link last had a response. Any thread, like the next two */
-    _Atomic uint64_t lost_since_ns;          /* since when connections to it fail; 0: the latest succeeded */
-    _Atomic uint64_t silent_ns;              /* when we last gave up on it for its silence; 0: never */
-    struct client_holds holds;               /* its files that are open here */
+    uint64_t socket_failed_until_ns;         /* TCP is used instead of the unix socket until this time */
+    _Atomic uint64_t keeps_nothing_until_ns; /* the worker is not queried about host copies until this time */
+    /* The data loops' links by loop_choice.index, TCP then unix; allocated with the first link. */
+    struct client_link **links;
+    _Atomic uint64_t last_contact_ns; /* when a link last had a response. Any thread may use the atomic fields */
+    _Atomic uint64_t lost_since_ns;   /* since when connections to the worker fail; 0: the latest succeeded */
+    _Atomic uint64_t silent_ns;       /* when we last gave up on the worker for its silence; 0: never */
+    struct client_holds holds;        /* the worker's files that are open here */
     struct rpc_call release;
-    struct client_shared *shared;  /* memory shared over its unix socket; NULL: none (yet) */
-    _Atomic uint32_t *generations; /* its table of generations, at a fixed address; NULL: none yet */
+    struct client_shared *shared;  /* memory shared over the worker's unix socket; NULL: none (yet) */
+    _Atomic uint32_t *generations; /* the worker's table of generations, at a fixed address; NULL: none yet */
     bool has_generations;          /* the table is that of the running worker; otherwise it is zeros */
-    bool shows_pages;              /* the kernel tells us which pages of its files are in memory */
+    bool shows_pages;              /* the kernel reports which pages of the worker's files are in memory */
     struct rpc_call memory_call;
-    uint64_t memory_again_ns; /* shared memory is not requested before then */
+    uint64_t memory_again_ns; /* shared memory is not requested before this time */
 };
 
 int client_workers_init(struct curvine *cv); /* Errors: -ENOMEM */
 void client_workers_fini(struct curvine *cv);
-unsigned client_workers_close(struct curvine *cv, void (*closed)(void *arg), void *arg); /* counts closed() calls */
+/* Returns how many calls of closed() follow. */
+unsigned client_workers_close(struct curvine *cv, void (*closed)(void *arg), void *arg);
 bool client_map_ready(struct curvine *cv); /* false: the map is now being requested */
 void client_map_refresh(struct curvine *cv);
 struct client_worker *client_worker_find(struct curvine *cv, uint64_t id);
 uint64_t client_near_worker(const struct curvine *cv); /* a worker on this host that is up; 0: none */
-bool client_worker_is_local(struct client_worker *w);  /* its unix socket is worth trying */
-struct rpc_client *client_worker_conn(struct client_worker *w, bool local_only); /* NULL: none */
-void client_workers_probe(struct curvine *cv);                                   /* every CLIENT_TICK_MS */
+bool client_worker_is_local(struct client_worker *w);  /* returns whether the worker's unix socket is worth trying */
+struct rpc_client *client_worker_conn(struct client_worker *w, bool local_only); /* NULL: no connection */
+void client_workers_probe(struct curvine *cv);                                   /* call every CLIENT_TICK_MS */
 /* For a call that another replica could take over: has its worker been silent for limit_ms? A worker that has failed
  * lately gets less time. Call every CLIENT_WATCH_MS. */
 bool client_worker_is_silent(struct client_worker *w, const struct rpc_call *call, uint64_t sent_ns, uint32_t limit_ms);
-/* The same, if the caller knows for how long a ping has had no response. */
+/* As client_worker_is_silent(), if the caller knows for how long a ping has had no response. */
 bool client_worker_is_silent_for(struct client_worker *w, uint64_t silent_ms, uint32_t limit_ms);
-bool client_worker_is_suspect(const struct client_worker *w); /* it has failed lately */
+bool client_worker_is_suspect(const struct client_worker *w); /* returns whether the worker has failed lately */
 
 /* ---- client_worker_map.c: any thread ---- */
 
-#define CLIENT_SUSPECT_MS 10000 /* after a failure; by then the master has found the worker down, if it is */
+/* A worker is suspect for this long after a failure; by then the master has found it down, if it is. */
+#define CLIENT_SUSPECT_MS 10000
 
 /* A snapshot of the workers. It never changes: the control loop replaces it. */
 struct client_worker_map {
@@ -103,18 +106,20 @@ struct client_worker_map {
         struct client_worker *worker;
         bool local;
         uint8_t avoid;
-    } * entries;                   /* in the order of the members */
+    } * entries;                   /* one entry for each worker, in the order of `members` */
     struct place_member members[]; /* sorted by id */
 };
 
 int client_worker_map_publish(struct client_content *c); /* on the control loop, from c->workers. Errors: -ENOMEM */
 /* The newest map, with a reference; NULL: none yet. The control loop may use client_content.worker_map directly. */
 struct client_worker_map *client_worker_map_get(struct client_content *c);
-void client_worker_map_unref(struct client_worker_map *m);                        /* NULL is fine */
-unsigned client_worker_map_place(const struct client_worker_map *m, uint64_t id); /* in entries; id must be there */
-struct client_worker *client_worker_map_find(const struct client_worker_map *m, uint64_t id); /* NULL: not in it */
+void client_worker_map_unref(struct client_worker_map *m); /* NULL is fine */
+/* The worker's index in entries; id must be there. */
+unsigned client_worker_map_place(const struct client_worker_map *m, uint64_t id);
+/* NULL: the map lacks the worker. */
+struct client_worker *client_worker_map_find(const struct client_worker_map *m, uint64_t id);
 
-/* Lists the workers to ask for a block, best first: sound workers, then those that the master advises against, then
+/* Lists the workers to try for a block, best first: sound workers, then those that the master advises against, then
  * those that are slow or have failed here, then those that are down. replicas: those of a written block; among sound
  * ones, that of this host comes first. Without replicas the block comes from a store, and each group is in the block's
  * placement order. It takes no lock and changes nothing. m may be NULL. */
@@ -128,10 +133,10 @@ enum client_outcome {
     OUTCOME_FAST,
     OUTCOME_SLOW,
     OUTCOME_FAILED,
-    OUTCOME_UNKNOWN, /* cancelled, or a store may have caused it */
+    OUTCOME_UNKNOWN, /* the request was cancelled, or a store may have caused the result */
 };
 
-/* Taken when a request is sent. */
+/* A snapshot of a worker's pace, taken when a request is sent. */
 struct client_pace_mark {
     uint64_t sent_ns, delivered;
 };
@@ -151,7 +156,7 @@ void client_pace_report(struct curvine *cv, struct rows *rows); /* on the contro
 
 /* ---- client_retest.c ---- */
 
-void client_workers_retest(struct curvine *cv); /* every CLIENT_TICK_MS */
+void client_workers_retest(struct curvine *cv); /* call every CLIENT_TICK_MS */
 
 /* ---- client_generations.c ---- */
 
@@ -165,30 +170,30 @@ void client_generations_fini(struct client_worker *w);
 struct client_shared_slot {
     struct client_shared *memory;
     uint32_t number;
-    bool no_response; /* a write from it has ended without a response */
+    bool no_response; /* a write from the slot has ended without a response */
 };
 
-/* True: n bytes may go by the slot on this connection. False: they follow the message. */
+/* Takes a slot for a write of n bytes on this connection. False: the bytes have to follow the message. */
 bool client_shared_take(struct client_worker *w, struct rpc_client *conn, uint32_t n, struct client_shared_slot *ret);
 bool client_shared_is_full(const struct client_worker *w); /* w shares memory and has no free slot; NULL is fine */
-uint8_t *client_shared_bytes(const struct client_shared_slot *slot); /* CLIENT_IO_MAX bytes */
+uint8_t *client_shared_bytes(const struct client_shared_slot *slot); /* returns the slot's CLIENT_IO_MAX bytes */
 /* True: the worker can read data, which is in the slot, by this connection. */
 bool client_shared_shows(const struct client_worker *w, const struct rpc_client *conn,
                          const struct client_shared_slot *slot, const uint8_t *data, uint32_t *ret_offset);
-/* Frees the slot when its call has ended. responded: the worker has, so it no longer reads the slot. Does nothing if no
- * slot was taken. */
+/* Frees the slot when its call has ended. responded: the worker has responded, so it no longer reads the slot. Does
+ * nothing if no slot was taken. */
 void client_shared_give_back(struct client_shared_slot *slot, bool responded);
 void client_shared_leave(struct client_worker *w); /* call when the connection has ended, or will end */
 bool client_shared_tick(struct curvine *cv);       /* true: idle slots still hold pages */
 
 /* ---- client_task.c ---- */
 
-/* From its start until done(), the task and all that it points at belong to another thread. */
+/* Work for another thread. From its start until done(), the task and all that it points at belong to another thread. */
 struct client_task {
-    void (*run)(struct client_task *t);  /* on the other thread. It calls client_task_end(), now or later */
-    void (*done)(struct client_task *t); /* on the control loop. NULL: the task does not come back */
+    void (*run)(struct client_task *t);  /* runs on the other thread, and calls client_task_end(), now or later */
+    void (*done)(struct client_task *t); /* runs on the control loop. NULL: the task does not come back */
     struct curvine *cv;
-    struct loop_choice at; /* loop NULL: it runs on a thread without a loop */
+    struct loop_choice at; /* the task's data loop; loop NULL: the task runs on a thread without a loop */
     struct loop_job job;
 };
 
@@ -203,7 +208,7 @@ struct loop_choice client_task_place(struct curvine *cv, const struct client_wor
 void client_task_start_at(struct curvine *cv, struct client_task *t, struct loop_choice at);
 /* Starts a task that ends inside run(). A thread that stands in for the control loop runs it, saving a wake-up. */
 void client_task_start(struct curvine *cv, struct client_task *t);
-/* The same, but the thread that waits for a request calls run(). */
+/* As client_task_start(), but the thread that waits for a request calls run(). */
 void client_task_leave(struct curvine *cv, struct client_task *t);
 void client_task_end(struct client_task *t);
 
@@ -212,40 +217,42 @@ void client_task_end(struct client_task *t);
 struct client_link;
 
 struct rpc_client *client_connect(struct loop *loop, struct client_worker *w, const char *address,
-                                  bool local); /* NULL: logged */
+                                  bool local); /* NULL: an error, which is logged */
 /* On the connection's loop. Pings after after_ms of silence, and closes the connection after a long silence. A worker
  * that is slow because of a disk or a store still responds to pings. One that does not is stopped, or its host is
  * gone. */
 void client_probe(const struct client_worker *w, struct rpc_client *conn, struct rpc_call *ping, uint32_t after_ms);
 
-/* local: the link uses the worker's unix socket, and only for reads by message. NULL: no memory. */
+/* Finds or creates the link of a data loop to a worker. local: the link uses the worker's unix socket, and only for
+ * reads by message. NULL: no memory. */
 struct client_link *client_link_get(struct client_worker *w, struct loop_choice at, bool local);
-void client_links_close(struct client_worker *w);            /* their transfers end */
-uint64_t client_link_silent_ms(const struct client_link *l); /* any thread, like the next */
+void client_links_close(struct client_worker *w);            /* the transfers on the links end */
+uint64_t client_link_silent_ms(const struct client_link *l); /* any thread */
 struct loop *client_link_loop(const struct client_link *l);
-/* On the link's data loop: before and after a call. */
+/* Call these on the link's data loop, before and after a call. */
 struct rpc_client *client_link_use(struct client_link *l);
 void client_link_used(struct client_link *l, bool responded);
 
 /* ---- client_transfer.c ---- */
 
-/* All zero before its first use. Its memory is in use until done(), also after a cancellation. */
+/* One block_read or block_write. It is all zero before its first use. Its memory is in use until done(), also after a
+ * cancellation. */
 struct client_transfer {
     /* Never runs inside the starting call. result: as for rpc_call.done, or -CV_BAD_CHECKSUM. */
     void (*done)(struct client_transfer *t, int result);
     bool responded; /* the result came from the worker */
     enum client_outcome outcome;
     union {
-        struct msg_block_read_response read; /* without crcs */
+        struct msg_block_read_response read; /* the response to a read, without its crcs */
         struct msg_block_write_response write;
     } response;
 
-    /* Private. */
+    /* The fields below are private to client_transfer.c. */
     struct rpc_call rpc;
     struct rpc_pinned_buffers pinned;
     struct client_task task, cancel;
     struct client_worker *worker;
-    struct client_link *link; /* NULL: the control loop sends it */
+    struct client_link *link; /* the data loop's link; NULL: the control loop sends the message */
     union {
         struct msg_block_read read;
         struct msg_block_write write;
@@ -260,11 +267,12 @@ struct client_transfer {
     struct client_pace_mark mark;
     uint64_t deadline_ns;
     int result;
-    uint8_t away; /* how many of its two tasks are on other threads */
+    uint8_t away; /* how many of the transfer's two tasks are on other threads */
     bool cancelled;
 };
 
-/* conn: of client_worker_conn(). A read fills all m->length bytes, with zeros after the end of the block. */
+/* Starts a block_read. conn: from client_worker_conn(). The read fills all m->length bytes, with zeros after the end of
+ * the block. */
 void client_transfer_read(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn,
                           const struct msg_block_read *m, uint8_t *into, uint64_t deadline_ns);
 void client_transfer_write(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn,
@@ -273,8 +281,9 @@ void client_transfer_write(struct client_transfer *t, struct client_worker *w, s
 void client_transfer_call(struct client_transfer *t, struct client_worker *w, struct rpc_client *conn, uint16_t type,
                           const struct wire_desc *desc, const void *record, uint64_t deadline_ns);
 bool client_transfer_busy(const struct client_transfer *t);
-void client_transfer_cancel(struct client_transfer *t); /* an idle one is fine */
+void client_transfer_cancel(struct client_transfer *t); /* an idle transfer is fine */
 bool client_transfer_is_silent(struct client_transfer *t, uint64_t sent_ns,
-                               uint32_t limit_ms); /* client_worker_is_silent() */
-/* For a read of a written block that another replica could take over. True: the worker is now avoided. */
+                               uint32_t limit_ms); /* as client_worker_is_silent() */
+/* Returns whether a read of a written block is overdue, where another replica could take over. If so, the worker is now
+ * avoided. */
 bool client_transfer_is_overdue(struct client_transfer *t);

@@ -5,10 +5,10 @@
  * the list. Only its struct stays, since open files and other threads may point at it.
  *
  * Silence is judged by worker: one that responds to any data loop is not silent. A single dead connection ends after 5
- * s. From then on, the reads of all loops wait only 0.2 s for that worker before they ask the next.
+ * s. From then on, the reads of all loops wait only 0.2 s for that worker before they try the next.
  *
- * After 5 s of silence from a worker, all calls go elsewhere, and writes take a new grant. A read ends with CV_NO_WORKER if the master counts
- * all its owners as down, and we cannot reach them either. A write waits 5 s longer.
+ * After 5 s of silence from a worker, all calls go elsewhere, and writes take a new grant. A read ends with
+ * CV_NO_WORKER if the master counts all its owners as down, and we cannot reach them either. A write waits 5 s longer.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -89,7 +89,7 @@ static void retire(struct client_worker *w)
         rpc_client_close(take(w->unix_socket), NULL, NULL);
 }
 
-/* A worker whose files are open here stays until a later map. */
+/* Retires the workers that the map lacks. A worker whose files are open here stays until a later map. */
 static void retire_unlisted(struct client_content *c)
 {
     for (unsigned i = c->worker_count; i-- > 0;) {
@@ -101,7 +101,7 @@ static void retire_unlisted(struct client_content *c)
     }
 }
 
-/* A changed address closes the old connection, which ends its calls. */
+/* Stores a worker's address. A changed address closes the old connection, which ends its calls. */
 static int set_address(char **at, struct rpc_client **client, struct text t)
 {
     if (*at && text_equal(text_of(*at), t))
@@ -135,7 +135,8 @@ static void take_states(struct curvine *cv, const struct msg_workers_response *a
     }
 }
 
-/* Call this after take_states(). A new address ends the waiting calls, and they check whether the worker is up. */
+/* Applies the workers' addresses; call this after take_states(). A new address ends the waiting calls, and they check
+ * whether the worker is up. */
 static void take_addresses(struct curvine *cv, const struct msg_workers_response *a)
 {
     rec_for_each (worker, r, &a->workers) {
@@ -145,7 +146,7 @@ static void take_addresses(struct curvine *cv, const struct msg_workers_response
             client_links_close(w);
         if (!w || w->retired || set_address(&w->address, &w->tcp, r.address) < 0 ||
             set_address(&w->socket, &w->unix_socket, r.socket) < 0) {
-            cv->content->map_has_digests = false; /* the next map brings it again */
+            cv->content->map_has_digests = false; /* the next map brings the address again */
             continue;
         }
         if (!w->unix_socket)
@@ -218,8 +219,9 @@ void client_map_refresh(struct curvine *cv)
 
 /* ---- connections ------------------------------------------------------------------------------------------------------- */
 
-/* Descriptors are given to a session and are valid only as long as it, so without a session blocks are read by message.
- * The socket of a worker that is down is not tried either: one way to detect its return is enough. */
+/* Returns whether to use the worker's unix socket. Descriptors are valid only as long as the session that got them, so
+ * without a session blocks are read by message. The socket of a worker that is down is not tried either: one way to
+ * detect its return is enough. */
 bool client_worker_is_local(struct client_worker *w)
 {
     uint64_t now = clock_ns();

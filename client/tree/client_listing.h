@@ -6,7 +6,7 @@
 
 #define CLIENT_NAME_SIZE 256
 
-/* Set the first fields and zero the rest. */
+/* A listing in progress. Set the first fields and zero the rest. */
 struct client_listing {
     struct curvine *cv;
     const struct curvine_caller *caller;
@@ -14,8 +14,8 @@ struct client_listing {
     /* Entries to request at a time, for a caller that may need no more. 0: the master chooses, and the next page is
      * requested while one is read. */
     uint32_t page_max;
-    uint32_t flags;              /* of READDIR, beside CURVINE_LIST_ATTRS */
-    char name[CLIENT_NAME_SIZE]; /* of the current entry; at first: the name to begin after */
+    uint32_t flags;              /* the flags of READDIR, beside CURVINE_LIST_ATTRS */
+    char name[CLIENT_NAME_SIZE]; /* the name of the current entry; at first, the name to begin after */
 
     /* The current entry, valid until the next call. tag: empty without CURVINE_LIST_TAGS. */
     const struct curvine_dirent *entry;
@@ -24,7 +24,7 @@ struct client_listing {
     struct listing_pages *pages;
 };
 
-/* Returns 1, or 0 at the end. Errors: those of READDIR. */
+/* Advances to the next entry. Returns 1, or 0 at the end. Errors: those of READDIR. */
 int client_listing_next(struct client_listing *l);
 /* Requests the first page now, with at most `max` entries. The struct may be moved afterwards. */
 void client_listing_begin(struct client_listing *l, uint32_t max);

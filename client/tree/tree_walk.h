@@ -9,20 +9,21 @@
 #include "client/curvine.h"
 
 struct tree_entry {
-    const char *path;         /* in the namespace, e.g. "/a/b" */
-    unsigned depth;           /* 0: where the walk began */
-    uint64_t parent;          /* inode; 0 for where it began */
-    struct curvine_text name; /* last component, in path */
+    const char *path;         /* the entry's path in the namespace, e.g. "/a/b" */
+    unsigned depth;           /* the depth below the walk's start, which has 0 */
+    uint64_t parent;          /* the parent's inode; 0 for the walk's start */
+    struct curvine_text name; /* the last component; it points into path */
     struct curvine_attr attr;
 };
 
 enum tree_order {
-    TREE_BEFORE,  /* a directory before what is in it */
-    TREE_AFTER,   /* after it */
-    TREE_BY_PATH, /* before it, and all paths in bytewise order, as a bucket lists its keys: "a.txt", "a", "a/x" */
+    TREE_BEFORE, /* visit a directory before its content */
+    TREE_AFTER,  /* visit a directory after its content */
+    /* As TREE_BEFORE, with all paths in bytewise order, as a bucket lists its keys: "a.txt", "a", "a/x". */
+    TREE_BY_PATH,
 };
 
-#define TREE_SKIP 1 /* from each(), except with TREE_AFTER: leave out what is in this directory */
+#define TREE_SKIP 1 /* a result of each() that skips this directory's content, except with TREE_AFTER */
 
 /* Returns whether the error means that somebody else removed the name, or its directory. */
 static inline bool tree_is_gone(int r)
@@ -32,12 +33,12 @@ static inline bool tree_is_gone(int r)
 
 struct tree_walk {
     struct curvine *cv;
-    const struct curvine_caller *caller; /* NULL: this thread's */
+    const struct curvine_caller *caller; /* NULL: this thread's caller */
     enum tree_order order;
     unsigned depth_max; /* UINT32_MAX for no limit */
     int (*each)(const struct tree_entry *entry, void *arg);
     void *arg;
-    const struct curvine_attr *top; /* of where the walk begins; NULL: its path is looked up */
+    const struct curvine_attr *top; /* the attributes of the walk's start; NULL: its path is looked up */
     uint32_t page_max;              /* see client_listing.h */
     bool lists_ahead; /* with TREE_BY_PATH: each() will skip nothing, so small directories are listed together */
     bool removes;     /* the walk removes the tree, so even a full master lists its directories */
@@ -47,14 +48,15 @@ struct tree_walk {
  * left out. Errors: of each(), of listing; error_path says where, unless its size is 0. */
 int tree_walk_run(const struct tree_walk *how, const char *path, char *error_path, size_t size);
 
-/* The same walk in steps. All zero before the start. Call tree_walker_fini() in every case. */
+/* The state of a walk that runs in steps. It is all zero before the start. Call tree_walker_fini() in every case. */
 struct tree_walker {
     struct tree_walk how;
     struct tree_level *level; /* the deepest directory being walked; NULL: the walk has ended */
-    struct buf path;          /* of the last entry or error, with a final zero after n */
+    struct buf path;          /* the path of the last entry or error, with a final zero after n */
 };
 
-/* Both call each() once at most. A step that could not list may be repeated. Errors: as tree_walk_run(). */
+/* Start or continue the walk. Both functions call each() once at most. A step that could not list may be repeated.
+ * Errors: as tree_walk_run(). */
 int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const char *path);
 int tree_walker_step(struct tree_walker *w);
 /* Give up the rest of the deepest directory. w->path becomes its path. */
@@ -80,8 +82,8 @@ static inline int tree_walk(struct curvine *cv, const char *path, enum tree_orde
 int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
                        struct curvine_attr *ret);
 
-/* For a tree, call this next: may the caller remove each name in it? That takes a walk, except for root. Errors: as
- * tree_walk_run(). */
+/* Checks whether the caller may remove each name in a tree; call it after tree_check_removal(). That takes a walk,
+ * except for root. Errors: as tree_walk_run(). */
 int tree_check_below(struct curvine *cv, const struct curvine_caller *caller, const char *path,
                      const struct curvine_attr *top, char *error_path, size_t size);
 

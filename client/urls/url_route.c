@@ -21,7 +21,7 @@ static struct text split(struct text *rest, char separator)
     return first;
 }
 
-/* What follows the first n bytes and their slash. */
+/* Returns what follows the first n bytes of the key and their slash. */
 static struct text rest_of(struct text key, uint32_t n)
 {
     const uint32_t skipped = min(n + (n > 0), key.n);
@@ -82,7 +82,7 @@ struct choice {
     int route;
     struct store_name top;
     struct text directory;
-    bool hidden, unsure, ambiguous; /* because of attachments in mode fs */
+    bool hidden, unsure, ambiguous; /* why an attachment in mode fs may prevent a clear choice */
 };
 
 static void consider(struct choice *c, const struct rec_attachment *a, const struct store_name *u)

@@ -100,7 +100,8 @@ static int fetch_list(struct curvine_urls *u)
     return 0;
 }
 
-/* May the list be outdated? Without a lease we may have missed a notice. During an outage the last list has to do. */
+/* Returns whether the list of attachments may be outdated. Without a lease we may have missed a notice. During an
+ * outage the last list has to do. */
 static bool is_doubtful(const struct curvine_urls *u)
 {
     const struct curvine *cv = u->cv;
@@ -113,7 +114,7 @@ static int refresh_list(struct curvine_urls *u, bool always)
 {
     pthread_mutex_lock(&u->refreshing);
     const int r = always || is_doubtful(u) ? fetch_list(u) : 0;
-    if (r < 0 && !u->watcher.stopping) /* before the next caller gets the lock, or it would wait too */
+    if (r < 0 && !u->watcher.stopping) /* note the outage before the next caller gets the lock, or it would wait too */
         urls_note_outage(u, r, "", 0);
     pthread_mutex_unlock(&u->refreshing);
     return r;
@@ -132,7 +133,7 @@ static uint64_t on_notice(struct client_listener *l, const struct rec_notice *n)
 
 /* ---- the watcher ---- */
 
-/* A master that responds proves nothing about the workers. */
+/* Repeats the read that began the outage. A master that responds proves nothing about the workers. */
 static int repeat_failed_read(struct curvine_urls *u)
 {
     char byte;
@@ -240,7 +241,7 @@ void curvine_urls_close(struct curvine_urls *u)
     for (size_t i = 0; i < array_size(texts); i++) {
         char *text = (char *)(uintptr_t)*texts[i];
         if (text)
-            explicit_bzero(text, strlen(text)); /* one is a key */
+            explicit_bzero(text, strlen(text)); /* one of the texts is a secret key */
         free(text);
     }
     urls_saved_fini(&u->saved);
@@ -249,7 +250,7 @@ void curvine_urls_close(struct curvine_urls *u)
     free(u);
 }
 
-/* Under the lock. The store is used only where something says that the mode is not fs. */
+/* Finds the route of a URL, under the lock. The store is used only where something says that the mode is not fs. */
 static int find_route(struct curvine_urls *u, const char *endpoint, const char *url, struct curvine_place *ret)
 {
     const int route = u->knowledge ? url_route(&u->list.attachments, endpoint, url, ret) : CURVINE_ROUTE_STORE;

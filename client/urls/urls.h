@@ -18,28 +18,28 @@
 /* How far a list of attachments can be trusted. */
 enum urls_knowledge {
     URLS_NOTHING,
-    URLS_EARLIER, /* left by a process that has ended: it only says where not to use the store */
-    URLS_ALL,     /* it is from the cluster, or from a process that still runs */
+    URLS_EARLIER, /* the list was left by a process that has ended, and only says where not to use the store */
+    URLS_ALL,     /* the list is from the cluster, or from a process that still runs */
 };
 
 struct urls_saved {
-    char *path; /* may be NULL */
+    char *path; /* the file with the saved list; may be NULL */
     int fd;
 };
 
-/* The list is the body of an attachment_list_response. */
+/* Reads the saved list, which is the body of an attachment_list_response. Returns how far it can be trusted. */
 enum urls_knowledge urls_saved_init(struct urls_saved *s, const struct curvine_options *options, struct buf *ret);
 void urls_saved_update(struct urls_saved *s, const struct buf *body);
 void urls_saved_fini(struct urls_saved *s);
 
 struct curvine_urls {
-    struct curvine_options options; /* with copies of its texts */
-    const char *fallback_urls;      /* a copy; may be NULL */
+    struct curvine_options options; /* the handle's options, with copies of their texts */
+    const char *fallback_urls;      /* a copy of the argument of curvine_urls_open(); may be NULL */
     struct urls_saved saved;        /* guarded by `refreshing` */
     pid_t pid;
     uint64_t opened_ns;
     struct thread watcher;
-    struct curvine *_Atomic cv; /* NULL until it has connected once */
+    struct curvine *_Atomic cv; /* NULL until the handle has connected once */
     _Atomic int trouble;        /* the error for which the cluster is bypassed now; 0: none */
     _Atomic uint64_t fallbacks, mismatches;
     _Atomic uint64_t *matches; /* hashes of files, each with the identity that it is known to have */
@@ -47,14 +47,14 @@ struct curvine_urls {
 
     /* A new attachment in mode fs sends NOTICE_ALL, and waits until we have fetched the list again. */
     struct client_listener listener;
-    _Atomic uint64_t notices; /* so far. listener.finished has the count at which the list was requested */
+    _Atomic uint64_t notices; /* the notices so far. listener.finished has the count at which the list was requested */
     pthread_mutex_t refreshing;
 
-    pthread_mutex_t lock; /* guards the rest */
+    pthread_mutex_t lock; /* guards the fields below */
     pthread_cond_t changed;
-    bool tried; /* the first attempt has ended */
+    bool tried; /* the first attempt to connect has ended */
     enum urls_knowledge knowledge;
-    struct buf body; /* list borrows from it */
+    struct buf body; /* the response from which `list` borrows */
     struct msg_attachment_list_response list;
     struct urls_read {
         char path[sizeof(((struct curvine_place *)0)->path)];

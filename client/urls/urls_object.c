@@ -18,7 +18,7 @@
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 
-#define STEP_BYTES   (4u << 20) /* each this many bytes have a deadline of their own */
+#define STEP_BYTES   (4u << 20) /* each part of this size has a deadline of its own */
 #define ATTR_DIRTY   16u        /* attr.flags: INODE_DIRTY */
 #define SETTLED_S    60 /* an object of this age is not replaced by one with the same time, whatever the clocks say */
 #define MATCH_PROBES 8
@@ -29,12 +29,12 @@ struct curvine_object {
     struct curvine_identity identity;
     struct curvine_caller caller;
     pthread_mutex_t opening;
-    struct curvine_file *_Atomic file; /* NULL: the next read opens it */
-    _Atomic bool given_up;             /* the rest has to be read from the store */
-    _Atomic int refusal;               /* a refusal outlasts a later outage */
-    uint64_t ticket_version;           /* of a file that a ticket has opened; else 0 */
+    struct curvine_file *_Atomic file; /* the cached file; NULL: the next read opens it */
+    _Atomic bool given_up;             /* all further reads have to go to the store */
+    _Atomic int refusal;               /* the error with which the cluster refused us; it outlasts a later outage */
+    uint64_t ticket_version;           /* the version of a file that a ticket has opened; else 0 */
     struct curvine_request release;
-    uint32_t groups[]; /* path and tags follow */
+    uint32_t groups[]; /* the caller's groups, followed by the path and the tags */
 };
 
 int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *caller, const char *path,
@@ -58,7 +58,7 @@ int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *
 
 /* ---- is this file the object? ---- */
 
-/* Returns false at the end of the tags. */
+/* Takes the next tag from a list. Returns false at the end of the list. */
 static bool next_tag(const char **tags, struct text *ret)
 {
     *tags += strspn(*tags, "\" ");
@@ -119,7 +119,7 @@ static bool is_mismatch(int error)
            (error < 0 && cv_error_errno(error) == ESTALE);
 }
 
-/* A walk bypasses the names that this process has cached. */
+/* Resolves a path with a WALK, which bypasses the names that this process has cached. */
 static int walk(struct curvine_object *o, uint64_t from, struct text path, uint32_t flags, struct curvine_attr *ret)
 {
     struct curvine_request q cleanup(curvine_request_free) = {
@@ -131,7 +131,8 @@ static int walk(struct curvine_object *o, uint64_t from, struct text path, uint3
     return r;
 }
 
-/* The connector has seen the object, so the known directories above it still exist. Only the rest is looked up. */
+/* Has the master look the object up in the store. The connector has seen the object, so the known directories above it
+ * still exist, and only the rest is looked up. */
 static int find_in_store(struct curvine_object *o, uint32_t flags, struct curvine_attr *ret)
 {
     const char *path = o->path + 1;
@@ -146,7 +147,8 @@ static int find_in_store(struct curvine_object *o, uint32_t flags, struct curvin
     return walk(o, CURVINE_ROOT, text_of(path), flags, ret);
 }
 
-/* flags: how old a name may be. OP_KNOWN, 0 for max_staleness, or OP_FRESH. */
+/* Opens the path's file if it is the object. flags: how old a name may be: OP_KNOWN, 0 for max_staleness, or
+ * OP_FRESH. */
 static int open_if_same(struct curvine_object *o, uint32_t flags)
 {
     struct curvine_attr attr;
@@ -205,7 +207,7 @@ static int check_ticket(void *object)
     return client_ticket_holds(o->file, o->ticket_version) ? 0 : -CV_STALE_IDENTITY;
 }
 
-/* The connector has queried the store, so a matching name is enough, however old it is. */
+/* Opens the object's file. The connector has queried the store, so a matching name is enough, however old it is. */
 static int open_file(struct curvine_object *o)
 {
     const struct client_thread before = client_thread;

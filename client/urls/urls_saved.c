@@ -15,7 +15,7 @@
 
 #define LIST_MAX (16u << 20)
 
-/* Each cluster and key has its own. */
+/* Returns the path of the saved list. Each pair of cluster and key has its own file. */
 static char *path_for(const struct curvine_options *o)
 {
     const char *cache = getenv("XDG_CACHE_HOME") ?: "", *home = getenv("HOME") ?: "";
@@ -33,7 +33,7 @@ static char *path_for(const struct curvine_options *o)
     return asprintf(&path, "%s/curvine-attachments-%016" PRIx64, directory, hash) < 0 ? NULL : path;
 }
 
-/* Returns its descriptor, or -1. */
+/* Reads the saved list. Returns the file's descriptor, or -1. */
 static int read_file(const struct urls_saved *s, struct buf *ret)
 {
     struct stat status;
@@ -54,7 +54,7 @@ enum urls_knowledge urls_saved_init(struct urls_saved *s, const struct curvine_o
     return fcntl(s->fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK ? URLS_ALL : URLS_EARLIER;
 }
 
-/* Returns false if the file has other content. */
+/* Takes the shared lock that marks the saved list as current. Returns false if the file has other content. */
 static bool hold(struct urls_saved *s, const struct buf *body)
 {
     struct buf found cleanup(buf_fini) = {0};

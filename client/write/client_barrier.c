@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A barrier is a request that waits until earlier writes to an open file are committed. New writes wait meanwhile.
+ * A barrier is a request that waits until earlier writes to an open file are committed. New writes wait for it.
  *
  *      drain -> commit -> the request itself -> the new layout, after a truncation
  *
- * SETATTR of a size and OPEN with O_TRUNC are barriers. So is a request that gives set-id bits or a capability: the commit
- * of earlier writes would remove them.
+ * SETATTR of a size and OPEN with O_TRUNC are barriers. So is a request that gives set-id bits or a capability: the
+ * commit of earlier writes would remove them.
  */
 #include <fcntl.h>
 #include <sys/stat.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Commits tell the master what was written. An inode has one write_commit in flight at a time, with its size, mtime and
- * the lengths of its blocks, or with the whole content when it is inline. A commit is caused by FLUSH, FSYNC or
- * RELEASE, by a truncation, or by the tick, a second after the first write. The tick commits sooner if a file for a bucket has
- * grown by a part, because the upload can then begin.
+ * Commits report to the master what was written. An inode has one write_commit in flight at a time, with its size,
+ * mtime and the lengths of its blocks, or with the whole content when it is inline. A commit is caused by FLUSH, FSYNC
+ * or RELEASE, by a truncation, or by the tick, a second after the first write. The tick commits sooner if a file for a
+ * bucket has grown by a part, because the upload can then begin.
  *
  * "dirty_generation" counts writes. A commit carries the count at which it was made, so each waiting request knows when
  * all of its writes are committed.
@@ -30,8 +30,9 @@ struct commit {
     struct rec_written_length lengths[];
 };
 
-/* A commit names every written block, even one that has not grown, so that the master can compare its epoch. Otherwise
- * data that was written after another client truncated the file would be lost silently. */
+/* Returns whether a commit names this block. It names every written block, even one that has not grown, so that the
+ * master can compare its epoch. Otherwise data that was written after another client truncated the file would be lost
+ * silently. */
 static bool is_reported(const struct client_inode *in, const struct client_extent *e)
 {
     return e->valid > e->committed || e->counted || e->written > in->pending.committed_generation;
@@ -175,7 +176,7 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
         io->resume(io);
     }
     if (refused && reported < in->pending.dirty_generation)
-        client_error(in, error); /* also for files that got the error and wrote since */
+        client_error(in, error); /* the error also reaches files that got it before and wrote since */
     if (!list_empty(&in->writer->commit_waiting))
         client_commit_start(in, 0);
 }
@@ -240,7 +241,7 @@ static void on_commit(struct client_master_call *m, int result)
     client_inode_unref(in);
 }
 
-/* finalizer: client_finalize_next(), or NULL. */
+/* Sends a commit. finalizer: the result of client_finalize_next(), or NULL. */
 static void commit_send(struct commit *c, struct msg_write_commit *q, struct curvine_file *finalizer)
 {
     struct client_inode *in = c->in;
@@ -276,7 +277,7 @@ static void commit_bare(struct client_inode *in, uint64_t closing)
     commit_send(c, &(struct msg_write_commit){.inode = in->inode}, finalizer);
 }
 
-/* closing: a handle that the commit uses and closes, or 0. */
+/* Starts a commit of the inode's writes. closing: a handle that the commit uses and closes, or 0. */
 void client_commit_start(struct client_inode *in, uint64_t closing)
 {
     if (in->pending.commit_call || in->writer->commit_after_grant || in->writer->counting || in->pending.reopening ||

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Counts the holes of blocks. stat(2) reports how much space a file uses, so a commit tells the master the holes of
+ * Counts the holes of blocks. stat(2) reports how much space a file uses, so a commit sends the master the holes of
  * each block. A sequential writer makes no holes and needs no request. For other blocks the worker counts them, once
  * per commit.
  */
@@ -10,9 +10,11 @@
 #include "base/clock.h"
 #include "client/write/client_writer.h"
 
-#define COUNT_TIME_MS 5000 /* then the commit proceeds without the count, and st_blocks counts holes as data */
+/* After this time the commit proceeds without the count, and st_blocks counts holes as data. */
+#define COUNT_TIME_MS 5000
 
-/* A write during a count needs another count, since the running one may or may not include it. */
+/* Notes how a write changes a block's holes. A write during a count needs another count, since the running one may or
+ * may not include it. */
 void client_holes_note(struct client_inode *in, struct client_extent *e, uint32_t offset, uint32_t n, bool punched)
 {
     if (in->layout.flags & LAYOUT_COUNTED &&
@@ -74,7 +76,7 @@ bool client_holes_count(struct client_inode *in, uint64_t closing,
             continue;
         *x = (struct count){
             .in = in, .block = e->block, .version = e->version, .epoch = e->epoch, .closing = closing, .then = then};
-        e->recount = false; /* a later write sets it again */
+        e->recount = false; /* a later write sets the flag again */
         if (!count_start(in, e, x))
             free(x);
     }

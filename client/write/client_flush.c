@@ -6,11 +6,11 @@
  *      FSYNC     drain -> block_sync at all workers with written data -> commit -> a majority of the masters has it
  *      RELEASE   drain -> commit that closes the handle -> the file's other operations end -> close, if no commit did
  *
- * A sync names the blocks that we wrote, and a worker that has less refuses. A truncation, an upload or a repair may explain that. So
- * the writes count as lost only if a fresh layout has the same epochs.
+ * A sync names the blocks that we wrote, and a worker that has less refuses. A truncation, an upload or a repair may
+ * explain that. So the writes count as lost only if a fresh layout has the same epochs.
  *
- * Workers that do not confirm a sync are marked stale. If the master refuses that, since some block has no other replica, they are
- * asked again until the deadline.
+ * Workers that do not confirm a sync are marked stale. If the master refuses that, since some block has no other
+ * replica, they are retried until the deadline.
  */
 #include <assert.h>
 #include <errno.h>
@@ -25,7 +25,8 @@
 
 #define SYNC_AGAIN_MS 50
 #define NAMED_MAX     16384 /* blocks in one block_sync message */
-#define MARK_MS       4000  /* longer than a lease; the worker may be back before a master is */
+/* The timeout of a stale mark is longer than a lease; the worker may be back before a master is. */
+#define MARK_MS 4000
 
 enum flush_state { FLUSH_DRAIN, FLUSH_SYNC, FLUSH_COMMIT, FLUSH_COMMITTED, FLUSH_DURABLE, FLUSH_CLOSE };
 
@@ -34,13 +35,13 @@ struct client_sync {
     struct client_inode *in;
     uint64_t began_ns, deadline_ns;
     unsigned count, outstanding;
-    bool ahead; /* no FSYNC requested it: it tries once, and reports no error */
+    bool ahead; /* no FSYNC has requested the sync, so it tries once, and reports no error */
     struct sync_call {
         struct rpc_call rpc;
         struct loop_timer timer;
         struct client_sync *sync;
         uint64_t worker, boot, sent_ns;
-        uint32_t first, end;     /* the message names the blocks between these */
+        uint32_t first, end;     /* the range of blocks that the message names */
         bool more;               /* another message follows */
         uint64_t named, refused; /* hashes of the named blocks' epochs, and of the refused ones; 0: none */
         enum client_unsynced why;
@@ -69,7 +70,7 @@ static void sync_finish(struct client_sync *y)
             continue;
         }
         retried = true;
-        t->boot = s->boot ?: t->boot; /* the worker stays unsynced, even if more was written meanwhile */
+        t->boot = s->boot ?: t->boot; /* the worker stays unsynced, even if more was written during the sync */
         t->unsynced = max(t->unsynced, s->why);
     }
     for (uint32_t i = 0; !retried && i < in->layout.extent_count; i++) {
@@ -143,7 +144,8 @@ static bool mark_failed(struct client_sync *y)
     return r == 0 && workers.n && client_replicas_mark(in, &stale) == 0;
 }
 
-/* Lost writes are excused only if we can name their blocks to the master, and another replica may have taken them. */
+/* Returns whether the failed workers may be marked stale. Lost writes are excused only if we can name their blocks to
+ * the master, and another replica may have taken them. */
 static bool may_mark(const struct client_sync *y)
 {
     const struct client_inode *in = y->in;
@@ -204,12 +206,13 @@ static void on_sync_timer(struct loop_timer *timer)
         loop_timer_start(cv->loop, &s->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
 }
 
-/* Data of earlier writers does not hold up an fsync once the cluster has given its worker up. */
+/* Returns whether the sync may skip this worker. Data of earlier writers does not hold up an fsync once the cluster has
+ * given its worker up. */
 static bool is_excused(const struct sync_call *s, const struct client_worker *w)
 {
     if (s->why == UNSYNCED_OURS)
         return false;
-    if (!w) /* it was removed, or our map is too old */
+    if (!w) /* the worker was removed, or our map is too old */
         return s->sync->in->cv->content->map_of_ns >= s->sync->began_ns;
     return !w->in || (s->why == UNSYNCED_PERHAPS && !w->up);
 }
@@ -282,7 +285,8 @@ static int touch_unknown(struct client_inode *in)
     return r;
 }
 
-/* An inode has one sync at a time: a second would find nothing to sync, and end before the first. NULL: no memory. */
+/* Creates the inode's sync. An inode has one at a time: a second would find nothing to sync, and end before the first.
+ * NULL: no memory. */
 static struct client_sync *sync_new(struct client_inode *in, uint64_t deadline_ns)
 {
     assert(!in->writer->sync);
@@ -345,7 +349,7 @@ void client_sync_ahead(struct client_inode *in)
 /* A request that waits until a majority of the masters has the file's changes. */
 struct client_durable {
     struct client_master_call call;
-    struct client_io *io; /* as in struct client_sync */
+    struct client_io *io; /* the operation that waits; NULL: none does, and the request continues */
     struct client_inode *in;
 };
 
@@ -399,7 +403,7 @@ static void wait_durable(struct client_io *io)
     client_master_call(io->cv, &d->call, MSG_sync, false, false, msg_sync_desc(), &q, io->deadline_ns, on_durable);
 }
 
-/* Requests to workers and masters that are in flight continue without the FSYNC. */
+/* Ends an FSYNC's wait. Requests to workers and masters that are in flight continue without the FSYNC. */
 void client_flush_leave(struct client_io *io)
 {
     if (io->sync)
@@ -482,7 +486,8 @@ static void flush_end(struct client_io *io)
     client_inode_unref(in);
 }
 
-/* A commit confirms the provisional changes before it. A file that needed no commit has to send MSG_sync. */
+/* Returns whether the operation waits for a majority of masters. A commit confirms the provisional changes before it; a
+ * file that needed no commit has to send MSG_sync. */
 static bool awaits_majority(const struct client_io *io)
 {
     const struct curvine_request *q = io->request;
@@ -582,7 +587,7 @@ void client_flush(struct client_io *io)
     flush_advance(io);
 }
 
-/* If grants used the handle of f, they use another writer's handle from now on. */
+/* Frees an open file. If grants used its handle, they use another writer's handle from now on. */
 void client_file_free(struct curvine_file *f)
 {
     struct client_inode *in = f->inode;

@@ -7,7 +7,7 @@
  *
  * This risks nothing in a crash: bytes beyond the committed size are lost then, whether a worker has them or not.
  * Several buffers are in flight, but they count in order (client_stream.c), so a committed size never covers a gap. A
- * buffer that fails is kept and retried, and later writes and FLUSH get its error meanwhile. Nothing is gathered when
+ * buffer that fails is kept and retried, and later writes and FLUSH get its error until then. Nothing is gathered when
  * workers are nearly full, so that ENOSPC comes from the write that does not fit. Nearly full means less than 128 MiB,
  * or than a fifth of a larger fuse.memory_bytes. Data that can be evicted counts as free.
  *
@@ -41,7 +41,7 @@ struct buffer {
     struct client_shared_slot slot;
     uint64_t start, timeout_ns;
     uint32_t capacity;
-    unsigned fills; /* copies into it that other threads are making */
+    unsigned fills; /* copies into the buffer that other threads are making */
     bool closed, sending, dropped, cancelled;
 };
 
@@ -56,7 +56,7 @@ struct client_fill {
         struct buffer *buffer;
         uint8_t *to;
         uint32_t n, crc;
-        bool sums; /* crc is that of the buffer so far */
+        bool sums; /* crc is the checksum of the buffer so far */
     } stretches[2];
 };
 
@@ -155,8 +155,8 @@ static bool truncates_gathered(const struct client_inode *in)
     return !list_empty(&in->writer->barriers);
 }
 
-/* The buffers are kept for a retry, unless another host has taken the file, or they would hold up a release, the write
- * lease, or a truncation that removes their bytes. */
+/* Handles a buffer that failed. The buffers are kept for a retry, unless another host has taken the file, or they would
+ * hold up a release, the write lease, or a truncation that removes their bytes. */
 static void on_failed(struct client_inode *in, int error)
 {
     struct client_writer *w = in->writer;
@@ -315,7 +315,7 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns)
         client_gather_push(in);
 }
 
-/* ---- taking ---- */
+/* ---- accepting writes ---- */
 
 /* A write is gathered only if nobody else writes the file or waits for the bytes, and it leaves no gap. */
 static bool may_gather(const struct client_io *io)
@@ -459,7 +459,7 @@ static bool find_buffers(struct client_io *io, struct client_fill *f)
 
 /* ---- copying ---- */
 
-/* Any thread. */
+/* Copies a write's data into its buffers. Any thread. */
 static void fill_copy(struct client_fill *f)
 {
     for (struct stretch *s = f->stretches; s < f->stretches + f->count; f->from += s->n, s++)
@@ -541,7 +541,7 @@ bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *i
     } else {
         f->io = io;
         io->outstanding++;
-        list_remove(&io->order); /* the buffers have taken its place, so the next write may follow them */
+        list_remove(&io->order); /* the buffers have taken the write's place, so the next write may follow them */
         client_task_start(in->cv, &f->task);
     }
     return true;

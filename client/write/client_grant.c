@@ -5,9 +5,10 @@
 
 #include "client/write/client_piece.h"
 
-#define GRANT_AHEAD 4 /* blocks */
+#define GRANT_AHEAD 4 /* the most blocks that a sequential writer requests at a time */
 
-/* If the grant directly follows our version, no copy came between, so an fsync may name our writes by the new one. */
+/* Carries unsynced writes over to a new grant. If the grant directly follows our version, no copy came between, so an
+ * fsync may name our writes by the new version. */
 static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 {
     if (!e || !r->before || r->before != e->epoch)
@@ -34,7 +35,8 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
         uint64_t min_epoch = written ? old->min_epoch : 0;
-        bool carried = ours && e.valid_length >= old->committed; /* else somebody truncated it in between */
+        /* Otherwise another client has truncated the block in between. */
+        bool carried = ours && e.valid_length >= old->committed;
         if (r == 0)
             r = client_extent_put(in, &e, true);
         struct client_extent *x = client_extent_find(in, e.block);
@@ -87,8 +89,9 @@ static uint32_t blocks_to_request(const struct client_inode *in, uint32_t block)
     return most;
 }
 
-/* A block moves only when its old worker can no longer acknowledge anything, so the request waits for the block's
- * pieces in flight. A grant for overwriting or renewing waits likewise, since it may bring a new epoch. */
+/* Requests a grant for a block. A block moves only when its old worker can no longer acknowledge anything, so the
+ * request waits for the block's pieces in flight. A grant for overwriting or renewing waits likewise, since it may
+ * bring a new epoch. */
 void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns,
                        void (*done)(struct client_master_call *m, int result))
 {

@@ -5,7 +5,7 @@
  * ALLOCATE is a write without data: pieces of up to a block go to the replicas under the same grants, in order with
  * writes that overlap them. Small files have their content at the master, where nothing is to be allocated.
  *
- * SEEK uses the layout: a block nobody wrote is a hole, one without holes is data. The worker is asked only about a
+ * SEEK uses the layout: a block nobody wrote is a hole, one without holes is data. The worker is queried only about a
  * block that has both. When in doubt the response is "data", so that nobody misses content.
  */
 #include <errno.h>
@@ -47,7 +47,7 @@ static void allocate_inline(struct client_io *io, enum block_space how)
     io->position = io->end;
 }
 
-/* Returns false if io has to wait. */
+/* Fixes the range of an ALLOCATE. Returns false if io has to wait. */
 static bool allocate_begin(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -134,7 +134,7 @@ static void allocate_end(struct client_io *io)
         in->writer->preallocated |= extends_file(io) && io->end > in->layout.size;
         if (extends_file(io))
             client_size_grow(io, io->end);
-        client_times_written(io); /* also where there was nothing to do, as on other file systems */
+        client_times_written(io); /* the times change even if there was nothing to do, as on other file systems */
         client_dirty(in);
     }
     client_write_ended(io);
@@ -158,8 +158,8 @@ static void allocate_advance(struct client_io *io)
     allocate_end(io);
 }
 
-/* An allocation that exceeds the capacity of all workers is refused before anything is evicted for it. But a file that
- * is uploaded may be larger than the cache. */
+/* The check of an ALLOCATE against the cache's capacity. An allocation that exceeds the capacity of all workers is
+ * refused before anything is evicted for it. But a file that is uploaded may be larger than the cache. */
 struct space_check {
     struct client_master_call call;
     struct client_io *io;
@@ -210,7 +210,7 @@ void client_allocate(struct client_io *io)
         client_write_begin(io, allocate_advance);
         return;
     }
-    struct msg_statfs m = {0}; /* no inode, so no quota */
+    struct msg_statfs m = {0}; /* without an inode, no quota applies */
     client_head(io->inode, &m.head);
     x->io = io;
     io->outstanding++;
@@ -244,7 +244,7 @@ static bool seek_found(struct client_io *io, bool data, uint64_t end)
 struct seek {
     struct rpc_call rpc;
     struct client_io *io;
-    uint64_t start; /* of the block */
+    uint64_t start; /* the file offset at which the block starts */
     uint32_t valid;
 };
 
@@ -272,7 +272,7 @@ static void on_holes(struct rpc_call *call, int result, const struct rpc_frame *
     seek_advance(io);
 }
 
-/* Returns false if the block's worker cannot be reached. */
+/* Queries the block's worker for its holes. Returns false if the worker cannot be reached. */
 static bool query_worker(struct client_io *io, const struct client_extent *e)
 {
     struct client_inode *in = io->inode;

@@ -48,7 +48,8 @@
 
 static void piece_end(struct client_piece *p, int result);
 
-/* Fails the pieces that waited for a failed grant. It had the deadline of one piece; pieces with time left retry. */
+/* Fails the pieces that waited for a failed grant. The grant had the deadline of one piece; pieces with time left
+ * retry. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
     bool has_converted = false; /* ending a conversion may start the next, which requests its own grant */
@@ -83,7 +84,8 @@ static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t co
     }
 }
 
-/* The last try comes before the deadline, so that the write ends with its cause. */
+/* Returns whether the piece waits for uploads to free space. Its last try comes before the deadline, so that the write
+ * ends with its cause. */
 static bool awaits_uploads(struct client_piece *p)
 {
     p->full_ns = p->full_ns ?: clock_ns();
@@ -92,7 +94,8 @@ static bool awaits_uploads(struct client_piece *p)
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
 }
 
-/* No worker has space for a new block. Does a piece wait for uploads? False for a grant requested in advance. */
+/* Returns whether a piece waits for uploads, after no worker had space for a new block. False for a grant requested in
+ * advance. */
 static bool grant_awaits_uploads(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->pieces) {
@@ -155,7 +158,7 @@ static void on_grant(struct client_master_call *m, int result)
 
 /* ---- pieces ---------------------------------------------------------------------------------------------------------------- */
 
-/* Another host has taken the file, so our inline content will never be accepted. */
+/* Drops our inline content. Another host has taken the file, so the master will never accept that content. */
 static void give_up_inline(struct client_inode *in)
 {
     in->pending.committed_generation = in->pending.dirty_generation;
@@ -304,7 +307,8 @@ static void pause_piece(struct client_piece *p)
     loop_timer_start(p->in->cv->loop, &p->timer, min(clock_ns() + pause_ms * NS_PER_MS, p->deadline_ns));
 }
 
-/* The next grant says which replicas are left. */
+/* Ends the block's grant if the master has refused to mark replicas stale. The next grant says which replicas are
+ * left. */
 static void on_marked(struct client_inode *in, bool refused, void *user)
 {
     struct client_extent *e = client_extent_find(in, (uint32_t)(uintptr_t)user);
@@ -342,7 +346,7 @@ static bool drops_failed_replicas(struct client_piece *p, const struct client_ex
 }
 
 /* Resends the piece under the same grant, because a worker that fetches the old content does so for that grant. The
- * first -ETIME tells us the worker's clock. Later ones mean that the queue on a slow link is longer than a lease. */
+ * first -ETIME gives us the worker's clock. Later ones mean that the queue on a slow link is longer than a lease. */
 static void send_again(struct client_piece *p)
 {
     struct client_inode *in = p->in;
@@ -410,7 +414,7 @@ static void settle_arrived(struct client_inode *in)
             return;
         p->state = PIECE_SENT;
         for (unsigned i = 0; i < p->send_count && client_stream_is_current(p);
-             i++) /* a sync since its arrival has not covered it */
+             i++) /* no sync since the piece's arrival has covered it */
             (void)client_touch(in, p->sends[i].replica, p->sends[i].boot, UNSYNCED_OURS);
         piece_settle(p);
     }
@@ -443,7 +447,8 @@ static bool may_find_space_elsewhere(struct client_piece *p)
     return e && !e->valid && p->in->cv->content->worker_count > e->replica_count && p->full_tries++ < FULL_TRIES;
 }
 
-/* The master may move the block with its content, also to a worker that is not on our map yet. */
+/* Returns whether the piece waits for space at a full worker. The master may move the block with its content, also to a
+ * worker that is not on our map yet. */
 static bool awaits_space(struct client_piece *p, uint64_t worker)
 {
     struct client_full *f = &p->in->writer->full;
@@ -455,7 +460,8 @@ static bool awaits_space(struct client_piece *p, uint64_t worker)
     return awaits_uploads(p) || client_space_comes(p->in->cv);
 }
 
-/* A call that watch_piece() has cancelled counts as one to a worker that is gone. */
+/* Returns the result of a piece's call. A call that watch_piece() has cancelled counts as one to a worker that is
+ * gone. */
 static int result_of(const struct client_piece *p, int result)
 {
     return result == -CV_CANCELLED && p->send_count > 1 && !(p->io && p->io->error) ? -CV_UNREACHABLE : result;
@@ -487,13 +493,14 @@ static void on_sent(struct client_transfer *transfer, int result)
     struct piece_send *s = container_of(transfer, struct piece_send, transfer);
     struct client_piece *p = s->piece;
     const struct msg_block_write_response m = transfer->response.write;
-    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY) /* those were never sent */
+    /* Calls with these errors were never sent. */
+    if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY)
         note_late(s);
     result = result_of(p, result);
     if (result == -CV_STORE_WORKS)
         client_writes_extend(p->in, clock_ns());
     struct client_touched *t = result == -CV_WRITES_LOST ? client_touched_find(p->in, s->replica) : NULL;
-    if (t) { /* resend it, with the length that is acknowledged by then */
+    if (t) { /* resend the piece, with the length that is acknowledged by then */
         t->last_boot = 0;
         result = -CV_BUSY;
     }
@@ -637,13 +644,15 @@ static bool waits_for_earlier(const struct client_piece *p, const struct client_
     return false;
 }
 
-/* Uncommitted bytes count too: a worker that loses power can detect only the loss of appended bytes. */
+/* Returns whether the piece overwrites data. Uncommitted bytes count too: a worker that loses power can detect only the
+ * loss of appended bytes. */
 static bool overwrites(const struct client_piece *p, const struct client_extent *x)
 {
     return !p->sent_ns && p->offset < (x ? max(x->valid, x->sent) : client_base_length(p->in, p->block));
 }
 
-/* CURVINE_ONE_STATE readers have to learn of an overwrite before it happens: client_state.c. */
+/* Returns whether the master must learn of this overwrite before it happens, for CURVINE_ONE_STATE readers:
+ * client_state.c. */
 static bool needs_announcing(const struct client_piece *p)
 {
     return is_in_place(p) && p->in->overwrites.ours != OVERWRITE_ALLOWED;
@@ -770,7 +779,7 @@ static struct client_piece *piece_new(struct client_inode *in, struct client_io 
     p->data = data;
     p->deadline_ns = deadline_ns;
     loop_timer_init(&p->timer, on_piece_timer);
-    if (io && io->gathered && !client_stream_follows(p)) /* it may be a second try */
+    if (io && io->gathered && !client_stream_follows(p)) /* the piece may be a second try */
         list_push_front(&in->writer->pieces, &p->link);
     else
         list_push_back(&in->writer->pieces, &p->link);

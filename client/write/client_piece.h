@@ -27,17 +27,17 @@ struct client_piece {
     uint8_t how; /* enum block_space: the operation instead of writing data; 0: it writes data */
     uint32_t block, offset, n;
     enum piece_state state;
-    bool early;            /* sent before the previous piece of its stream had ended */
-    uint32_t stream_round; /* client_gather.round when it was sent */
-    bool syncing;          /* the conversion's second round, which is a block_sync */
-    bool recounts;         /* it may change the block's holes */
+    bool early;            /* the piece was sent before the previous piece of its stream had ended */
+    uint32_t stream_round; /* client_gather.round when the piece was sent */
+    bool syncing;          /* the piece that moves inline content is being sent again, as a block_sync */
+    bool recounts;         /* the piece may change the block's holes */
     unsigned outstanding, rounds, full_tries, mark_tries, expiries, send_count;
-    uint64_t first_sent_ns, sent_ns; /* 0: never */
+    uint64_t first_sent_ns, sent_ns; /* when the piece was first and last sent; 0: never */
     int result;
     uint64_t deadline_ns, version, epoch;
     uint64_t refused; /* the epoch that a worker refused as stale */
-    uint64_t full_ns; /* when it first found no free space; 0: never */
-    uint64_t avoid;   /* a worker that was gone or full in this round; 0: none */
+    uint64_t full_ns; /* when the piece first found no free space; 0: never */
+    uint64_t avoid;   /* a worker that was gone or full in this attempt; 0: none */
     struct loop_timer timer;
     struct piece_send sends[CLIENT_REPLICAS_MAX];
 };
@@ -55,7 +55,7 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
 bool client_stream_follows(const struct client_piece *p); /* p belongs to a stream and is not its first piece */
 bool client_stream_lets_go(const struct client_piece *p,
                            const struct client_extent *x);   /* may p, which follows another piece, be sent now? */
-bool client_stream_is_current(const struct client_piece *p); /* p was sent in the current round */
+bool client_stream_is_current(const struct client_piece *p); /* p was sent since the stream last restarted */
 bool client_stream_is_given_up(const struct client_piece *p);
 void client_stream_begin_round(struct client_inode *in);
 void client_stream_watch_boot(const struct piece_send *s); /* call after a response, before client_touch() */

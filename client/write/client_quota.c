@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Writes to files under a quota. Layouts and commits say how far a file may grow. A write beyond that waits: we commit
- * what was written, so that other writers see it, and ask the master. So EDQUOT comes from the write that does not fit,
- * and never for bytes that were already acknowledged.
+ * what was written, so that other writers see it, and query the master. So EDQUOT comes from the write that does not
+ * fit, and never for bytes that were already acknowledged.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -28,7 +28,7 @@ static void wake_writes(struct client_inode *in, uint64_t granted, uint64_t refu
     client_inode_unref(in);
 }
 
-/* After any error but EDQUOT the write proceeds, and meets that error itself. */
+/* Applies the response to a quota query. After any error but EDQUOT the write proceeds, and meets that error itself. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Open handles exist only in the memory of the leading master, so a new leader, or a new session, has none. After every
- * reconnection the client tells the master its handles, a thousand in a message (MSG reassert). A handle that the
+ * reconnection the client reports its handles to the master, a thousand in a message (MSG reassert). A handle that the
  * master does not take is opened again by its inode and gets another number; rights were checked when the file was
  * first opened. The same happens to all handles when the master does not know the message. Grants and commits of an
  * inode wait until its files are open again.
@@ -22,9 +22,9 @@
 #include "client/write/client_writer.h"
 #include "wire/catalog.h"
 
-#define REASSERT_FILES   1000 /* in a message */
-#define REGISTERS_MAX    512  /* in flight */
-#define REOPEN_TRIES_MAX 10   /* of one inode, without a grant or commit that succeeded in between */
+#define REASSERT_FILES   1000 /* the most files in one MSG reassert */
+#define REGISTERS_MAX    512  /* the most requests in flight that register files with the leader */
+#define REOPEN_TRIES_MAX 10   /* the most reopens of one inode, without a grant or commit that succeeded in between */
 
 struct reopen {
     struct client_master_call call;
@@ -114,8 +114,8 @@ static void on_reopened(struct client_master_call *m, int result)
     client_reopen_some(cv);
 }
 
-/* Uncommitted data in blocks is lost with its session: the blocks get new epochs, and an upload may take them. A commit
- * would then report the size without the bytes. */
+/* Returns the state on which our uncommitted writes are based. Uncommitted data in blocks is lost with its session: the
+ * blocks get new epochs, and an upload may take them. A commit would then report the size without the bytes. */
 static struct rec_write_base base_of(const struct client_inode *in)
 {
     const struct client_writer *w = in->writer;
@@ -151,7 +151,7 @@ static void reopen(struct curvine_file *f)
     client_master_call(in->cv, &o->call, MSG_open, false, false, msg_open_desc(), &q, UINT64_MAX, on_reopened);
 }
 
-/* ---- many at once ------------------------------------------------------------------------------------------------------ */
+/* ---- reasserting many handles at once ---- */
 
 /* The master has accepted this handle. After an error the file is reasserted `again`, or else reopened singly. */
 static void reasserted(struct curvine_file *f, int error, bool again)
@@ -170,7 +170,8 @@ static void on_reasserted(struct client_master_call *m, int result)
     struct curvine *cv = t->cv;
     struct msg_reassert_response a = {0};
     if (result == -EPERM && !t->as_self)
-        cv->content->as_self = true; /* a process without privileges, on a unix socket */
+        /* The master refuses other users from a process without privileges on a unix socket. */
+        cv->content->as_self = true;
     if (result == 0)
         result = msg_reassert_response_decode(m->response.p, m->response.n, &a);
     if (result == 0 && a.results.n != 4 * t->count)
@@ -255,7 +256,8 @@ static bool reassert_or_reopen(struct curvine *cv, struct curvine_file *f, struc
 
 static void report_done(struct curvine *cv);
 
-/* The leader holds up other work until it has this message. After any other error, the next leader gets it. */
+/* Handles the response to the last reassert. The leader holds up other work until it has that message. After any other
+ * error, the next leader gets it. */
 static void on_report_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, report_call);
@@ -265,7 +267,7 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
         report_done(cv);
 }
 
-/* Tells the leader that all handles are reported, so it may delete the unlinked files that are not among them. The
+/* Notifies the leader that all handles are reported, so it may delete the unlinked files that are not among them. The
  * message bypasses the queue of calls, so that later requests follow it. */
 static void report_done(struct curvine *cv)
 {
@@ -304,7 +306,7 @@ void client_reopen_some(struct curvine *cv)
 
 void client_reopen_one(struct curvine_file *f)
 {
-    if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns)) /* it was opened by a ticket */
+    if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns)) /* the file was opened by a ticket */
         return;
     f->stale = true;
     /* The leader checks no base for a handle that it knows, and this one may be newer than the writes. */

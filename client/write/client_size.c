@@ -20,7 +20,8 @@ void client_size_grow(struct client_io *io, uint64_t end)
     pthread_rwlock_unlock(&in->lock);
 }
 
-/* Gathered writes count one piece at a time, and later writes wait for them. */
+/* Returns whether a write may leave a gap below later ones. Gathered writes count one piece at a time, and later writes
+ * wait for them. */
 static bool may_leave_gap(const struct client_io *io)
 {
     return io->grows && !io->gathered && io->outstanding && io->end > io->ordered_size;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks free space in the cache. After a refused write, files that we deleted may still release space. We also ask the
- * master to purge the trash. Uploads may free space, too: client_uploads.c.
+ * Tracks free space in the cache. After a refused write, files that we deleted may still release space. We also request
+ * that the master purges the trash. Uploads may free space, too: client_uploads.c.
  */
 #include <stdlib.h>
 #include <unistd.h>
@@ -11,11 +11,12 @@
 #include "client/write/client_writer.h"
 
 #define BELIEVED_NS      (10 * NS_PER_S)
-#define DELETED_MS       3000 /* until workers have freed a deleted file's space; they poll every second */
+#define DELETED_MS       3000 /* the time until workers have freed a deleted file's space; they poll every second */
 #define REQUEST_AGAIN_MS 1500
 #define FIRST_BYTES      (16ull << 20)
-#define GROWTH           4 /* the oldest entries may lie on other workers than the full one */
-#define MOST_BYTES       (1ull << 50)
+/* Each purge of the trash grows by this factor: the oldest entries may lie on other workers than the full one. */
+#define GROWTH     4
+#define MOST_BYTES (1ull << 50)
 
 static void on_response(struct client_master_call *m, int result)
 {

@@ -38,8 +38,8 @@ void client_stream_watch_boot(const struct piece_send *s)
         client_stream_begin_round(s->piece->in);
 }
 
-/* Pieces leave in order and start at a chunk boundary: a worker tracks any number of absent chunks, but only a few
- * smaller gaps. */
+/* Returns whether a following piece may be sent now. Pieces leave in order and start at a chunk boundary: a worker
+ * tracks any number of absent chunks, but only a few smaller gaps. */
 bool client_stream_lets_go(const struct client_piece *p, const struct client_extent *x)
 {
     const struct client_writer *w = p->in->writer;

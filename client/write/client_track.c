@@ -13,8 +13,8 @@ bool client_inode_uncommitted(const struct client_inode *in)
     return client_inode_dirty(in) || in->writer->gather.count;
 }
 
-/* The workers' boots tell the next fsync whether a power cut lost our writes. For workers that do not fit into the row
- * it cannot know, as after an open. */
+/* Records the workers with unsynced writes in the file's row. Their boot ids show the next fsync whether a power cut
+ * lost our writes. For workers that do not fit into the row it cannot know, as after an open. */
 static void note_unsynced(const struct client_inode *in, struct resume_file *row)
 {
     unsigned n = 0;
@@ -62,7 +62,8 @@ void client_files_note(struct client_inode *in)
         client_file_note(list_entry(e, struct curvine_file, link));
 }
 
-/* The loop may promote the file meanwhile. It stores the new handle and then reads the row; we do the reverse. */
+/* Records a light file in its row. The loop may make it an ordinary file at the same time. The loop stores the new
+ * handle and then reads the row; we do the reverse. */
 static void track_light(struct curvine_file *f, const struct client_object *o, struct resume_file *row, uint64_t number)
 {
     *row = (struct resume_file){.number = number,

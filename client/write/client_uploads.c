@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles a write that finds no free space. It waits while the master says that uploads will free some, and its
- * deadline counts from their last progress. The piece keeps trying meanwhile (client_piece.c); the tick asks the
- * master.
+ * deadline counts from their last progress. The piece keeps trying during that wait (client_piece.c); the tick polls
+ * the master.
  *
  * If only the upload of this file can free space, the file *spills* (meta/writeback/task/writeback_space.c):
  *
- *      hold the pieces --> commit --> give up the grants --> ask until the blocks are cache --> send the pieces under new grants
+ *      hold the pieces --> commit --> give up the grants --> poll until the blocks are cache --> send under new grants
  *
  * If another worker has space, the same steps move the block there (meta/step/meta_move.h).
  */
@@ -18,19 +18,20 @@
 
 #define REQUEST_INTERVAL_NS (200 * NS_PER_MS)
 #define REQUEST_NS          (10 * NS_PER_S)
-#define GRACE_NS            (5 * NS_PER_S)     /* from the end of an upload until all workers know of it */
-#define SETTLE_NS           (2500 * NS_PER_MS) /* the usual time for that; a file does not spill sooner */
-#define NONE_NS             NS_PER_S           /* OUTLOOK_NONE holds for all files for this long */
-#define MOVE_NS             (10 * NS_PER_S)    /* a move that takes longer has failed */
-#define MOVE_AGAIN_NS       (30 * NS_PER_S)
-#define MOVES_IN_VAIN       3               /* a worker can have space for a block, but not for its growth */
-#define PATIENCE_NS         (60 * NS_PER_S) /* uploads of other files may never free space on our worker */
+#define GRACE_NS            (5 * NS_PER_S) /* the longest time from the end of an upload until all workers know of it */
+/* The usual time until workers know of an upload; a file is not uploaded for space sooner. */
+#define SETTLE_NS     (2500 * NS_PER_MS)
+#define NONE_NS       NS_PER_S        /* OUTLOOK_NONE holds for all files for this long */
+#define MOVE_NS       (10 * NS_PER_S) /* a move that takes longer has failed */
+#define MOVE_AGAIN_NS (30 * NS_PER_S)
+#define MOVES_IN_VAIN 3               /* a worker can have space for a block, but not for its growth */
+#define PATIENCE_NS   (60 * NS_PER_S) /* uploads of other files may never free space on our worker */
 
 struct question {
     struct client_master_call call;
     struct client_inode *in;
     bool idle;
-    bool premature; /* the master may not know yet that the file is large enough to spill */
+    bool premature; /* the master may not know yet that the file is large enough to be uploaded for space */
 };
 
 static void end_spilling(struct client_inode *in)

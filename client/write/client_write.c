@@ -30,7 +30,8 @@ static void write_end(struct client_io *io)
     if (list_empty(&in->pending.writes) || (io->error && appends(io->request)))
         in->pending.size_next = in->layout.size;
     client_inode_ref(in);
-    client_io_finish(io, io->error ? io->error : (int)io->request->value.n); /* of CURVINE_ALLOCATE: 0 */
+    /* CURVINE_ALLOCATE has no value, so it returns 0. */
+    client_io_finish(io, io->error ? io->error : (int)io->request->value.n);
     in->ops->advance(in);
     client_inode_unref(in);
 }
@@ -153,8 +154,8 @@ static void complete_gathered(struct client_io *io)
     write_end(io);
 }
 
-/* Responds before sending, so that the writer continues meanwhile. A writer that is far ahead gets its response only
- * when a buffer has arrived. */
+/* Acknowledges a gathered write before sending it, so that the writer can continue. A writer that is far ahead gets its
+ * response only when a buffer has arrived. */
 static void end_gathered(struct client_io *io)
 {
     struct client_inode *in = io->inode;

@@ -8,7 +8,8 @@
 
 int client_writer_new(struct client_inode *in); /* Errors: -ENOMEM */
 void client_writer_free(struct client_inode *in);
-/* Call either of these before f joins the inode's open files. overtaken: a notice came before the response to q. */
+/* Set up the write state of a new open file. Call either function before f joins the inode's open files. overtaken: a
+ * notice came before the response to q. */
 void client_writer_open(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                         const struct rec_layout *layout, bool overtaken);
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row);
@@ -18,7 +19,7 @@ void client_writer_tick(struct client_inode *in, uint64_t now);
 void client_writer_push(struct client_inode *in); /* sends the gathered writes, or else commits */
 /* Returns true if io has to wait for gathered writes that precede it. resume() is then called later. */
 bool client_writer_holds_reader(struct client_io *io, void (*resume)(struct client_io *));
-uint64_t client_writer_sequence(const struct client_inode *in); /* of the next write */
+uint64_t client_writer_sequence(const struct client_inode *in); /* the sequence number of the next write */
 int client_writer_error(const struct client_inode *in);         /* the newest loss, reported or not; 0: none */
 
 /* ---- client_writer.c ---- */
@@ -30,7 +31,7 @@ void client_error(struct client_inode *in, int error);
 /* ---- client_flush.c ---- */
 
 void client_file_free(struct curvine_file *f);
-void client_flush(struct client_io *io);       /* FLUSH, FSYNC, RELEASE */
+void client_flush(struct client_io *io);       /* runs a FLUSH, FSYNC or RELEASE */
 void client_flush_leave(struct client_io *io); /* FSYNC stops waiting. io may be freed on return */
 /* Syncs our writes although no FSYNC has requested it. No sync may be running. A failure is left for the next FSYNC. */
 void client_sync_ahead(struct client_inode *in);
@@ -45,7 +46,7 @@ void client_file_note(struct curvine_file *f);
 
 void client_allocate(struct client_io *io);
 void client_seek(struct client_io *io);
-void client_seek_cancel(struct client_io *io); /* io->error is why */
+void client_seek_cancel(struct client_io *io); /* io->error has the reason */
 
 /* ---- client_write.c ---- */
 
@@ -64,14 +65,14 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
 /* ---- client_gather.c ---- */
 
 void client_gather_collect(struct client_io *io); /* any thread: copies the data of io->fill for its caller */
-/* Call when the mtime is set. tar and cp -p do that after their last write, so the worker can store the data while they
- * set owner and mode. */
+/* Sends gathered writes early; call when the mtime is set. tar and cp -p do that after their last write, so the worker
+ * can store the data while they set owner and mode. */
 void client_gather_expect_close(struct client_inode *in); /* NULL is fine */
 
 /* ---- client_write_lease.c ---- */
 
 void client_write_lease_end(struct client_inode *in); /* later writes have to request the lease again */
-void client_write_lease_called(struct client_inode *in, bool by_copy); /* NOTICE_WRITE_LEASE */
+void client_write_lease_called(struct client_inode *in, bool by_copy); /* handles a NOTICE_WRITE_LEASE */
 
 /* ---- client_attr.c ---- */
 
@@ -87,8 +88,10 @@ void client_reopen_tick(struct client_inode *in, uint64_t now); /* gets handles 
 
 /* ---- client_sync.c ---- */
 
-bool client_acks_early(const struct curvine *cv); /* true if a master may do so: fsync then sends MSG_sync */
-void client_changes_lost(struct curvine *cv);     /* the next fsync reports the loss */
+/* True if a master may acknowledge changes early: fsync then sends MSG_sync. */
+bool client_acks_early(const struct curvine *cv);
+void client_changes_lost(struct curvine *cv); /* the next fsync reports the loss */
 /* Records whether masters acknowledge early, from the response to a request that was sent at sent_ns. */
 void client_acks_update(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns);
-int client_sync_decode(struct client_call *call, const void *body, uint32_t n); /* for a directory's fsync */
+/* Decodes the response to a directory's fsync. */
+int client_sync_decode(struct client_call *call, const void *body, uint32_t n);

@@ -9,7 +9,7 @@
  *
  * A sole writer has the lease from its open on and sends nothing.
  *
- * Before we yield to a block copy, we sync. If a worker has lost our writes in a power cut, the master can still tell
+ * Before we yield to a block copy, we sync. If a worker has lost our writes in a power cut, the master can still find
  * whether another replica has them. After the copy it cannot, and a later fsync would have to fail.
  */
 #include <errno.h>
@@ -20,7 +20,7 @@
 #include "base/error.h"
 #include "client/write/client_writer.h"
 
-#define SYNC_WAIT_MS 1500 /* less than a copy holds the file */
+#define SYNC_WAIT_MS 1500 /* the longest wait for a sync; less than the time for which a block copy holds the file */
 
 void client_write_lease_end(struct client_inode *in)
 {
@@ -33,7 +33,7 @@ static void take_write_lease(struct client_inode *in, bool wanted)
     struct client_write_lease *lease = &in->writer->lease;
     lease->due |= wanted;
     lease->end = lease->due ? in->writer->sequence : UINT64_MAX;
-    for (uint32_t i = 0; i < in->layout.extent_count; i++) /* a block may have been copied meanwhile */
+    for (uint32_t i = 0; i < in->layout.extent_count; i++) /* a block may have been copied while we lacked the lease */
         in->layout.extents[i].granted &= !in->layout.marks;
     in->pending.size_next = 0;
     in->writer->reopen_tries = 0;

@@ -79,8 +79,9 @@ void client_note_written(struct client_inode *in, uint64_t from, uint64_t to, in
     client_dirty(in);
 }
 
-/* On a mount, exec(2), exit(2) and dup2(2) close descriptors too, and drop the result. So a close leaves the error for the next fsync.
- * The close of a process that has only inherited the descriptor leaves it for the next close as well. */
+/* Notes that a request has reported the write error. On a mount, exec(2), exit(2) and dup2(2) close descriptors too,
+ * and drop the result. So a close leaves the error for the next fsync. The close of a process that has only inherited
+ * the descriptor leaves it for the next close as well. */
 void client_error_reported(const struct curvine_request *q)
 {
     struct curvine_file *f = q->file;

@@ -24,52 +24,54 @@
 #include "base/bound.h"
 #include "client/write/client_write.h"
 
-/* client_write_lease.c */
+/* The state of the inode's write lease: client_write_lease.c. */
 struct client_write_lease {
-    uint64_t end;           /* writes with a lower sequence may proceed; UINT64_MAX: all */
-    struct list waiting;    /* client_io: the later writes */
-    bool due, requesting;   /* a write_turn is to be sent; one is in flight */
-    bool sync_due;          /* a block copy wants the lease, and no sync has begun since */
-    uint64_t sync_until_ns; /* write_turn waits for that sync until then; 0: no copy wants the lease */
+    uint64_t end;         /* writes with a lower sequence may proceed; UINT64_MAX: all */
+    struct list waiting;  /* the writes (client_io) that the lease does not cover */
+    bool due, requesting; /* a write_turn is to be sent; one is in flight */
+    bool sync_due;        /* a block copy wants the lease, and no sync has begun since */
+    /* write_turn waits for the sync before a block copy until this time; 0: no copy wants the lease. */
+    uint64_t sync_until_ns;
 };
 
 /* Buffered writes that are acknowledged to the caller, and that no worker has yet: client_gather.c. */
 struct client_gather {
-    struct list buffers; /* in order */
+    struct list buffers; /* the buffers, in the order of their offsets */
     unsigned count;
-    struct curvine_file *file; /* the open file that wrote them */
-    uint64_t due_ns;           /* when the tick sends them */
+    struct curvine_file *file; /* the open file that wrote the buffers */
+    uint64_t due_ns;           /* when the tick sends the buffers */
     bool failed;               /* sending the first buffer has failed */
-    uint32_t round;            /* see client_stream.c */
-    bool cautious;             /* no piece has succeeded in this round, so none goes early */
+    uint32_t round;            /* counts how often the stream of pieces has restarted: client_stream.c */
+    bool cautious;             /* no piece has succeeded since the last restart, so none is sent early */
     bool last_try;             /* the file is being released */
 };
 
 /* The state of a file whose pieces have found no free space: client_uploads.c. */
 struct client_full {
-    uint64_t since_ns;                   /* when that began; 0: no piece lacks space now */
-    uint64_t hope_ns;                    /* the pieces keep trying until then */
-    uint64_t settled_ns;                 /* by then the uploads of other files have freed their space */
+    uint64_t since_ns;                   /* when the lack of space began; 0: no piece lacks space now */
+    uint64_t hope_ns;                    /* the pieces keep retrying until this time */
+    uint64_t settled_ns;                 /* by this time the uploads of other files have freed their space */
     uint64_t requested_ns, responded_ns; /* when the last request was sent; and the last that has a response */
     uint64_t progress;
     bool requesting;
-    bool may_spill;      /* uploading this file would free the space */
-    bool spilling;       /* no piece is sent, and the tick commits nothing */
-    bool committing;     /* spilling, and no piece is in flight any more */
+    bool may_spill;  /* uploading this file would free the space */
+    bool spilling;   /* the file is being uploaded to free its space: no piece is sent, and the tick commits nothing */
+    bool committing; /* `spilling` is set, and no piece is in flight any more */
     uint64_t generation; /* the dirty_generation when `committing` began */
-    bool spilled;        /* the file has spilled, and nothing was written since */
+    bool spilled;        /* the file was uploaded to free its space, and nothing was written since */
     uint64_t worker;     /* the worker that refused `block`, if there are others; else 0 */
     uint32_t block;
-    uint64_t move_ns; /* when that block began to move; 0: it has arrived */
-    bool moving;      /* `spilling` is set for that move, not for an upload */
+    uint64_t move_ns; /* when `block` began to move to another worker; 0: it has arrived */
+    bool moving;      /* `spilling` is set for the move of `block`, not for an upload */
     uint32_t moves;   /* moves that have ended since a piece was last written */
 };
 
-/* client_quota.c */
+/* The writes that wait for the master's decision on a quota: client_quota.c. */
 struct client_quota {
-    uint64_t wanted;           /* the size that the first waiting write needs; 0: none waits */
-    uint64_t granted, refused; /* that size, while the response wakes the waiting writes */
-    struct list waiting;       /* client_io, in order */
+    uint64_t wanted; /* the size that the first waiting write needs; 0: none waits */
+    /* The size that the master has granted or refused, while its response wakes the waiting writes. */
+    uint64_t granted, refused;
+    struct list waiting; /* the waiting writes (client_io), in order */
     bool requesting;
 };
 
@@ -77,7 +79,7 @@ struct client_quota {
 enum client_unsynced {
     UNSYNCED_NOTHING,
     UNSYNCED_PERHAPS, /* the file was opened with more blocks than the response named */
-    UNSYNCED_EARLIER, /* it had a block at the open, and an earlier writer may have closed without fsync */
+    UNSYNCED_EARLIER, /* the worker had a block at the open, and an earlier writer may have closed without fsync */
     UNSYNCED_OURS,
 };
 
@@ -85,45 +87,45 @@ enum client_unsynced {
 struct client_writer {
     struct client_inode *inode;
 
-    /* writing: client_write.c, client_piece.c */
+    /* The state of writing: client_write.c, client_piece.c. */
     struct list pieces;        /* client_piece, in order */
     struct list write_waiting; /* client_io: WRITEs that wait for a truncation or conversion */
-    struct list waiter;        /* in client_content.write_waiters, or nowhere */
+    struct list waiter;        /* links the inode into client_content.write_waiters while it waits for memory */
     uint64_t sequence;
-    uint32_t grant_next;     /* where the last grant ended */
+    uint32_t grant_next;     /* the block after the last grant */
     bool grant_renews;       /* grant_call has GRANT_RENEW */
     bool commit_after_grant; /* a commit was refused, perhaps because of the grant in flight */
     uint64_t grant_handle;
-    uint64_t grant_deadline_ns; /* of grant_call, as last seen */
+    uint64_t grant_deadline_ns; /* the deadline of grant_call, as last seen */
     struct client_touched {
-        uint64_t worker, boot; /* boot: at the first write that is not synced; 0: not known */
-        uint64_t last_boot;    /* the boot at the latest write */
+        uint64_t worker, boot; /* boot: the worker's boot id at the first write that is not synced; 0: not known */
+        uint64_t last_boot;    /* the worker's boot id at the latest write */
         enum client_unsynced unsynced;
     } * touched; /* every worker known to have written data of the file */
     unsigned touched_count;
-    bool touched_unknown; /* other workers may have written data, too */
+    bool touched_unknown; /* workers outside `touched` may have written data, too */
     bool inherited;       /* an earlier daemon left unsynced writes, in blocks that we do not know */
     struct client_write_lease lease;
     struct client_gather gather;
     struct client_full full;
     struct client_quota quota;
     uint64_t failed_from, failed_to; /* writes of these bytes failed, and were not repeated */
-    uint8_t failure;                 /* enum commit_failure: what commits report about that range */
+    uint8_t failure;                 /* enum commit_failure: what commits report about the failed bytes */
 
-    /* commits: client_commit.c */
-    struct list drain_waiting;  /* client_io: until earlier writes are acknowledged */
-    struct list commit_waiting; /* client_io */
-    struct list sync_waiting;   /* client_io: until the running sync ends */
-    struct list barriers;       /* client_call: until everything is written and committed */
+    /* The state of commits: client_commit.c. */
+    struct list drain_waiting;  /* operations (client_io) that wait until earlier writes are acknowledged */
+    struct list commit_waiting; /* operations (client_io) that wait for a commit */
+    struct list sync_waiting;   /* operations (client_io) that wait until the running sync ends */
+    struct list barriers;       /* calls (client_call) that wait until everything is written and committed */
     struct client_call *barrier_call;
-    struct client_sync *sync;   /* one at a time */
-    bool noted_dirty;           /* the rows of its open files are marked dirty: client_track.c */
+    struct client_sync *sync;   /* the running sync; an inode has one at a time */
+    bool noted_dirty;           /* the rows of the inode's open files are marked dirty: client_track.c */
     struct rec_write_base base; /* the version on which the uncommitted writes build */
     uint64_t base_session;
     bool base_unreported; /* the leader may not have checked `base`: client_reopen_handle() */
-    uint64_t base_handle; /* the handle whose reassertion counts as that check */
+    uint64_t base_handle; /* the handle whose reassertion makes the leader check `base` */
     uint64_t commit_generation, dirty_since_ns;
-    uint64_t committed_size;        /* in the last commit that was sent */
+    uint64_t committed_size;        /* the size in the last commit that was sent */
     bool preallocated;              /* fallocate has extended the file since it was opened for writing */
     struct curvine_file *finalizer; /* the file that the commit in flight finalizes; may be NULL */
     bool loss_unreported;           /* a restored file may have to send COMMIT_LOST */
@@ -135,7 +137,7 @@ struct client_writer {
     bool error_reported;            /* some file has got the newest error */
     bool unsynced, unsure;          /* acknowledged commits may not be replicated; the leader has changed since */
 
-    unsigned reopen_tries; /* since a grant or a commit last succeeded */
+    unsigned reopen_tries; /* reopens since a grant or a commit last succeeded */
 };
 
 /* ---- client_writer.c ---- */
@@ -147,9 +149,10 @@ void client_extents_end_grants(struct client_inode *in);     /* each block's nex
 bool client_fits_inline(const struct client_inode *in, uint64_t end);
 /* Writes into a new copy of the inline content, because readers may still use the old one. data NULL: zeros. */
 int client_write_inline(struct client_io *io, uint64_t at, const void *data, uint32_t n);
-/* NULL: that worker is not known to have written data. */
+/* Returns the record of a worker that has written data of the file, or NULL if none is known. */
 struct client_touched *client_touched_find(struct client_inode *in, uint64_t worker);
-/* The next fsync has to reach this worker. boot: the worker's boot that has our write in memory; 0: not known. */
+/* Notes that the next fsync has to reach this worker. boot: the worker's boot that has our write in memory; 0: not
+ * known. */
 int client_touch(struct client_inode *in, uint64_t worker, uint64_t boot, enum client_unsynced why);
 /* Notes the workers in an open's layout, since fsync covers all earlier writes, as `cp a b; sync b` expects. */
 void client_touch_earlier(struct client_inode *in, const struct rec_layout *l);
@@ -169,7 +172,7 @@ bool client_space_comes(struct curvine *cv);
 /* A piece has found no free space, first at refused_ns. Returns whether it should retry, since uploads may free some.
  * may_spill: see struct client_full. */
 bool client_space_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
-void client_space_update(struct curvine *cv, uint64_t bytes); /* a worker has reported its free space */
+void client_space_update(struct curvine *cv, uint64_t bytes); /* notes the free space that a worker has reported */
 bool client_space_is_ample(const struct curvine *cv);
 
 /* ---- client_count.c ---- */
@@ -251,10 +254,11 @@ static inline uint64_t client_gather_window(const struct curvine *cv)
 bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *io));
 void client_gather_send(struct client_inode *in); /* sends the full buffers */
 void client_gather_push(struct client_inode *in); /* sends all buffers */
-void client_gather_flush(struct client_io *io);   /* the same, before a FLUSH, FSYNC or RELEASE */
+void client_gather_flush(struct client_io *io);   /* sends all buffers, before a FLUSH, FSYNC or RELEASE */
 /* True: writes were gathered before io. They are now being sent, and io waits in `where`. */
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
-void client_gather_drop(struct client_inode *in, int error); /* error 0: the data is obsolete, not lost */
+/* Discards the buffers. error 0: the data is obsolete, not lost. */
+void client_gather_drop(struct client_inode *in, int error);
 void client_gather_tick(struct client_inode *in, uint64_t now_ns);
 
 /* ---- client_quota.c ---- */
@@ -272,11 +276,11 @@ void client_write_lease_tick(struct client_inode *in);
 /* ---- client_reopen.c ---- */
 
 bool client_reopen_bad(struct client_inode *in,
-                       uint64_t handle);           /* after -EBADF. True: retry when the file is reopened */
+                       uint64_t handle);           /* call after -EBADF. True: retry when the file is reopened */
 void client_reopen_forget(struct curvine_file *f); /* call when f is being closed */
 
 /* Returns the handle that a grant or commit sends. Until the leader has checked the base of the writes this is 0, which
- * the leader refuses: the write lease of a handle that was opened meanwhile does not cover those writes. */
+ * the leader refuses: the write lease of a handle that was opened since then does not cover those writes. */
 static inline uint64_t client_reopen_handle(const struct client_inode *in, uint64_t handle)
 {
     return in->writer->base_unreported ? 0 : handle;

@@ -144,7 +144,8 @@ void client_writer_reopened(struct client_inode *in)
     client_inode_unref(in);
 }
 
-/* A worker can upload only the committed parts of an open file. */
+/* Returns whether the file has grown by a part of an upload. A worker can upload only the committed parts of an open
+ * file. */
 static bool has_new_part(const struct client_inode *in)
 {
     if (in->layout.size < in->writer->committed_size + early_upload_start(0) || list_empty(&in->open_files))
