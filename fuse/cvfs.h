@@ -33,11 +33,12 @@ struct cvfs; /* opaque: fuse/cvfs_internal.h */
 struct cvfs_config {
     const struct cvfs_options *options; /* must outlive the mount */
     struct metrics *metrics;
-    struct cvfs_state *state; /* must outlive the mount. Its root is set */
+    struct cvfs_state *state; /* the state file, with its root set; it must outlive the mount */
     struct curvine *client;
     const struct cvfs_mount *mount; /* must outlive the mount; may be NULL */
-    int fd;                         /* /dev/fuse; stays the caller's */
-    /* The supervisor copies these to fd (SUPERVISOR_RELAY); 0: there is none. The last one starts probes. */
+    int fd;                         /* the descriptor of /dev/fuse, which stays the caller's */
+    /* Sockets whose packets the supervisor copies to fd (SUPERVISOR_RELAY); 0: there is none. The last one starts the
+     * processes of coherence/cvfs_probe.h. */
     int relay_fds[CVFS_RELAYS + 1];
     /* Called when the kernel has released the mount (error 0: it was unmounted), or the descriptor failed. Once, on a
      * channel thread. */
@@ -45,7 +46,7 @@ struct cvfs_config {
     void *arg;
 };
 
-/* Errors: -ENOMEM, -EMFILE, -ENOSPC no memory for the request buffers. */
+/* Creates a mount's state. Errors: -ENOMEM, -EMFILE, -ENOSPC no memory for the request buffers. */
 int cvfs_new(const struct cvfs_config *config, struct cvfs **ret);
 
 /* Responds to FUSE_INIT and begins to serve. Logs errors. -EPROTO: the kernel speaks another protocol. */
@@ -67,6 +68,6 @@ uint64_t cvfs_longest_wait_ns(struct cvfs *fs);
  * released, so that what was written to them is kept. Unmount first: new requests get no response from here on. */
 void cvfs_stop(struct cvfs *fs);
 
-/* fs is stopped, or was never started. NULL is fine; returns NULL. */
+/* Frees a mount that is stopped, or was never started. NULL is fine; returns NULL. */
 struct cvfs *cvfs_free(struct cvfs *fs);
 DEFINE_CLEANUP(struct cvfs *, cvfs_free)

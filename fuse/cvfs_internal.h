@@ -22,7 +22,7 @@
  *      coherence/cvfs_size.c     makes the kernel lower a size
  *      request/cvfs_activity.c   counters; when inodes were changed and listed
  *      request/cvfs_request.c    requests: taken, handed to the library, given back
- *      request/cvfs_retry.c      calls whose inode was removed meanwhile
+ *      request/cvfs_retry.c      calls whose inode is removed during the call
  *      caller/cvfs_caller.c      in whose name they go to the master
  *      coherence/cvfs_locked.c   the pages that requests keep locked
  *      request/cvfs_readers.c    how many threads read
@@ -67,8 +67,8 @@ struct cvfs_request;
 /* One opcode: a row of cvfs_ops.def. */
 struct cvfs_op {
     const char *name;
-    uint32_t argument_bytes; /* of the fixed struct after the header */
-    uint32_t names;          /* zero-terminated names after that */
+    uint32_t argument_bytes; /* the size of the fixed struct after the request's header */
+    uint32_t names;          /* the number of zero-terminated names after the fixed struct */
     void (*run)(struct cvfs_request *r);
 };
 
@@ -84,38 +84,41 @@ struct cvfs_op {
  */
 struct cvfs_request {
     struct cvfs *fs;
-    uint8_t *slot;              /* NULL: it is a waiter, on the heap */
-    struct cvfs_record *record; /* of the slot */
+    uint8_t *slot; /* the request's memory in the state file; NULL: the request waits on the heap (cvfs_waiter.c) */
+    struct cvfs_record *record; /* the slot's record of progress, for a successor */
     _Atomic uint32_t refs;
-    _Atomic uint64_t unique;      /* 0: idle */
-    _Atomic uint64_t interrupted; /* 0, or clock_ns() when its caller wanted it ended */
-    _Atomic bool cancellable;     /* it was submitted to the library */
-    _Atomic bool held;            /* a write that waits for the successor */
-    bool touched;                 /* the first pages of its slot have memory */
-    uint32_t response_bytes; /* the space that its response takes in the slot. The handler sets it before it returns */
-    uint32_t resident;       /* bytes of the slot beyond its head that may have memory */
-    uint32_t needed, spare, writing; /* its parts of the channel's sums */
+    _Atomic uint64_t unique;      /* the kernel's number of the request; 0: the struct is idle */
+    _Atomic uint64_t interrupted; /* the clock_ns() at which the caller interrupted the request; 0: never */
+    _Atomic bool cancellable;     /* the request was submitted to the library */
+    _Atomic bool held;            /* the request is a write that waits for the successor daemon */
+    bool touched;                 /* the first pages of the slot have memory */
+    /* The space that the response takes in the slot. The handler sets this before it returns. */
+    uint32_t response_bytes;
+    uint32_t resident; /* bytes of the slot beyond its head that may have memory */
+    /* The request's parts of the channel's needed_bytes, spare_bytes and writing_bytes. */
+    uint32_t needed, spare, writing;
     const struct cvfs_op *op;
     const struct fuse_in_header *in;
-    const void *arg;       /* the fixed struct */
-    struct curvine_text a; /* first name */
-    struct curvine_text b; /* second, or what follows the first */
+    const void *arg;       /* the request's fixed struct, after its header */
+    struct curvine_text a; /* the request's first name */
+    struct curvine_text b; /* the second name, or the data after the first name */
     uint64_t start_ns;
-    uint64_t advanced_ns; /* when a step last succeeded: the deadline counts from the later of the two */
+    /* When a step last succeeded; the deadline counts from this time or start_ns, whichever is later. */
+    uint64_t advanced_ns;
     struct hops hops;
     char program[SLOW_PROGRAM_SIZE]; /* the caller's program, if the request is slow; otherwise empty */
     struct cvfs_handle *handle;
-    struct list link; /* waiting in a directory, or for a write */
+    struct list link; /* links the request while it waits for a directory or for a write */
     struct cvfs_page_write write;
-    struct fuse_open_out opened; /* a response that waits for a probe */
+    struct fuse_open_out opened; /* the response to an open, while it waits for the kernel's file size to be checked */
     struct {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
-    } locked;         /* cvfs_locked.c */
+    } locked;         /* the pages that the request keeps locked: cvfs_locked.c */
     uint8_t first;    /* the first byte of a file that is being opened */
-    uint64_t scratch; /* the handler's: flags of an OPEN, offset of a READDIR, ... */
+    uint64_t scratch; /* for the handler's use: the flags of an OPEN, the offset of a READDIR, ... */
     uint64_t requested_ns;
-    bool as_root; /* the kernel would do this for the caller, whatever the caller's rights */
+    bool as_root; /* the request is sent as root, since the kernel would run it whatever the caller's rights */
 
     struct curvine_caller caller;
     uint32_t groups[CVFS_GROUPS_MAX];
@@ -126,17 +129,18 @@ struct cvfs_request {
 #define CVFS_WRITE_AT ((uint32_t)(CVFS_DATA_AT - sizeof(struct fuse_in_header) - sizeof(struct fuse_write_in)))
 
 struct cvfs_channel {
-    size_t slot_bytes, head_bytes; /* the head of a slot always has memory */
+    size_t slot_bytes, head_bytes; /* the size of a slot, and of its head, which always has memory */
     struct cvfs_request *requests;
     uint32_t request_count;
 
-    pthread_mutex_t lock; /* guards all from here to `held` */
+    pthread_mutex_t lock; /* guards the fields from here to `held` */
     pthread_cond_t freed;
     uint32_t *idle; /* a stack of request numbers: the last used is the next */
     uint32_t idle_count;
-    uint64_t budget_bytes, needed_bytes, spare_bytes; /* of all slots, beyond their heads: cvfs_request.c */
-    uint64_t writing_bytes;                           /* the part of needed_bytes that WRITEs have */
-    const struct cvfs_request *_Atomic paused_by;     /* a WRITE after which no thread reads requests for a while */
+    /* The memory of all slots beyond their heads: the limit, in use, and kept unused (cvfs_request.c). */
+    uint64_t budget_bytes, needed_bytes, spare_bytes;
+    uint64_t writing_bytes;                       /* the part of needed_bytes that WRITEs have */
+    const struct cvfs_request *_Atomic paused_by; /* a WRITE after which no thread reads requests for a while */
     uint64_t paused_until_ns;
     _Atomic bool holding; /* the daemon is about to leave: writes wait */
     struct list held;
@@ -144,12 +148,13 @@ struct cvfs_channel {
     struct cvfs_thread {
         struct cvfs *fs;
         pthread_t thread;
-        struct cvfs_request *kept; /* the struct for its next request, or NULL */
+        struct cvfs_request *kept; /* the request struct that the thread keeps for its next request, or NULL */
         bool started;
         _Atomic bool ended;
         pid_t id;
-        _Atomic uint32_t dispatch_seq; /* odd from before it reads a request until it has dispatched that */
-        _Atomic uint32_t served;       /* how many requests it has served */
+        /* Odd from before the thread reads a request until it has dispatched that request. */
+        _Atomic uint32_t dispatch_seq;
+        _Atomic uint32_t served; /* how many requests the thread has served */
     } threads[CVFS_THREADS_MAX];
     uint32_t thread_count;
     struct cvfs_readers readers;
@@ -160,7 +165,7 @@ struct cvfs_channel {
 
 struct cvfs_interrupts {
     pthread_t thread;
-    pthread_mutex_t lock; /* guards the two below */
+    pthread_mutex_t lock; /* guards the next two fields */
     pthread_cond_t changed;
     uint32_t pending; /* requests that were interrupted since the last check */
     bool stopping, started;
@@ -169,25 +174,26 @@ struct cvfs_interrupts {
 };
 
 struct cvfs_locks {
-    pthread_mutex_t lock; /* guards the next two */
+    pthread_mutex_t lock; /* guards the next two fields */
     struct list waiting;  /* requests that may wait for a file lock */
     bool stopping;
     _Atomic uint32_t dropping; /* requests that have their lock, and wait until the kernel has dropped its pages */
 };
 
-/* daemon/cvfs_closes.c */
+/* The state of the search for pending closes: daemon/cvfs_closes.c. */
 struct cvfs_closes {
     struct client_closes requested;
-    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where it is searching for closes now */
+    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where the search for closes is now */
     uint32_t passes, background;
-    uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX]; /* when the kernel's queue was empty */
+    /* Each thread's counters at the moment when the kernel's queue was empty. */
+    uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX];
     uint64_t dispatched_ns;
 };
 
 struct cvfs_waiters {
     pthread_mutex_t lock;
     struct buf free_rows;    /* u32 each: indexes into cvfs_state.waiters */
-    _Atomic uint32_t writes; /* how many waiters are writes */
+    _Atomic uint32_t writes; /* how many of the waiting requests are writes */
 };
 
 #define CVFS_TOUCHED 4096
@@ -197,10 +203,10 @@ struct cvfs {
     const struct cvfs_options *options;
     struct curvine *client;
     struct cvfs_state *state;
-    uint64_t root;               /* inode that is mounted */
-    uint32_t write_max;          /* bytes of a READ or WRITE */
+    uint64_t root;               /* the inode of the mounted directory */
+    uint32_t write_max;          /* the most bytes of a READ or WRITE */
     _Atomic bool passes_nothing; /* the kernel refuses our backing files for passthrough */
-    uint64_t features;           /* init flags in use */
+    uint64_t features;           /* the FUSE_INIT flags in use */
     bool sync;                   /* mounted with "sync" */
     struct cvfs_channel channel;
     struct cvfs_interrupts interrupts;
@@ -210,7 +216,7 @@ struct cvfs {
     struct cvfs_handles handles;
     struct cvfs_places {
         pthread_mutex_t lock;
-        struct buf free; /* u32 each: pairs of cvfs_state.places below `made` */
+        struct buf free; /* u32 each: the indexes of free pairs of cvfs_state.places, below `made` */
         uint32_t made;
     } places;
     struct cvfs_dirs parked;
@@ -222,7 +228,7 @@ struct cvfs {
     struct cvfs_ahead ahead;
     struct cvfs_retries retries;
     struct cvfs_last_attrs last_attrs;
-    _Atomic uint32_t pages_ahead; /* of all listers */
+    _Atomic uint32_t pages_ahead; /* the directory pages that all listings have prefetched */
     struct cvfs_groups groups;
     struct cvfs_atimes atimes;
     /* When something about an inode of this hash was last changed through this mount: attributes older than that are not
@@ -230,21 +236,22 @@ struct cvfs {
     _Atomic uint64_t touched[CVFS_TOUCHED];
     /* When a directory of this hash was last listed here, and when its names were last looked up in sequence. */
     _Atomic uint64_t listed[CVFS_TOUCHED], scanned[CVFS_TOUCHED];
-    pthread_mutex_t metrics_lock; /* guards the list of blocks */
+    pthread_mutex_t metrics_lock; /* guards the list of the threads' counter blocks */
     struct cvfs_block {
         struct cvfs_block *next;
         struct cvfs_metrics *metrics;
     } * blocks;
-    uint64_t number; /* unique in this process; it tells which blocks of a thread are this mount's */
+    /* The mount's number, unique in this process; it identifies the mount's counter block of a thread. */
+    uint64_t number;
 };
 
 /* ---- cvfs_request.c ------------------------------------------------------------------------------------------------ */
 
-struct cvfs_request *cvfs_request_take(struct cvfs *fs); /* waits; NULL: stopping */
-void cvfs_request_take_this(struct cvfs_request *r);     /* r is idle, and no thread runs yet */
-void cvfs_request_cool(struct cvfs_request *r);          /* frees the memory of its slot, except the head */
-void cvfs_request_settle(struct cvfs_request *r,
-                         size_t n); /* after n bytes were read and dispatched: r needs no whole slot */
+struct cvfs_request *cvfs_request_take(struct cvfs *fs); /* waits for a free slot; NULL: the mount is stopping */
+void cvfs_request_take_this(struct cvfs_request *r);     /* takes r, which must be idle, before any thread runs */
+void cvfs_request_cool(struct cvfs_request *r);          /* frees the memory of r's slot, except the head */
+/* Frees the part of the slot that r does not need. Call after n bytes were read and dispatched. */
+void cvfs_request_settle(struct cvfs_request *r, size_t n);
 /* True: r has its response and was no WRITE, so its thread keeps the slot for the next request. That takes no lock. */
 bool cvfs_request_reuse(struct cvfs_request *r);
 void cvfs_request_unref(struct cvfs_request *r);
@@ -256,9 +263,9 @@ bool cvfs_request_ref_unique(struct cvfs_request *r, uint64_t unique);
  * library's thread. */
 void cvfs_submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 
-/* The same for a LOOKUP or GETATTR. If the view has the response, then(r) runs at once. */
+/* As cvfs_submit(), for a LOOKUP or GETATTR. If the name cache has the response, then(r) runs at once. */
 void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
-/* The same for client_submit_parent(). */
+/* As cvfs_submit(), but through client_submit_parent(). */
 void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 
 /* ---- cvfs_caller.c ------------------------------------------------------------------------------------------------- */
@@ -269,9 +276,10 @@ void cvfs_fill_caller(struct cvfs_request *r);
 
 /* Records that r has opened this handle. Call it before the response, and for a file on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
-void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number); /* before its id is closed, and used again */
-int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the previous one */
-void cvfs_row_close(struct cvfs *fs, uint64_t number);                      /* the number is invalid from now on */
+/* Call before the backing id is closed and used again. */
+void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number);
+int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the previous error */
+void cvfs_row_close(struct cvfs *fs, uint64_t number); /* the handle's number is invalid from now on */
 /* Returns a mark that changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 
@@ -279,7 +287,7 @@ uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
  * record valid. */
 struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);
 void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place *p);
-/* After all handles were restored. Errors: -ENOMEM. */
+/* Restores the positions of listings; call after all handles were restored. Errors: -ENOMEM. */
 int cvfs_places_restore(struct cvfs *fs);
 
 /* ---- cvfs_interrupt.c ---------------------------------------------------------------------------------------------- */
@@ -297,7 +305,8 @@ bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
 
 /* Makes a request that replaces r, which the caller ends with cvfs_request_end(). NULL: no row or no memory. */
 struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union cvfs_waiter_arg *arg);
-struct cvfs_request *cvfs_waiter_of_row(struct cvfs *fs, uint32_t index); /* of the predecessor; NULL: no memory */
+/* Restores a predecessor's waiting request; NULL: no memory. */
+struct cvfs_request *cvfs_waiter_of_row(struct cvfs *fs, uint32_t index);
 void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index);
 /* Responds, with data if n is not 0. r may also be in a slot. */
 void cvfs_waiter_reply(struct cvfs_request *r, int error, const void *p, size_t n);
@@ -312,7 +321,7 @@ static inline uint64_t cvfs_inode_of(const struct cvfs *fs, uint64_t node)
     return node == CVFS_ROOT_NODE ? fs->root : node & ~CVFS_NODE_LIFE;
 }
 
-/* shown: the kernel gets the node id in an entry. */
+/* Returns the kernel's node id for an inode. shown: the kernel gets the node id in an entry. */
 static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 {
     return inode == fs->root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
@@ -320,17 +329,21 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 
 /* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */
 
-void cvfs_reply_error(struct cvfs_request *r, int code); /* 0: success without data; else any of our negative codes */
+/* Code 0: success without data; else any of our negative codes. */
+void cvfs_reply_error(struct cvfs_request *r, int code);
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
-void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);        /* with the data of its slot: cvfs_eof.h */
-void cvfs_reply_none(struct cvfs_request *r);                          /* r needs no response, or already has one */
+/* Responds with n bytes from r's slot: see cvfs_eof.h. */
+void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);
+void cvfs_reply_none(struct cvfs_request *r); /* r needs no response, or already has one */
 void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);
-int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count); /* does not end r */
+/* Sends the response, but does not end r. */
+int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count);
 void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr);
 void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr);
 
-/* If these attributes, requested at requested_ns, say that the inode has no extended attributes, remembers that. */
+/* Remembers that an inode has no extended attributes, if these attributes say so. They were requested at
+ * requested_ns. */
 void cvfs_note_plain(struct cvfs *fs, const struct curvine_attr *attr, uint64_t requested_ns, uint32_t lease_ms);
 
 void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fuse_attr *out);

@@ -27,21 +27,21 @@
 
 #define PROBE_MS   2000 /* a mount that takes longer to respond is not dead */
 #define DYING_MS   200
-#define FUSE_MAJOR 10 /* of /dev/fuse */
+#define FUSE_MAJOR 10 /* the major device number of /dev/fuse */
 #define FUSE_MINOR 229
 
 extern char **environ;
 
 struct cvfs_mount {
-    struct fuse_session *session; /* NULL: another daemon has mounted it */
+    struct fuse_session *session; /* libfuse's session; NULL: another daemon has mounted */
     int fd, abort_fd;
-    char *point; /* absolute */
+    char *point; /* the absolute path of the mount point */
     _Atomic bool mounted;
 };
 
 /* ---- checking the mount point ---- */
 
-/* What is mounted at the directory, from /proc/self/mounts; false: nothing. */
+/* Finds what is mounted at the directory, in /proc/self/mounts. False: nothing is. */
 static bool mounted_at(const char *point, char *source, size_t source_size, char *type, size_t type_size)
 {
     FILE *f = setmntent("/proc/self/mounts", "re");
@@ -49,7 +49,7 @@ static bool mounted_at(const char *point, char *source, size_t source_size, char
     struct mntent entry;
     char line[8192];
     while (f && getmntent_r(f, &entry, line, sizeof(line)))
-        if (strcmp(entry.mnt_dir, point) == 0) { /* the last one is on top */
+        if (strcmp(entry.mnt_dir, point) == 0) { /* the last matching mount is on top */
             found = true;
             snprintf(source, source_size, "%s", entry.mnt_fsname);
             snprintf(type, type_size, "%s", entry.mnt_type);
@@ -134,7 +134,8 @@ static int check_point(const struct cvfs_mount_options *o)
     return o->nonempty || is_awaited(full) ? 0 : check_empty(o->point);
 }
 
-/* When a supervisor was killed, its daemon serves for another moment. */
+/* Waits a moment, and returns whether the mount has died. When a supervisor was killed, its daemon serves for another
+ * moment. */
 static bool is_dying(const char *point)
 {
     char source[512], type[64], *full cleanup(freep) = realpath(point, NULL);
@@ -151,7 +152,8 @@ int cvfs_mount_given_fd(const char *point)
     return n && n < 10 && !digits[n] ? (int)strtol(digits, NULL, 10) : -1;
 }
 
-/* With ACLs the kernel checks permissions, even if the mount lacks default_permissions. */
+/* Checks a descriptor that another program has mounted. With ACLs the kernel checks permissions, even if the mount
+ * lacks default_permissions. */
 int cvfs_mount_check_given(int fd, const struct cvfs_options *o)
 {
     struct stat st;
@@ -172,7 +174,7 @@ int cvfs_mount_check(const struct cvfs_mount_options *o)
 
 /* ---- mounting ------------------------------------------------------------------------------------------------------------ */
 
-/* libfuse splits at commas. */
+/* Appends a mount option's value with escapes, because libfuse splits at commas. */
 static int add_escaped(struct buf *b, const char *text)
 {
     int r = 0;
@@ -185,8 +187,8 @@ static int add_escaped(struct buf *b, const char *text)
     return r;
 }
 
-/* default_permissions: the kernel checks every step of a path with the caller's whole identity, from cached attributes.
- * The master checks each request again. */
+/* Builds the mount options. With default_permissions, the kernel checks every step of a path with the caller's whole
+ * identity, from cached attributes. The master checks each request again. */
 static int mount_arguments(const struct cvfs_mount_options *o, struct buf *b)
 {
     int r =
@@ -200,10 +202,10 @@ static int mount_arguments(const struct cvfs_mount_options *o, struct buf *b)
     return r < 0 ? r : buf_append(b, "", 1);
 }
 
-/* From linux/mount.h, which older C libraries cannot include beside sys/mount.h. */
+/* Constants of linux/mount.h, which older C libraries cannot include beside sys/mount.h. */
 enum { CLOEXEC = 1, PICK_EMPTY_PATH = 8, SET_FLAG = 0, CREATE = 6, RECONFIGURE = 7 };
 
-/* Containers often lack the mount of fusectl. Root can have one that nobody else sees. */
+/* Opens a private mount of fusectl, which containers often lack. Only root can make one, and nobody else sees it. */
 static int open_private_fusectl(void)
 {
     int context cleanup(closep) = (int)syscall(SYS_fsopen, "fusectl", CLOEXEC);
@@ -212,13 +214,14 @@ static int open_private_fusectl(void)
     return (int)syscall(SYS_fsmount, context, CLOEXEC, 0);
 }
 
-/* The open file stays with our connection, even when a later mount gets its number. -1: no access. */
+/* Opens the fusectl file that aborts our connection, or returns -1 without access. The open file stays with our
+ * connection, even when a later mount gets its number. */
 static int open_abort(const char *point)
 {
     static const char connections[] = "/sys/fs/fuse/connections/";
     struct statx st;
     char path[64];
-    if (statx(AT_FDCWD, point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* sends no request */
+    if (statx(AT_FDCWD, point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* this statx sends no FUSE request */
         return -1;
     snprintf(path, sizeof(path), "%s%u/abort", connections, st.stx_dev_minor);
     int fd = open(path, O_WRONLY | O_CLOEXEC);
@@ -241,7 +244,7 @@ int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount 
         return -ENOMEM;
     m->fd = fd;
     m->abort_fd = abort_fd;
-    m->mounted = cvfs_mount_given_fd(point) < 0; /* else it is not ours to unmount */
+    m->mounted = cvfs_mount_given_fd(point) < 0; /* a mount that another program has made is not ours to unmount */
     *ret = take(m);
     return 0;
 }
@@ -284,16 +287,17 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
 {
     struct statx st;
     char path[64];
-    if (!m->session || statx(AT_FDCWD, m->point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* sends no request */
+    if (!m->session || statx(AT_FDCWD, m->point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* this statx sends no FUSE request */
         return;
     snprintf(path, sizeof(path), "/sys/class/bdi/%u:%u/read_ahead_kb", st.stx_dev_major, st.stx_dev_minor);
-    int fd cleanup(closep) =
-        st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC); /* a disk's device: we were unmounted meanwhile */
+    /* A disk's device number means that somebody has unmounted us. */
+    int fd cleanup(closep) = st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0 || dprintf(fd, "%u\n", bytes >> 10) < 0)
         log_info("no access to %s: the kernel reads ahead by its default", path);
 }
 
-/* Another file system may cover ours. The path of the abort file has the number of our device, also after a restart of the daemon. */
+/* Returns whether fd lies in our mount, which another file system may cover. The path of the abort file has the number
+ * of our device, also after a restart of the daemon. */
 static bool is_our_device(const struct cvfs_mount *m, int fd)
 {
     struct statx st;
@@ -306,7 +310,8 @@ static bool is_our_device(const struct cvfs_mount *m, int fd)
     return n >= length && memcmp(path + n - length, end, (size_t)length) == 0;
 }
 
-/* mount(2) would also set the flag of this one mount. Bind mounts copy that flag, and would keep it for ever. */
+/* Uses fsconfig(2), because mount(2) would also set the flag of this one mount. Bind mounts copy that flag, and would
+ * keep it for ever. */
 int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only)
 {
     int root cleanup(closep) = open(m->point, O_PATH | O_CLOEXEC);
@@ -350,7 +355,7 @@ static bool was_unmounted(const struct cvfs_mount *m)
     return poll(&p, 1, 0) == 1 && p.revents & POLLERR;
 }
 
-/* Does not use libfuse, which closes the descriptor first and so would abort running requests. */
+/* Unmounts without libfuse, which closes the descriptor first and so would abort running requests. */
 void cvfs_mount_detach(struct cvfs_mount *m)
 {
     if (!m->mounted)

@@ -14,17 +14,18 @@ struct cvfs_mount; /* opaque */
 struct cvfs_options;
 
 struct cvfs_mount_options {
-    const char *path;  /* in the namespace, "/data": what /proc/mounts shows as source is curvine:/data */
-    const char *point; /* a local directory */
-    bool allow_other;  /* not only the user who mounts */
+    const char *path;  /* the mounted directory in the namespace; for "/data", /proc/mounts shows curvine:/data */
+    const char *point; /* the mount point, a local directory */
+    bool allow_other;  /* other users than the one who mounts have access */
     bool read_only;
     bool nonempty;                     /* files that are in the mount point may be hidden */
-    const struct option_list *options; /* fuse.mount_options */
+    const struct option_list *options; /* the entries of fuse.mount_options */
 };
 
 /* If the mount point is /dev/fd/N, another program has mounted, and N is its descriptor of /dev/fuse. Returns N, or -1. */
 int cvfs_mount_given_fd(const char *point);
-/* Checks that we can serve that descriptor with these options, and logs why not. Errors: -EBADF, -EINVAL. */
+/* Checks that we can serve a descriptor that another program has mounted with these options, and logs why not. Errors:
+ * -EBADF, -EINVAL. */
 int cvfs_mount_check_given(int fd, const struct cvfs_options *options);
 
 /* Checks the mount point. A dead mount there is acceptable. Changes nothing; logs the reason of a refusal.
@@ -39,8 +40,9 @@ int cvfs_mount_new(const struct cvfs_mount_options *options, struct cvfs_mount *
  * Errors: -ENOMEM. */
 int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount **ret);
 int cvfs_mount_fd(const struct cvfs_mount *m);
-int cvfs_mount_abort_fd(const struct cvfs_mount *m);      /* of /sys/fs/fuse/connections/N/abort; -1: no access */
-const char *cvfs_mount_point(const struct cvfs_mount *m); /* absolute */
+/* The descriptor of /sys/fs/fuse/connections/N/abort; -1: no access. */
+int cvfs_mount_abort_fd(const struct cvfs_mount *m);
+const char *cvfs_mount_point(const struct cvfs_mount *m); /* returns an absolute path */
 
 /* Sets how far the kernel reads ahead, instead of 128 KiB. Only root can, and only after the response to INIT. */
 void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes);
@@ -49,7 +51,7 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes);
  * Errors: -EPERM only root can; -ENOSYS before Linux 5.2; -EXDEV the mount point leads elsewhere; -EBUSY a file is open for writing. */
 int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only);
 
-/* Leave it as a dead mount, so that nobody writes into the directory below it. Any thread. */
+/* Leaves the mount dead in its place, so that nobody writes into the directory below it. Any thread. */
 void cvfs_mount_abandon(struct cvfs_mount *m);
 
 /* Removes the mount from the namespace. Processes with open files in it keep it until the descriptor is closed.

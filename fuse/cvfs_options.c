@@ -53,7 +53,7 @@ bool cvfs_option_sync(const struct cvfs_options *o)
     bool sync = false;
     for (uint32_t i = 0; i < o->mount_options.n; i++) {
         const char *name = o->mount_options.items[i];
-        sync = strcmp(name, "sync") == 0 || (sync && strcmp(name, "async") != 0); /* the last one counts */
+        sync = strcmp(name, "sync") == 0 || (sync && strcmp(name, "async") != 0); /* the last option counts */
     }
     return sync;
 }

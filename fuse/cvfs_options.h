@@ -20,14 +20,16 @@ uint32_t cvfs_requests_max(const struct cvfs_options *o);
 
 /* How fuse.memory_bytes is shared out. Each part is a hard limit, so that none waits for memory of another. */
 struct cvfs_budget {
-    uint64_t request_bytes; /* data of the kernel's requests */
+    uint64_t request_bytes; /* memory for the data of the kernel's requests */
     uint64_t library_bytes; /* read-ahead from other hosts, and gathered writes */
-    uint64_t write_bytes;   /* counts twice: for copies in flight to a worker, and for the memory shared with it */
-    uint64_t mapped_bytes;  /* mapped pages of the worker's files */
+    /* This amount counts twice: for copies in flight to a worker, and for the memory shared with it. */
+    uint64_t write_bytes;
+    uint64_t mapped_bytes; /* mapped pages of the worker's files */
 };
 struct cvfs_budget cvfs_budget(const struct cvfs_options *o);
 
-/* The mount option "sync": each write is on disk before its response. For the page cache the kernel ensures that. */
+/* Returns whether the mount option "sync" is set: each write is on disk before its response. For the page cache the
+ * kernel ensures that. */
 bool cvfs_option_sync(const struct cvfs_options *o);
 
 /* May the mount use delegations? Not if any option requires the master's confirmation of each change. */

@@ -11,21 +11,22 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 
-/* open_out.open_flags */
+/* Flags of fuse_open_out.open_flags. */
 #define CVFS_FOPEN_DIRECT_IO              (1u << 0)
 #define CVFS_FOPEN_KEEP_CACHE             (1u << 1)
-#define CVFS_FOPEN_NOFLUSH                (1u << 5) /* no FLUSH at close(2); since 5.16 */
-#define CVFS_FOPEN_PARALLEL_DIRECT_WRITES (1u << 6) /* since 6.2 */
-#define CVFS_FOPEN_PASSTHROUGH            (1u << 7) /* since 6.9; the last word of open_out is then the backing id */
+#define CVFS_FOPEN_NOFLUSH                (1u << 5) /* no FLUSH at close(2); since Linux 5.16 */
+#define CVFS_FOPEN_PARALLEL_DIRECT_WRITES (1u << 6) /* since Linux 6.2 */
+/* Since Linux 6.9; the last word of open_out is then the backing id. */
+#define CVFS_FOPEN_PASSTHROUGH (1u << 7)
 
-/* init flags; 32 and above travel in flags2, when the kernel offers INIT_EXT */
-#define CVFS_HANDLE_KILLPRIV_V2   (1ull << 28) /* since 5.11 */
+/* Flags of FUSE_INIT. Bits 32 and above travel in flags2, when the kernel offers INIT_EXT. */
+#define CVFS_HANDLE_KILLPRIV_V2   (1ull << 28) /* since Linux 5.11 */
 #define CVFS_INIT_EXT             (1ull << 30)
-#define CVFS_DIRECT_IO_ALLOW_MMAP (1ull << 36) /* shared mappings of FOPEN_DIRECT_IO files; since 6.6 */
-#define CVFS_PASSTHROUGH          (1ull << 37) /* since 6.9 */
+#define CVFS_DIRECT_IO_ALLOW_MMAP (1ull << 36) /* shared mappings of FOPEN_DIRECT_IO files; since Linux 6.6 */
+#define CVFS_PASSTHROUGH          (1ull << 37) /* since Linux 6.9 */
 #define CVFS_ALLOW_IDMAP                                                                                               \
-    (1ull << 40) /* since 6.12. Only requests that create something then name their user and group */
-#define CVFS_CITES_KERNEL (1ull << 63) /* not the kernel's: our requests have GROUP_KERNEL_CHECKED */
+    (1ull << 40) /* since Linux 6.12. Only requests that create something then name their user and group */
+#define CVFS_CITES_KERNEL (1ull << 63) /* our own flag, not the kernel's: our requests have GROUP_KERNEL_CHECKED */
 
 struct cvfs_backing_map {
     int32_t fd;
@@ -40,7 +41,7 @@ struct cvfs_init_in {
     uint32_t major, minor;
     uint32_t max_readahead;
     uint32_t flags;
-    uint32_t flags2; /* with CVFS_INIT_EXT */
+    uint32_t flags2; /* valid with CVFS_INIT_EXT */
     uint32_t unused[11];
 };
 
@@ -59,7 +60,7 @@ struct cvfs_init_out {
 _Static_assert(sizeof(struct cvfs_init_in) == 64 && sizeof(struct cvfs_init_out) == sizeof(struct fuse_init_out),
                "the kernel's");
 
-#define FUSE_TMPFILE 51 /* since 6.1 */
+#define FUSE_TMPFILE 51 /* since Linux 6.1 */
 
 /* STATX, since 6.6: sent only when somebody wants the time of birth. The struct is that of statx(2). */
 #define FUSE_STATX 52
@@ -76,18 +77,19 @@ struct cvfs_statx_out {
 };
 _Static_assert(sizeof(struct cvfs_statx_in) == 24 && sizeof(struct cvfs_statx_out) == 288, "the kernel's");
 
-/* setattr_in.valid */
+/* Flags of fuse_setattr_in.valid. */
 #define CVFS_FATTR_FH           (1u << 6)
 #define CVFS_FATTR_KILL_SUIDGID (1u << 11)
 
-/* write_in.write_flags */
-#define CVFS_WRITE_CACHE        (1u << 0) /* from the page cache, so there is no particular caller */
+/* Flags of fuse_write_in.write_flags. */
+#define CVFS_WRITE_CACHE        (1u << 0) /* the write comes from the page cache, so it has no particular caller */
 #define CVFS_WRITE_KILL_SUIDGID (1u << 2)
 
 /* Node id of the root: the directory that is mounted, whatever its inode number. */
 #define CVFS_ROOT_NODE 1
 
-/* Units of 8 bytes of extensions after a request's arguments; since 6.2. In older headers the field is padding. */
+/* Returns the length of the extensions after a request's arguments, in units of 8 bytes; since Linux 6.2. Older headers
+ * have unused bytes in the field's place. */
 static inline uint16_t cvfs_in_extlen(const struct fuse_in_header *in)
 {
     _Static_assert(sizeof(*in) == 40, "pid is followed by total_extlen and padding");

@@ -20,7 +20,7 @@ static size_t size_of(uint64_t slot_bytes, uint32_t request_count)
     return CVFS_SLOTS_AT + slot_bytes * request_count;
 }
 
-/* The file is left out of core dumps, which would fill all its holes. */
+/* Maps the state file. It is left out of core dumps, which would fill all its holes. */
 static int map(int fd, size_t size, struct cvfs_state **ret)
 {
     void *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd, 0);

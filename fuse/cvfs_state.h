@@ -21,7 +21,7 @@
 #define CVFS_STATE_LAYOUT 1
 
 #define CVFS_HANDLES_MAX       (1u << 20)
-#define CVFS_WAITERS_MAX       32768u /* more than bound(lock_ranges) */
+#define CVFS_WAITERS_MAX       32768u /* rows for waiting requests: more than bound(lock_ranges) */
 #define CVFS_PLACES_MAX        16384u
 #define CVFS_REQUESTS_MAX      65536u
 #define CVFS_LOG_BYTES         (9u << 19) /* at least change_log_size() */
@@ -29,29 +29,31 @@
 
 /* The progress of the request in a slot. */
 struct cvfs_record {
-    _Atomic uint64_t unique; /* if it differs from that in the slot, nothing has happened yet */
-    _Atomic uint64_t handle; /* the handle that it has opened; 0: none */
-    uint32_t faults;         /* crashes of daemons that ran it */
-    uint32_t append_mark;    /* cvfs_row_mark() when an append began; 0: it is no append, or the daemon was older */
+    _Atomic uint64_t unique; /* the request's number; if the slot has another, nothing has happened yet */
+    _Atomic uint64_t handle; /* the handle that the request has opened; 0: none */
+    uint32_t faults;         /* how many daemons have crashed while they ran the request */
+    /* cvfs_row_mark() when an append began; 0: the request is no append, or the daemon was older. */
+    uint32_t append_mark;
     struct resume_change change;
 };
 
 /* An open file or directory. */
 struct cvfs_handle_row {
-    _Atomic uint32_t generation; /* odd: open */
-    uint32_t flags;              /* of open(2) */
+    _Atomic uint32_t generation; /* the generation is odd while the handle is open */
+    uint32_t flags;              /* the flags of open(2) */
     uint32_t mode;
-    _Atomic uint32_t place; /* of a directory: 1 + the half of cvfs_state.places that counts; 0: none */
+    _Atomic uint32_t place; /* for a directory: 1 + the index of its valid entry in cvfs_state.places; 0: none */
     uint64_t inode;
-    int32_t backing; /* the kernel's id of the file that it reads by itself; 0: none */
+    int32_t backing; /* the kernel's id of the backing file for passthrough; 0: none */
     uint8_t around_pages, unused;
-    _Atomic int16_t append_error; /* for the next append: see cvfs_write_fail(). Earlier daemons leave it zero */
+    /* The error for the next append: see cvfs_write_fail(). Earlier daemons leave it zero. */
+    _Atomic int16_t append_error;
     struct resume_file file;
 };
 
 /* A request that has left its slot: a SETLKW, or a SETLK or WRITE that is done and waits until the kernel has dropped its pages. */
 struct cvfs_waiter_row {
-    _Atomic uint64_t unique; /* 0: free */
+    _Atomic uint64_t unique; /* the kernel's number of the request; 0: the row is free */
     struct fuse_in_header in;
     union cvfs_waiter_arg {
         struct fuse_lk_in lock;
@@ -64,9 +66,10 @@ struct cvfs_waiter_row {
 
 /* Where a listing stands: the names of its last response. The kernel continues after any of them, or after the name before them. */
 struct cvfs_place {
-    uint64_t before, first, last; /* cookies: of that name; of the response's first; the highest given out */
+    /* cookies: of the name before the response; of the response's first name; the highest given out. */
+    uint64_t before, first, last;
     uint32_t bytes;
-    uint8_t names[8164]; /* u8 length, name. The name before comes first, and may be empty */
+    uint8_t names[8164]; /* each name has a u8 length. The name before the response comes first, and may be empty */
 };
 
 struct cvfs_state {
@@ -74,35 +77,37 @@ struct cvfs_state {
     uint32_t layout;
     uint32_t request_count;
     uint64_t slot_bytes;
-    uint64_t root, features; /* the mounted inode; the result of FUSE_INIT, like write_max */
+    uint64_t root, features; /* the mounted inode; the flags that FUSE_INIT has negotiated */
     uint32_t write_max;
     uint32_t shown_ms; /* for this long the kernel may cache what a daemon gave it */
     uint32_t has_log;  /* some daemon has used delegations */
-    _Atomic uint32_t slots_used, handles_used, waiters_used; /* none above these was ever used */
+    /* No slot, handle or waiter row above these counts was ever used. */
+    _Atomic uint32_t slots_used, handles_used, waiters_used;
     char point[PATH_MAX], masters[PATH_MAX], config[PATH_MAX];
 
     struct resume_session session;
-    _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* struct change_log */
-    _Alignas(8) uint8_t
-        provisional[CVFS_PROVISIONAL_BYTES]; /* the same. Daemons without such changes have left it zero */
+    _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* the delegations' struct change_log */
+    /* The change_log of provisional changes; daemons without them have left it zero. */
+    _Alignas(8) uint8_t provisional[CVFS_PROVISIONAL_BYTES];
     struct cvfs_record records[CVFS_REQUESTS_MAX];
     struct cvfs_waiter_row waiters[CVFS_WAITERS_MAX];
     struct cvfs_handle_row handles[CVFS_HANDLES_MAX];
     struct cvfs_place places[2 * CVFS_PLACES_MAX];
-    _Atomic uint32_t drops_begun, drops_ended; /* by the supervisor. Only earlier daemons read them */
-    _Alignas(8) uint8_t reserved[48u << 10];   /* daemons of version 0.6 keep the sizes of open files here */
+    /* Counts of the supervisor's page invalidations. Only earlier daemons read them. */
+    _Atomic uint32_t drops_begun, drops_ended;
+    _Alignas(8) uint8_t reserved[48u << 10]; /* daemons of version 0.6 keep the sizes of open files here */
     /* The slots of requests follow, at CVFS_SLOTS_AT. */
 };
 
 #define CVFS_SLOTS_AT ((sizeof(struct cvfs_state) | 0xffff) + 1) /* a multiple of any page size */
-#define CVFS_DATA_AT  4096u                                      /* in a slot */
+#define CVFS_DATA_AT  4096u                                      /* the offset of the data in a slot */
 
 _Static_assert(CVFS_SLOTS_AT == (offsetof(struct cvfs_state, drops_begun) | 0xffff) + 1,
                "the slots of layout 1 stay in place");
 
 /* Makes an empty state file; *ret_fd is the caller's. Errors: errno. */
 int cvfs_state_new(const struct cvfs_options *options, int *ret_fd, struct cvfs_state **ret);
-/* Errors: -CV_FORMAT_TOO_NEW another layout; -CV_BAD_FORMAT; errno. */
+/* Maps and checks an existing state file. Errors: -CV_FORMAT_TOO_NEW another layout; -CV_BAD_FORMAT; errno. */
 int cvfs_state_open(int fd, struct cvfs_state **ret);
 struct cvfs_state *cvfs_state_free(struct cvfs_state *s); /* NULL is fine; returns NULL */
 DEFINE_CLEANUP(struct cvfs_state *, cvfs_state_free)

@@ -2,7 +2,7 @@
 /*
  * Determines the user in whose name a request goes to the master. The kernel has checked the request's permissions, and
  * knows more than the master does: capabilities, user namespaces, id maps, and the groups of processes that we cannot
- * see. So we tell the master that the kernel has checked, if it accepts that. The user then only matters for owners,
+ * see. So we notify the master that the kernel has checked, if it accepts that. The user then only matters for owners,
  * set-id bits, the trash and the records of who did what.
  */
 #include <fcntl.h>
@@ -32,7 +32,8 @@ static bool may_be_earlier_user(const struct cvfs_request *r)
     }
 }
 
-/* /proc shows root for a thread of the NFS server, whichever user it serves. */
+/* Returns whether the kernel says that a truncation must clear set-id bits. /proc cannot say: it shows root for a
+ * thread of the NFS server, whichever user it serves. */
 static bool truncates_without_privilege(const struct cvfs_request *r)
 {
     const uint32_t both = FATTR_SIZE | FATTR_CLEARS_SETID, *words = r->arg;

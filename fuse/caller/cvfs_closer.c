@@ -14,7 +14,8 @@
 
 #include "client/rpc/client_query.h"
 
-/* False if we cannot tell: a thread is outside our pid namespace, or the earlier one has ended. */
+/* Returns whether two threads belong to different processes. False if that is unknown: a thread is outside our pid
+ * namespace, or the earlier one has ended. */
 static bool is_other_process(uint32_t thread, uint32_t earlier)
 {
     char path[48];
@@ -27,7 +28,7 @@ static bool is_other_process(uint32_t thread, uint32_t earlier)
     return access(path, F_OK) == 0;
 }
 
-/* The writing thread may end before the next FLUSH, so we identify its process now. */
+/* Notes which process writes. The writing thread may end before the next FLUSH, so we identify its process now. */
 void cvfs_closer_write(struct cvfs_closer *c, uint32_t thread, enum cvfs_write_kind kind, uint64_t end)
 {
     const bool by_mapping = kind == CVFS_WRITES_MAPPING;
@@ -43,7 +44,7 @@ void cvfs_closer_write(struct cvfs_closer *c, uint32_t thread, enum cvfs_write_k
         c->writer_is_other = is_other_process(thread, c->opener);
 }
 
-/* The start of a file in /proc, or "". */
+/* Returns the start of a thread's file in /proc, or "". */
 static const char *read_about(uint32_t thread, const char *file, char *out, size_t size)
 {
     snprintf(out, size, "/proc/%u/%s", thread, file);
@@ -55,7 +56,8 @@ static const char *read_about(uint32_t thread, const char *file, char *out, size
     return out;
 }
 
-/* With AT_STATX_DONT_SYNC, FUSE sends us no request. fdinfo names the inode only from Linux 5.14. */
+/* Returns whether a thread's descriptor refers to the inode. With AT_STATX_DONT_SYNC, FUSE sends us no request. fdinfo
+ * names the inode only from Linux 5.14. */
 static bool is_descriptor_of(uint32_t thread, const char *number, uint64_t inode)
 {
     char path[48];
@@ -96,7 +98,7 @@ static int has_descriptor(uint32_t thread, uint64_t inode, uint64_t position)
 }
 
 /* May the process or a child still have a writing descriptor? A shell keeps a copy, and a launcher has given one to its
- * child. True if we cannot tell. */
+ * child. True if we cannot find out. */
 static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
 {
     char children[1024], file[48];
@@ -112,8 +114,8 @@ static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
     return false;
 }
 
-/* A STRETCH write does not finalize a file, just as a truncation does not. But with --rw, the program's last close has
- * to wait for the store. */
+/* Classifies a FLUSH by its process. A write that only sets the size (CVFS_WRITES_STRETCH) does not finalize a file,
+ * just as a truncation does not. But with --rw, the program's last close has to wait for the store. */
 uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inode)
 {
     c->unflushed = false;
@@ -131,8 +133,9 @@ uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inod
     return CLIENT_FLUSH_BY_OPENER;
 }
 
-/* NFS version 3 has no close, so a server keeps its descriptor. A client's close reaches it as a COMMIT, and us as an FSYNC.
- * Ganesha's threads have their own names. To read a command line, the kernel would need a lock that a page fault on our files can hold. */
+/* Returns whether the thread belongs to an NFS server. NFS version 3 has no close, so a server keeps its descriptor. A
+ * client's close reaches it as a COMMIT, and us as an FSYNC. Ganesha's threads have their own names. To read a command
+ * line, the kernel would need a lock that a page fault on our files can hold. */
 static bool is_nfs_server(uint32_t thread)
 {
     char text[256];

@@ -43,7 +43,7 @@ uint32_t cvfs_groups_parse(const char *status, uint32_t *out, uint32_t most)
     return n;
 }
 
-/* The line has the real, effective and saved id, and then the one for files. */
+/* Returns the file system id from a line of /proc/PID/status. It follows the real, effective and saved ids. */
 static uint32_t id_for_files(const char *status, const char *name)
 {
     const char *at = strstr(status, name);
@@ -72,7 +72,7 @@ uint32_t cvfs_groups_of(struct cvfs_groups *g, uint32_t pid, uint32_t *uid, uint
     struct cvfs_groups_entry *e = &g->entries[hash_u64(pid) % bound(cvfs_groups)];
     uint64_t now = clock_ns();
     uint32_t n = UINT32_MAX;
-    if (!pid) /* in no pid namespace of ours */
+    if (!pid) /* the process is in no pid namespace of ours */
         return read_status(pid, uid, gid, out);
     pthread_mutex_lock(&g->lock);
     if (!anew && e->read_ns && now - e->read_ns < NS_PER_S && e->pid == pid &&

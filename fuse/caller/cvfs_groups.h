@@ -12,13 +12,13 @@
 
 #define CVFS_GROUPS_CACHED 128
 #define CVFS_GROUPS_EACH   1024
-#define CVFS_NO_ID         0xffffffffu /* in a request that names no user */
+#define CVFS_NO_ID         0xffffffffu /* the uid and gid of a request that names no user */
 #define CVFS_NOBODY        65534
 
 struct cvfs_groups {
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* guards the fields below */
     struct cvfs_groups_entry {
-        uint64_t read_ns; /* clock_ns(); 0: empty */
+        uint64_t read_ns; /* the clock_ns() at which the entry was read; 0: the entry is empty */
         uint32_t pid, uid, gid;
         uint32_t count;
         uint32_t groups[CVFS_GROUPS_EACH];
@@ -28,12 +28,13 @@ struct cvfs_groups {
 void cvfs_groups_init(struct cvfs_groups *g);
 void cvfs_groups_fini(struct cvfs_groups *g);
 
-/* Any thread. Fills in up to CVFS_GROUPS_EACH ids and returns how many; none if the process is not visible. If *uid is
- * CVFS_NO_ID, it and *gid become the ids that the process uses for files, or CVFS_NOBODY. anew: bypass the cache. */
+/* Any thread. Fills in up to CVFS_GROUPS_EACH group ids of a process, and returns how many; none if the process is not
+ * visible. If *uid is CVFS_NO_ID, it and *gid become the ids that the process uses for files, or CVFS_NOBODY. anew:
+ * bypass the cache. */
 uint32_t cvfs_groups_of(struct cvfs_groups *g, uint32_t pid, uint32_t *uid, uint32_t *gid, bool anew, uint32_t *out);
 
-/* Are all processes of the host in our /proc, under the numbers that the kernel tells us? */
+/* Are all processes of the host in our /proc, under the numbers that the kernel sends us? */
 bool cvfs_groups_all_visible(void);
 
-/* The ids in the "Groups:" line of a /proc/PID/status. */
+/* Parses the ids in the "Groups:" line of a /proc/PID/status, and returns how many. */
 uint32_t cvfs_groups_parse(const char *status, uint32_t *out, uint32_t max);

@@ -6,8 +6,9 @@
 #include "base/hash.h"
 #include "base/cleanup.h"
 
-#define SLOW_CALLER_NS        NS_PER_S           /* the kernel counts a timeout from when the caller runs again */
-#define ROUND_UP_NS           ((1ull << 24) - 1) /* so threads rarely write the time of a directory */
+#define SLOW_CALLER_NS NS_PER_S /* the kernel counts a timeout from when the caller runs again */
+/* Expiry times are rounded up, so threads rarely write the time of a directory. */
+#define ROUND_UP_NS           ((1ull << 24) - 1)
 #define SAME_TIME_NS          NS_PER_S
 #define LONG_WAIT_NS          (250 * NS_PER_MS)
 #define UNCACHED_DIRECTORY_NS (10 * NS_PER_S)
@@ -46,7 +47,8 @@ void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t 
     t->missed_expire_ns = t->inherited_until_ns = end_of(timeout_ms, now_ns);
 }
 
-/* We note the entry before we check for changes, and a change does the reverse. So one of us sees the other. */
+/* Records a directory entry that the kernel gets. We note the entry before we check for changes, and a change does the
+ * reverse. So one of us sees the other. */
 uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
                            uint64_t requested_ns, uint64_t now_ns)
 {
@@ -98,7 +100,8 @@ void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t n
         t->uncached_until_ns = now_ns + UNCACHED_MOUNT_NS;
 }
 
-/* The kernel renews an entry without the directory's lock. That must not extend the entry while it is being renamed. */
+/* Notes that a rename begins. The kernel renews an entry without the directory's lock, and that must not extend the
+ * entry during the rename. */
 void cvfs_entries_move_begin(struct cvfs_entries *t, struct cvfs_name from, struct cvfs_name to)
 {
     directory_of(t, from.directory)->moves++;

@@ -28,41 +28,44 @@ struct cvfs_name {
 
 /* All zero is a valid table. */
 struct cvfs_entries {
-    uint64_t seed;               /* so hosts do not share their collisions */
-    uint64_t inherited_until_ns; /* the kernel may have any entry from a predecessor */
+    uint64_t seed;               /* a hash seed, so that hosts do not share their collisions */
+    uint64_t inherited_until_ns; /* until this time, the kernel may have any entry from a predecessor */
     _Atomic uint64_t uncached_until_ns;
-    _Atomic uint64_t missed_ns;                       /* any name that was requested until then may be old */
-    _Atomic uint64_t all_expire_ns, missed_expire_ns; /* of all entries; of those from before missed_ns */
-    _Atomic uint64_t expires_ns[CVFS_ENTRIES];        /* the empty name stands for all entries of its directory */
+    _Atomic uint64_t missed_ns; /* any name that was requested until this time may be outdated */
+    /* When all entries expire; when those from before missed_ns expire. */
+    _Atomic uint64_t all_expire_ns, missed_expire_ns;
+    /* By hash of the name; the empty name stands for all entries of its directory. */
+    _Atomic uint64_t expires_ns[CVFS_ENTRIES];
     struct cvfs_entry_directory {
-        _Atomic uint64_t locked_ns;   /* when our last change began */
-        _Atomic uint64_t notified_ns; /* of another host's last change */
-        _Atomic uint64_t outdated_ns; /* names that were requested until then may be old */
+        _Atomic uint64_t locked_ns;   /* when our last change of the directory began */
+        _Atomic uint64_t notified_ns; /* when we received another host's last change of the directory */
+        _Atomic uint64_t outdated_ns; /* names that were requested until this time may be outdated */
         _Atomic uint64_t uncached_until_ns;
         _Atomic uint32_t moves; /* our renames in progress */
     } directories[CVFS_ENTRY_DIRECTORIES];
 };
 
-/* Before other threads use the table: a predecessor has given the kernel entries with up to this timeout. */
+/* Notes that a predecessor has given the kernel entries with up to this timeout. Call before other threads use the
+ * table. */
 void cvfs_entries_inherit(struct cvfs_entries *t, uint64_t timeout_ms, uint64_t now_ns);
 
 /* The kernel is about to get a name that was current at requested_ns. Returns its timeout: timeout_ms, or 0. */
 uint64_t cvfs_entries_give(struct cvfs_entries *t, struct cvfs_name n, bool is_writable, uint64_t timeout_ms,
                            uint64_t requested_ns, uint64_t now_ns);
-/* Returns when the kernel's entry of this name expires. From then on it asks us before it uses the name. */
+/* Returns when the kernel's entry of this name expires. From then on it sends us a lookup before it uses the name. */
 uint64_t cvfs_entries_expire_ns(struct cvfs_entries *t, struct cvfs_name n);
 /* We may have missed changes of any name. Returns when all entries from before have expired. */
 uint64_t cvfs_entries_missed(struct cvfs_entries *t, uint64_t now_ns);
-/* Until then, this entry may be outdated by a change that we have missed. */
+/* Returns the time until which this entry may be outdated by a change that we have missed. */
 uint64_t cvfs_entries_doubtful_until_ns(struct cvfs_entries *t, struct cvfs_name n);
 
 /* Notes that we begin to change a name in this directory. */
 void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
-/* Notes that another host has changed a name in it. Call it before cvfs_entries_expire_ns(). */
+/* Notes that another host has changed a name in this directory. Call it before cvfs_entries_expire_ns(). */
 void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
-/* The kernel has dropped an entry that another host changed at notified_ns. */
+/* Notes that the kernel has dropped an entry that another host changed at notified_ns. */
 void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t notified_ns, uint64_t now_ns);
 
-/* Around a rename of ours, after which the kernel moves the entry with its timeout. */
+/* Call these before and after a rename of ours, after which the kernel moves the entry with its timeout. */
 void cvfs_entries_move_begin(struct cvfs_entries *t, struct cvfs_name from, struct cvfs_name to);
 void cvfs_entries_move_end(struct cvfs_entries *t, uint64_t from_directory, uint64_t now_ns);

@@ -7,8 +7,9 @@
 
 #include "base/cleanup.h"
 
-#define OLD_READS_NS (10 * NS_PER_S)   /* after that, a READ beyond size_max means that our bound is wrong */
-#define REPEAT_NS    (250 * NS_PER_MS) /* for the kernel to repeat a refused READ */
+/* This long after a lowered size, a READ beyond size_max means that our bound is wrong. */
+#define OLD_READS_NS (10 * NS_PER_S)
+#define REPEAT_NS    (250 * NS_PER_MS) /* the time that the kernel gets to repeat a refused READ */
 
 static uint64_t padding_at(uint64_t size)
 {
@@ -148,7 +149,7 @@ int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested,
     return 0;
 }
 
-/* ---- without a probe ---- */
+/* ---- mounts that no probe (cvfs_probe.h) can reach ---- */
 
 void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns)
 {

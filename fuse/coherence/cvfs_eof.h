@@ -25,7 +25,7 @@
 #include "base/clock.h"
 
 #define CVFS_EOF_NONE    UINT64_MAX
-#define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX) /* as a size: the kernel may have any */
+#define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX) /* a size that stands for any size in the kernel */
 
 /* The fault model: a thread stalls inside the kernel for at most this long, before its request or after our response. */
 #define CVFS_STALL_NS NS_PER_S
@@ -37,83 +37,95 @@ struct cvfs_call {
 };
 
 struct cvfs_eof {
-    uint64_t size_due;           /* the next drop raises the kernel's size to this; 0: it does not */
-    uint64_t raising;            /* that size, while it is being sent to the kernel */
-    uint64_t size_min;           /* the kernel's size is at least this, since a raise */
-    uint64_t size_max;           /* the kernel's size is at most this */
-    uint64_t size_sent;          /* the kernel has this size, unless it has ignored our attributes */
-    uint64_t written_max;        /* a writer may yet wake up and raise the size to this. Only a probe waits for that */
-    uint64_t padded;             /* the kernel may have padding from this offset on, or CVFS_EOF_NONE */
-    uint64_t padded_before_drop; /* the same for the padding that the running drop removes */
-    uint64_t old_reads_until_ns; /* size_max was lowered. Until then, read-ahead beyond it predates the lowering */
-    uint64_t probe_max;          /* the size may have risen to this, although the probe finds less */
-    uint64_t probe_goal;         /* the true size, as last seen during the probe, or CVFS_EOF_NONE */
-    uint64_t truncation;         /* the number of the last request that truncates */
-    bool drop_queued;            /* a drop of the padding is queued */
+    uint64_t size_due;  /* the next invalidation of pages raises the kernel's size to this value; 0: it does not */
+    uint64_t raising;   /* the raised size, while it is being sent to the kernel */
+    uint64_t size_min;  /* a lower bound of the kernel's size, since we last raised it */
+    uint64_t size_max;  /* an upper bound of the kernel's size */
+    uint64_t size_sent; /* the kernel has this size, unless it has ignored our attributes */
+    /* A writer may yet wake up and raise the size to this value. Only a probe (cvfs_probe.h) waits for that. */
+    uint64_t written_max;
+    uint64_t padded; /* from this offset on, the kernel's pages may hold zeros from a short READ; or CVFS_EOF_NONE */
+    uint64_t padded_before_drop; /* as `padded`, for the zeros that the running invalidation removes */
+    /* Until this time, read-ahead beyond size_max may predate the last lowering of size_max. */
+    uint64_t old_reads_until_ns;
+    /* The kernel's size may have risen to this value, although the probe (cvfs_probe.h) finds less. */
+    uint64_t probe_max;
+    uint64_t probe_goal; /* the true size, as last seen during the probe (cvfs_probe.h), or CVFS_EOF_NONE */
+    uint64_t truncation; /* the number of the last request that truncates */
+    bool drop_queued;    /* an invalidation of the zero-filled pages is queued */
     bool dropping, truncating;
-    bool size_is_late; /* size_due is that of a change that is acknowledged already */
+    bool size_is_late; /* size_due comes from a change that is acknowledged already */
     bool probing;
 
     /* A READ that arrives before one of these two times may be older than an update of the attributes. */
-    uint64_t updated_until_ns;     /* by a call of this host */
-    uint64_t invalidated_until_ns; /* by us. A drop of all pages ends that, since it waits for the older READs */
-    uint64_t full_drop_until_ns;   /* the value that the running drop of all pages gave invalidated_until_ns */
-    struct cvfs_call updater;      /* the last of those calls, if its thread has made them all */
+    uint64_t updated_until_ns; /* set when a call of this host updates the attributes */
+    /* Set when we invalidate the attributes. Dropping all pages resets it, since that waits for the older READs. */
+    uint64_t invalidated_until_ns;
+    uint64_t full_drop_until_ns; /* the value that the running invalidation of all pages gave invalidated_until_ns */
+    struct cvfs_call updater;    /* the last call that updated the attributes, if its thread has made all recent ones */
     uint64_t paused_until_ns;
     bool is_lowering;                   /* a reader has its short response, and lowers the size when it wakes up */
-    uint32_t reader_tid, reader_handle; /* that reader, as two kinds of caller (cvfs_node.h) */
+    uint32_t reader_tid, reader_handle; /* the reader that lowers the size, by thread and by handle (cvfs_node.h) */
 };
 
-/* The file's first descriptor is opened. keeps_pages: the kernel still has the pages of earlier ones. */
+/* Initializes the state when the file's first descriptor is opened. keeps_pages: the kernel still has the pages of
+ * earlier ones. */
 void cvfs_eof_init(struct cvfs_eof *e, uint64_t size, bool keeps_pages);
 
-/* The kernel is about to get attributes with this size. Returns false if they would uncover padding. */
+/* Notes that the kernel is about to get attributes with this size. Returns false if that size would expose zeros with
+ * which the kernel filled a page after a short READ. */
 bool cvfs_eof_report_size(struct cvfs_eof *e, uint64_t size);
 
 /* Notes that the kernel's size may rise to this. */
 void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size);
 
-/* A write is about to raise the kernel's size to `end`. Returns whether that would uncover padding. */
+/* Notes that a write is about to raise the kernel's size to `end`. Returns whether that would expose zeros with which
+ * the kernel filled a page after a short READ. */
 bool cvfs_eof_extend(struct cvfs_eof *e, uint64_t end);
 
-/* This host has written or allocated up to `end`, or has set the size. The kernel follows that by itself. */
+/* Notes that this host has written or allocated up to `end`, or has set the size. The kernel follows that by itself. */
 void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
-/* Around a drop of the pages from this offset on. Returns where it has to begin, to include the padding. */
+/* Call these before and after invalidating the pages from this offset on. The first returns where the invalidation has
+ * to begin, to include the zeros after a short READ. */
 uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_ns);
 void cvfs_eof_drop_end(struct cvfs_eof *e);
 
-/* Around the raising of the kernel's size, after a drop. Returns the size, or 0 if it is not to be raised. */
+/* Call these before and after raising the kernel's size, which follows an invalidation of pages. The first returns the
+ * size, or 0 if it is not to be raised. */
 uint64_t cvfs_eof_raise_begin(struct cvfs_eof *e, uint64_t now_ns);
 void cvfs_eof_raise_end(struct cvfs_eof *e);
 
-/* Around a probe that refreshes the kernel's size, and then finds it. Returns false if the size may be too large. */
+/* Call these before and after a probe (cvfs_probe.h) that refreshes and reads the kernel's size. The second returns
+ * false if that size may be too large. */
 void cvfs_eof_probe_begin(struct cvfs_eof *e);
 bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
-/* A probe has found this size, without waiting for writes or truncations. */
+/* Notes the kernel's size, as a probe (cvfs_probe.h) has read it without waiting for writes or truncations. */
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
 
-/* A READ of pages has found fewer bytes than it requested. Returns 0: respond before unlocking. Errors: -EINTR: refuse
- * the READ with that. */
+/* Decides on a READ of pages that has found fewer bytes than it requested. Returns 0: respond before unlocking. Errors:
+ * -EINTR: refuse the READ with that. */
 int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested, uint32_t got, uint64_t now_ns);
 
-/* ---- without a probe ---- */
+/* ---- mounts that no probe (cvfs_probe.h) can reach ---- */
 
-/* A call of this host gets its response, and then makes the kernel update the attributes. */
+/* Notes that a call of this host gets its response, and then makes the kernel update the attributes. */
 void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns);
 /* Notes that we invalidate the attributes. */
 void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns);
 
 bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns);
-/* May a reader still be about to lower the size? No other short READ may get its response meanwhile. */
+/* Returns whether a reader may still be about to lower the size. No other short READ may get its response until
+ * then. */
 bool cvfs_eof_is_lowering(const struct cvfs_eof *e, uint64_t now_ns);
 
-/* Pauses the file for a READ. It can lower the size if it has arrived at the returned time or later. */
+/* Holds back our responses to the file's writes for a short READ. The READ can lower the size if it has arrived at the
+ * returned time or later. */
 uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_ns);
-/* Such a READ lowers the size to `end`. Read-ahead does so within our response, and has no handle here. Otherwise the
- * pause continues. */
+/* Notes that a short READ lowers the kernel's size to `end`. Read-ahead does so within our response, and has no handle
+ * here. For other READs, writes stay held back. */
 void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, uint32_t tid, uint32_t handle, uint64_t now_ns);
-/* This thread makes another call, or this handle is closed. So its READ has returned. */
+/* Notes that a reader's READ has returned, because its thread makes another call, or its handle is closed. */
 void cvfs_eof_returned(struct cvfs_eof *e, uint32_t caller);

@@ -10,33 +10,37 @@
 #include "fuse/coherence/cvfs_notification.h"
 #include "fuse/cvfs_internal.h"
 
-#define ATTRIBUTES_ONLY (-1) /* as an offset */
-#define NAME_THREADS    8    /* a directory stays locked while a lookup in it waits for its store */
+#define ATTRIBUTES_ONLY (-1) /* the offset that invalidates attributes and no pages */
+/* Several threads, because a directory stays locked while a lookup in it waits for its store. */
+#define NAME_THREADS    8
 #define PARTIAL_THREADS 3
-#define POLL_NS         (5 * NS_PER_MS)   /* two hosts that write one file may wait for each other's drops */
-#define RETRY_NS        (200 * NS_PER_MS) /* a partial drop can meet a page that was locked just then */
-#define READS_NS        NS_PER_S          /* well within a lease */
+/* Polling is frequent, because two hosts that write one file may wait for each other's invalidations. */
+#define POLL_NS (5 * NS_PER_MS)
+/* The pause before a partial invalidation is retried; it can meet a page that was locked just then. */
+#define RETRY_NS (200 * NS_PER_MS)
+/* After this wait, an invalidation is urgent and skips the pages of READs; well within a lease. */
+#define READS_NS NS_PER_S
 
-/* The kernel does not say when it has applied a response. It has applied one of this many, unless as many callers wait
- * at once. */
+/* For how many responses a directory stays uncached. The kernel does not say when it has applied a response. It has
+ * applied one of this many, unless as many callers wait at once. */
 #define UNCACHED_RESPONSES 256
 
 struct work {
     struct list link;
     uint64_t inode, offset, number;
-    uint64_t queued_ns, partial_ns; /* partial_ns: when a drop that skips locked pages may begin */
-    uint64_t expires_ns;            /* of an entry. Without a name, the request only waits until then */
+    uint64_t queued_ns, partial_ns; /* partial_ns: when an invalidation that skips locked pages may begin */
+    uint64_t expires_ns; /* when the name's entry expires. Without a name, the request only waits until then */
     bool begun;
-    bool follows_access;          /* cvfs_access.h; it drops nothing */
-    bool only_waits;              /* it waits for the end of a pause, and drops nothing */
-    bool lowers;                  /* it lowers the size after the drop */
-    bool passed;                  /* a partial drop has left no old page readable */
-    struct cvfs_request *request; /* waits for this work; may be NULL */
-    uint32_t name_bytes;          /* 0: the work is about pages */
+    bool follows_access;          /* the work updates the read-only flag (cvfs_access.h), and invalidates nothing */
+    bool only_waits;              /* the work only waits until the file's writes are no longer held back (cvfs_eof.h) */
+    bool lowers;                  /* the work lowers the kernel's size after it has invalidated the pages */
+    bool passed;                  /* a partial invalidation has left no old page readable */
+    struct cvfs_request *request; /* the request that waits for this work; may be NULL */
+    uint32_t name_bytes;          /* the length of the name; 0: the work is about pages */
     char name[];
 };
 
-/* Returns 0 or a negative errno. */
+/* Has the supervisor write a notification to the kernel. Returns 0 or a negative errno. */
 static int relay(int fd, const struct iovec *iov, size_t count)
 {
     const struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)iov, .msg_iovlen = count};
@@ -46,7 +50,7 @@ static int relay(int fd, const struct iovec *iov, size_t count)
     return result;
 }
 
-/* -ENOENT: the kernel has not cached the inode or name. */
+/* Sends the kernel a notification. Errors: -ENOENT the kernel has not cached the inode or name. */
 static int notify_kernel(const struct cvfs *fs, int code, void *what, size_t n, char *name, size_t name_bytes,
                          int relay_fd)
 {
@@ -62,7 +66,8 @@ static int notify_kernel(const struct cvfs *fs, int code, void *what, size_t n, 
     return r;
 }
 
-/* The node id of a file is its inode. For a directory, cvfs_node_of() takes the node's lock. Length 0: to the end. */
+/* Invalidates a node's attributes and pages; length 0: to the end. The node id of a file is its inode. For a directory,
+ * cvfs_node_of() takes the node's lock. */
 static int forget_inode(struct cvfs *fs, uint64_t node, int64_t offset, uint64_t length, int relay_fd)
 {
     struct fuse_notify_inval_inode_out out = {.ino = node, .off = offset, .len = (int64_t)length};
@@ -93,7 +98,8 @@ static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode
     }
 }
 
-/* Returns whether it has sent the kernel a size. That leaves an empty page, whose READ the kernel would not retry. */
+/* Raises the kernel's size of the file if that is due, and returns whether it did. That leaves an empty page, whose
+ * READ the kernel would not retry. */
 static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 {
     struct cvfs *fs = t->fs;
@@ -107,7 +113,7 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
     return true;
 }
 
-/* Returns whether a READ got a response with padding meanwhile. */
+/* Invalidates the file's pages from this offset on. Returns whether a READ got a short response during that. */
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
@@ -167,7 +173,8 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         return w->request->then(w->request);
     }
     if (drop_pages(t, w->inode, w->offset))
-        drop_pages(t, w->inode, w->offset); /* that padding may be at the old end, and would hold the new size back */
+        /* The zeros of that short READ may be at the old end, and would hold the new size back. */
+        drop_pages(t, w->inode, w->offset);
     if (raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);
     if (w->lowers)
@@ -176,7 +183,7 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         w->request->then(w->request);
 }
 
-/* Under the queue's lock. With inode 0: the first idle thread. */
+/* Returns the thread that works on the inode; with inode 0, the first idle thread. Call under the queue's lock. */
 static struct cvfs_forget_thread *thread_of(const struct cvfs_forget_queue *q, uint64_t inode)
 {
     for (unsigned i = 0; i < q->thread_count; i++)
@@ -196,7 +203,7 @@ static struct work *first_free(const struct cvfs_forget_queue *q)
     return NULL;
 }
 
-/* Under the queue's lock. */
+/* Wakes an idle thread if there is work for it. Call under the queue's lock. */
 static void wake_idle_thread(const struct cvfs_forget_queue *q)
 {
     struct cvfs_forget_thread *idle = thread_of(q, 0);
@@ -210,7 +217,7 @@ static bool is_harmless(const struct work *w, uint64_t now)
     return w->name_bytes ? now >= w->expires_ns : w->passed;
 }
 
-/* Under the queue's lock. */
+/* Publishes up to which number the queue's work is finished or harmless. Call under the queue's lock. */
 static void report_progress(struct cvfs_notify *s, const struct cvfs_forget_queue *q)
 {
     const struct list *e = q->work.next;
@@ -220,7 +227,7 @@ static void report_progress(struct cvfs_notify *s, const struct cvfs_forget_queu
     s->listener.finished[q - s->queues] = e == &q->work ? q->queued : list_entry(e, struct work, link)->number - 1;
 }
 
-/* Frees `done`, which may be NULL. */
+/* Returns the thread's next work. Frees `done`, which may be NULL. */
 static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
 {
     struct cvfs_forget_queue *q = t->queue;
@@ -254,9 +261,9 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- when a drop waits for a locked page ---- */
+/* ---- when an invalidation waits for a locked page ---- */
 
-/* Returns whether it has dropped all pages but the locked ones. */
+/* Invalidates the pages between the locked ones. Returns whether it has dropped all of those. */
 static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is_urgent)
 {
     struct cvfs *fs = t->fs;
@@ -285,7 +292,7 @@ static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is
     return true;
 }
 
-/* Under the queue's lock. */
+/* Records a partial invalidation in all work for the inode. Call under the queue's lock. */
 static void note_partial(struct cvfs_forget_queue *q, uint64_t inode, uint64_t passed, uint64_t next_ns)
 {
     list_for_each (e, &q->work) {
@@ -297,7 +304,8 @@ static void note_partial(struct cvfs_forget_queue *q, uint64_t inode, uint64_t p
     }
 }
 
-/* Under the queue's lock. */
+/* Returns the first work that a locked page may hold up, and that is due for a partial invalidation. Call under the
+ * queue's lock. */
 static const struct work *first_slow(const struct cvfs_forget_queue *q, uint64_t now)
 {
     list_for_each (e, &q->work) {
@@ -309,7 +317,7 @@ static const struct work *first_slow(const struct cvfs_forget_queue *q, uint64_t
     return NULL;
 }
 
-/* The first thread for partial drops polls often. The others stand in for it. */
+/* A thread for invalidations that skip locked pages. The first such thread polls often. The others stand in for it. */
 static void *run_partial(void *arg)
 {
     struct cvfs_forget_thread *t = arg;
@@ -335,7 +343,7 @@ static void *run_partial(void *arg)
     return NULL;
 }
 
-/* Under the queue's lock. */
+/* Wakes the parked threads for partial invalidations. Call under the queue's lock. */
 static void wake_partial_threads(const struct cvfs_forget_queue *q)
 {
     for (unsigned i = q->thread_count; i < q->thread_count + PARTIAL_THREADS; i++) {
@@ -347,7 +355,7 @@ static void wake_partial_threads(const struct cvfs_forget_queue *q)
 
 /* ---- callers ---- */
 
-/* Returns the work's number, or 0 if it is not queued. Only names are left out when the queue is full, since they
+/* Queues work. Returns its number, or 0 if it is not queued. Only names are left out when the queue is full, since they
  * expire by themselves. */
 static uint64_t queue(struct cvfs *fs, const struct work *what, struct text name)
 {
@@ -402,7 +410,8 @@ uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, stru
     return until_ns;
 }
 
-/* The threads for names may all wait for this request. The root has no pages, so such waits share one of the other threads. */
+/* Runs then(r) at until_ns. The threads for names may all wait for this request. The root has no pages, so such waits
+ * share one of the other threads. */
 void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r))
 {
     const struct work w = {.inode = CURVINE_ROOT, .expires_ns = until_ns, .passed = true, .request = r};
@@ -426,7 +435,8 @@ void cvfs_forget_await_unpaused(struct cvfs_request *r, uint32_t tid, void (*the
         then(r);
 }
 
-/* With the node's lock. Returns false if the file is paused. */
+/* Invalidates a file's attributes, under the node's lock. Returns false if a short READ holds invalidations back
+ * (cvfs_eof.h). */
 static bool invalidate_attributes(struct cvfs *fs, uint64_t node, struct cvfs_eof *e)
 {
     if (e && cvfs_eof_is_paused(e, clock_ns()))
@@ -460,7 +470,7 @@ void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    invalidate_attributes(fs, inode, e); /* the drop does so too, but later */
+    invalidate_attributes(fs, inode, e); /* invalidating the pages does so too, but later */
     const bool lowers = e && size < e->size_max;
     cvfs_node_unlock(&fs->nodes, inode);
     return queue(fs, &(struct work){.inode = inode, .lowers = lowers}, TEXT(""));
@@ -473,11 +483,13 @@ void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(str
         then(r);
 }
 
-/* Without another descriptor, no request holds a page. Then this thread can raise the size. */
+/* Raises the kernel's size of a file that is being opened. Without another descriptor no request holds a page, so this
+ * thread can do that itself. */
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    if (e && !e->size_due && (size > e->size_min || e->raising)) /* a needless drop would make us refuse READs */
+    /* A needless invalidation would make us refuse READs. */
+    if (e && !e->size_due && (size > e->size_min || e->raising))
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
         cvfs_eof_may_reach(e, e->size_due);
@@ -493,7 +505,9 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
     cvfs_node_unlock(&fs->nodes, inode);
 }
 
-/* The kernel ignores attributes that were requested before an invalidation. A paused file shows its older size instead. */
+/* Returns the size to send with these attributes. If it would expose zeros after a short READ, we invalidate first: the
+ * kernel ignores attributes that were requested before that. If that is held back (cvfs_eof.h), the file shows its
+ * older size. */
 uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
 {
     uint64_t size = attr->size;

@@ -20,28 +20,30 @@ struct cvfs_forget_thread {
     struct cvfs_forget_queue *queue;
     struct thread thread;
     const int *relay_fd;
-    uint64_t inode; /* the inode that it works on; 0: it is idle. Under the queue's lock */
-    bool is_parked; /* it waits for the next work without a timer. Under that lock */
+    uint64_t inode; /* the inode that the thread works on; 0: it is idle. Under the queue's lock */
+    bool is_parked; /* the thread waits for the next work without a timer. Under the queue's lock */
 };
 
 struct cvfs_forget_queue {
     struct cvfs_forget_thread *threads;
     unsigned thread_count;
-    pthread_mutex_t lock;   /* guards all below */
-    struct list work;       /* in order, until it is finished */
+    pthread_mutex_t lock;   /* guards the fields below */
+    struct list work;       /* the unfinished work, in order */
     uint64_t queued, ended; /* counts of work so far */
     uint64_t left_out_ns;   /* when the names expire for which the queue had no space */
     bool stopping;
 };
 
 int cvfs_forget_start(struct cvfs *fs);
-void cvfs_forget_stop(struct cvfs *fs); /* while the channel still serves: a thread may wait for a request */
+void cvfs_forget_stop(struct cvfs *fs); /* call while the channel still serves: a thread may wait for a request */
 
-/* Any thread. These return the number of the work that they have queued (client_listener.finished), or 0. */
+/* Invalidates an inode's attributes. Any thread. This function and the next ones return the number of the work that
+ * they have queued (client_listener.finished), or 0. */
 uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode);
 /* Drops pages and attributes. size: the new one, or CVFS_EOF_NONE if it is not known. */
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size);
-/* expires_ns: when the name's entry expires. If the queue is full, the number is one that never finishes. */
+/* Invalidates a name. expires_ns: when the name's entry expires. If the queue is full, the number is one that never
+ * finishes. */
 uint64_t cvfs_forget_name(struct cvfs *fs, uint64_t directory, struct text name, uint64_t expires_ns);
 /* Queues a check of whether the mount is read-only: see cvfs_access_follow(). */
 uint64_t cvfs_forget_access(struct cvfs *fs);
@@ -57,17 +59,17 @@ bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t directory);
 /* Invalidates the attributes of a directory, which is then uncached for a while (cvfs_notify.h). */
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory);
 
-/* For a file that is being opened, of which the kernel may have an older size. The kernel must be about to drop the
- * file's pages. */
+/* Corrects the size of a file that is being opened, of which the kernel may have an older size. The kernel must be
+ * about to drop the file's pages. */
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size);
 
 /* Drop the pages of the request's inode from this offset on; then(r) follows. r must hold no page. */
 void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(struct cvfs_request *r));
 
-/* The response to r will make the kernel update the attributes of r's inode. then(r) follows when that file is not paused (cvfs_eof.h).
- * tid: the thread that waits for that response, or 0. */
+/* Runs then(r) when no short READ holds back the responses for r's inode (cvfs_eof.h). Call it if the response to r
+ * will make the kernel update the attributes. tid: the thread that waits for that response, or 0. */
 void cvfs_forget_await_unpaused(struct cvfs_request *r, uint32_t tid, void (*then)(struct cvfs_request *r));
 
-/* A response is about to carry these attributes. If they would uncover padding (cvfs_eof.h), the kernel is made to ignore them.
- * Returns the size to send. */
+/* Returns the size to send with these attributes. If they would expose zeros that follow a short READ (cvfs_eof.h), the
+ * kernel is made to ignore them. */
 uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr);

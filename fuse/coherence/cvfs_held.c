@@ -9,9 +9,9 @@
 #include "client/rpc/client_query.h"
 #include "fuse/cvfs_internal.h"
 
-#define CALL_MS 2000 /* short, because an unmount waits for it */
+#define CALL_MS 2000 /* the call's timeout is short, because an unmount waits for it */
 
-/* *ret borrows from body. */
+/* Sends MSG held_directories, and decodes the response. *ret borrows from body. */
 static int query_leader(struct cvfs *fs, struct msg_held_directories m, struct buf *body,
                         struct msg_held_directories_response *ret)
 {
@@ -38,7 +38,7 @@ static int respond_to_queries(struct cvfs *fs)
     return r;
 }
 
-/* After an error, the next renewal of the session wakes the thread again. */
+/* The thread that responds to the leader's queries. After an error, the next renewal of the session wakes it again. */
 static void *run(void *arg)
 {
     struct cvfs *fs = arg;

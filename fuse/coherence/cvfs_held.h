@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tells the leader which directories our kernel holds, so that the leader does not forget them (meta/table/meta_mounted.h).
- * The mount keeps no list of them. It asks the kernel, so the response is also right after a restart of the daemon.
+ * Reports to the leader which directories our kernel holds, so that the leader does not forget them
+ * (meta/table/meta_mounted.h). The mount keeps no list of them. It queries the kernel, so the response is also right
+ * after a restart of the daemon.
  */
 #pragma once
 

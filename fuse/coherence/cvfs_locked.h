@@ -11,12 +11,13 @@ struct cvfs;
 struct cvfs_request;
 
 struct cvfs_range {
-    uint64_t offset, end; /* multiples of the page size */
+    uint64_t offset, end; /* both bounds are multiples of the page size */
 };
 
-/* A READ or a WRITE begins to wait. is_read: its response fills these bytes of the page cache with what it finds from now on. */
+/* Notes that a READ or a WRITE begins to wait. is_read: its response fills these bytes of the page cache with what it
+ * finds from now on. */
 void cvfs_locked_begin(struct cvfs_request *r, uint64_t offset, uint64_t end, bool is_read);
-/* Returns whether a drop has skipped the pages of this READ. */
+/* Ends the request's wait. Returns whether an invalidation has skipped the pages of this READ. */
 bool cvfs_locked_end(struct cvfs_request *r);
 
 /* Append the file's locked ranges to *ranges, in order. Errors: -EBUSY a READ is among them, and may not be skipped; -ENOMEM. */

@@ -26,20 +26,20 @@ struct cvfs_size_row {
 struct cvfs_node {
     struct cvfs_node *next;
     uint64_t checked_ns;
-    struct cvfs_eof *eof; /* while it has readers, unless it is read-only */
+    struct cvfs_eof *eof; /* the file's end in the kernel; set while the file has readers, unless it is read-only */
     uint64_t inode, version;
-    uint64_t readers_version; /* the version when the first of its present readers opened it */
-    uint32_t mode;            /* 0: it was never open */
+    uint64_t readers_version; /* the version when the first of the present readers opened the file */
+    uint32_t mode;            /* the file's mode; 0: the file was never open */
     uint32_t opens, readers;
     uint32_t both;   /* opens for both reading and writing, as a shared mapping needs */
-    int32_t backing; /* valid while it is open and has_chosen */
+    int32_t backing; /* the backing id for passthrough; valid while the file is open and has_chosen */
     bool has_chosen;
-    bool has_older_pages;     /* possibly: no open of this version is known to have dropped them */
-    uint16_t life;            /* of a directory: how often it was removed here */
-    bool is_back;             /* the kernel has seen a later life than the first */
-    uint8_t truncations;      /* by this host, without a response yet */
-    uint16_t uncached;        /* of a directory: this many more responses with its attributes may not be cached */
-    uint32_t truncator;       /* the caller of the last truncation; 0: it is unknown, or there are several */
+    bool has_older_pages; /* the kernel may have older pages: no open of this version is known to have dropped them */
+    uint16_t life;        /* how often the directory was removed here; part of its node id */
+    bool is_back;         /* the kernel has looked the directory up again after a removal */
+    uint8_t truncations;  /* truncations by this host that have no response yet */
+    uint16_t uncached;    /* this many more responses with the directory's attributes may not be cached */
+    uint32_t truncator;   /* the caller of the last truncation; 0: it is unknown, or there are several */
     uint64_t truncated_by_ns; /* see cvfs_node_truncated_by_ns() */
 };
 static_assert(sizeof(struct cvfs_node) <= 88, "with its entry in the catalog, a file takes under 200 bytes");
@@ -97,7 +97,8 @@ static struct cvfs_node **find(struct cvfs_node_shard *s, uint64_t inode)
     return at;
 }
 
-/* Under the shard's lock. A new row has size 0, and replaces the least recently used of its set. */
+/* Finds or adds the upper bound of the kernel's size of a file, under the shard's lock. A new row has size 0, and
+ * replaces the least recently used of its set. */
 static uint64_t *size_max_of(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_size_row *set = &shard_of(n, inode)->sizes[(hash_u64(inode) >> 8) % n->size_sets * SIZE_WAYS];
@@ -115,7 +116,7 @@ static void grow(struct cvfs_node_shard *s)
     uint32_t count = s->bucket_count * 2;
     struct cvfs_node **old = s->buckets, **fresh = calloc(count, sizeof(struct cvfs_node *));
     if (!fresh)
-        return; /* the chains just get longer */
+        return; /* without memory, the hash chains just get longer */
     uint32_t old_count = s->bucket_count;
     s->buckets = fresh;
     s->bucket_count = count;
@@ -293,7 +294,7 @@ uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown)
     return inode | life << CVFS_NODE_LIFE_SHIFT;
 }
 
-/* Under the shard's lock. */
+/* Sets for how many responses a directory stays uncached, and drops an unused node. Call under the shard's lock. */
 static void set_uncached(struct cvfs_node_shard *s, struct cvfs_node *node, uint16_t responses)
 {
     s->uncached += responses != 0;
@@ -341,7 +342,7 @@ void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode)
     cvfs_node_unlock(n, inode);
 }
 
-/* The kernel may ignore a lower size, so the bound only rises here. */
+/* Notes a size that the kernel gets. The kernel may ignore a lower size, so the bound only rises here. */
 void cvfs_node_report_size(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
 {
     uint64_t *size_max = size_max_of(n, inode);
@@ -466,8 +467,8 @@ void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode)
     cvfs_node_unlock(n, inode);
 }
 
-/* Waits for a running raise, which must not come after the truncation. A raise that takes long has set the size
- * already, and waits for a page, perhaps for our response. */
+/* Notes that a truncation begins. It waits while we raise the kernel's size, which must not come after the truncation.
+ * A raise that takes long has set the size already, and waits for a page, perhaps for our response. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique)
 {
     struct cvfs_node_shard *s = shard_of(n, inode);
@@ -487,7 +488,8 @@ void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique)
     cvfs_node_unlock(n, inode);
 }
 
-/* A SETATTR holds the inode's lock, so the previous one has returned. An OPEN with O_TRUNC takes no lock. */
+/* Returns whether an earlier truncation may still be running. A SETATTR holds the inode's lock, so the previous one has
+ * returned. An OPEN with O_TRUNC takes no lock. */
 static bool overlaps_truncation(const struct cvfs_node *node, uint32_t caller)
 {
     const bool both_lock = !((node->truncator | caller) & CVFS_CALLER_OPENS);
@@ -537,7 +539,8 @@ void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* The kernel sends one such write of a file at a time. */
+/* Queues a READ behind an overlapping write through the page cache. The kernel sends one such write of a file at a
+ * time. */
 bool cvfs_node_read_waits(struct cvfs_nodes *n, uint64_t inode, uint64_t offset, uint64_t end, struct list *read)
 {
     bool waits = false;

@@ -9,12 +9,14 @@
  *
  * An entry may go without harm while the inode is not open: the kernel then drops its pages at the next open.
  *
- * A table of fixed size also has an upper bound of the kernel's size of the files that were used last. So an open notices a truncation
- * of which no notice has come. The kernel's attributes of an older file have expired, so the kernel refreshes them before the open.
+ * A table of fixed size also has an upper bound of the kernel's size of the files that were used last. So an open
+ * notices a truncation of which no notice has come. The kernel's attributes of an older file have expired, so the
+ * kernel refreshes them before the open.
  *
- * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash may bring the
- * same inode back meanwhile. Its next *life* then needs another node id, so a removed directory has an entry, too. That entry goes when
- * the kernel forgets the dead directory, unless the kernel has seen the next life by then.
+ * The kernel marks a directory that it has removed as dead, for as long as anybody holds it or a file in it. The trash
+ * may bring the same inode back in that time. Its next *life* then needs another node id, so a removed directory has an
+ * entry, too. That entry goes when the kernel forgets the dead directory, unless the kernel has seen the next life by
+ * then.
  */
 #pragma once
 
@@ -46,7 +48,7 @@ struct cvfs_nodes {
         struct cvfs_node **buckets;
         struct cvfs_size_row *sizes;
         uint32_t bucket_count, count, idle;
-        _Atomic uint32_t removed, uncached; /* entries of directories */
+        _Atomic uint32_t removed, uncached; /* counts of the entries for removed and for uncached directories */
         struct list writes;                 /* struct cvfs_page_write */
         _Atomic uint32_t write_count;
     } shards[CVFS_NODE_SHARDS];
@@ -58,8 +60,8 @@ void cvfs_nodes_fini(struct cvfs_nodes *n);
 /* Notes the open of a file with these attributes, with flags as for open(2). Sets *ret_keep when the kernel's pages are
  * still valid.
  *
- * They are not kept for a reader of a file with holes that somebody else may have mapped for writing. Nobody tells us
- * of a page that is changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are
+ * They are not kept for a reader of a file with holes that somebody else may have mapped for writing. Nobody notifies
+ * us of a page that is changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are
  * not kept, the kernel first writes such ones back. Errors: -ENOMEM. Any thread, like all below. */
 int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
 /* A request has come for a descriptor that was opened at this version, so the kernel has dropped the older pages. Until then each open
@@ -68,18 +70,19 @@ void cvfs_node_opened(struct cvfs_nodes *n, uint64_t inode, uint64_t version);
 /* Set and get when a worker last delivered the first byte of this open inode; 0: never. */
 void cvfs_node_set_checked(struct cvfs_nodes *n, uint64_t inode, uint64_t now_ns);
 uint64_t cvfs_node_checked_ns(struct cvfs_nodes *n, uint64_t inode);
-/* Returns the backing id that nobody uses any more, or 0. */
+/* Notes the close of a file. Returns the backing id that nobody uses any more, or 0. */
 int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags);
 
-/* The kernel requires all opens of an inode to have the same backing id, or none (0). The first offer decides. Returns
- * the decision. */
+/* Chooses an inode's backing id for passthrough, and returns it. The kernel requires all opens of an inode to have the
+ * same id, or none (0). The first offer decides. */
 int32_t cvfs_node_choose(struct cvfs_nodes *n, uint64_t inode, int32_t backing, bool overrule);
 bool cvfs_node_is_passed(struct cvfs_nodes *n, uint64_t inode);
 
-/* The kernel is about to mark this directory as dead. */
+/* Notes that the kernel is about to mark this directory as dead. */
 void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
 
-/* Returns the node id: the inode with its life. shown: the kernel gets this id in an entry. */
+/* Returns the node id: the inode, with the count of its removals in the high bits. shown: the kernel gets this id in an
+ * entry. */
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
 /* The kernel may not cache this directory's attributes from this many more responses (cvfs_notify.h). shown: count one
@@ -90,19 +93,22 @@ bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 /* The kernel forgot the inode. */
 void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);
 
-/* Another host has changed the inode, whose content has this version and size now. True: it is open, and the kernel's pages are outdated. */
+/* Notes that another host has changed the inode, whose content has this version and size now. True: it is open, and the
+ * kernel's pages are outdated. */
 bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, uint64_t size);
 
-/* The kernel may have any size for this file, which is about to be opened. */
+/* Notes that the kernel may have any size for this file, which is about to be opened. */
 void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode);
 
-/* A call of this host gets its response, and then makes the kernel update the file's attributes (cvfs_eof.h). */
+/* Notes that a call of this host gets its response, and then makes the kernel update the file's attributes
+ * (cvfs_eof.h). */
 void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
 
-/* This caller makes another request, so its truncation or read has returned. */
+/* Notes that this caller makes another request, so its truncation or read has returned. */
 void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
 
-/* A write has bypassed the kernel's pages. True: a reader has the inode open. The next open drops the pages anyway. */
+/* Notes that a write has bypassed the kernel's pages. True: a reader has the inode open. The next open drops the pages
+ * anyway. */
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
 
 /* The mode of an inode was changed. */
@@ -115,11 +121,13 @@ uint32_t cvfs_node_mode(struct cvfs_nodes *n, uint64_t inode);
 struct cvfs_eof *cvfs_node_lock(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 
-/* Call the next five between those two. */
+/* Returns the inode's count of opens. Call this function and the next four between cvfs_node_lock() and
+ * cvfs_node_unlock(). */
 uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);
-/* The kernel gets this size of a file that has no reader. */
+/* Notes that the kernel gets this size of a file that has no reader. */
 void cvfs_node_report_size(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
-/* By when the kernel has followed this host's last truncation, in the fault model. 0: it has for certain. */
+/* Returns by when the kernel has applied this host's last truncation, if threads stall for at most CVFS_STALL_NS. 0: it
+ * has for certain. */
 uint64_t cvfs_node_truncated_by_ns(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_truncation_followed(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
@@ -127,20 +135,21 @@ void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t ca
 /* As cvfs_eof_raise_end(). It also wakes a truncation that waits for the raise. */
 void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode);
 
-/* This host has written or allocated up to `end`. */
+/* Notes that this host has written or allocated up to `end`. */
 void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, struct cvfs_call call);
 
-/* Around a truncation by this host. attr: its result; NULL: it has failed. */
+/* Call these before and after a truncation by this host. attr: its result; NULL: it has failed. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique);
 void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, const struct curvine_attr *attr);
 
-/* The kernel changes a page and unlocks it before it sends the WRITE. If the page is dropped and read again meanwhile, the old bytes
- * would stay in the page cache. So such a READ waits for the write. */
+/* A write through the page cache that is in progress. The kernel changes a page and unlocks it before it sends the
+ * WRITE. If the page is dropped and read again in between, the old bytes would stay in the page cache. So such a READ
+ * waits for the write. */
 struct cvfs_page_write {
     struct list link, reads;
     uint64_t inode, offset, end;
 };
 void cvfs_node_write_begin(struct cvfs_nodes *n, struct cvfs_page_write *w, uint32_t tid);
-void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w); /* then w->reads are the caller's */
+void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w); /* the caller takes over w->reads */
 /* True: `read` was put among the reads of a write that overlaps it. */
 bool cvfs_node_read_waits(struct cvfs_nodes *n, uint64_t inode, uint64_t offset, uint64_t end, struct list *read);

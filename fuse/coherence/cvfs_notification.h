@@ -14,7 +14,8 @@
 
 #include "fuse/cvfs_proto.h"
 
-/* p begins with a fuse_out_header. The bytes that its length counts beyond n cannot be read. Errors: errno. */
+/* Writes a notification to the FUSE device. p begins with a fuse_out_header. The bytes that its length counts beyond n
+ * cannot be read. Errors: errno. */
 static inline int cvfs_notification_write(int device_fd, void *p, size_t n)
 {
     struct fuse_out_header head;

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "fuse/cvfs_internal.h"
 
-#define LATE_MS 3000 /* a commit comes after its ctime, and clocks differ */
+#define LATE_MS 3000 /* a margin, because a commit comes after its ctime, and clocks differ */
 
 static bool is_recent(const struct cvfs *fs, const struct curvine_attr *attr)
 {
@@ -37,7 +37,8 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
         return true;
     if (is_new_root(fs, attr->inode) || cvfs_node_is_uncached(&fs->nodes, attr->inode, true))
         return false;
-    return !cvfs_notify_received_since(fs, attr->inode, requested_ns); /* the directory may have been uncached then */
+    /* The directory may have been uncached when the attributes were requested. */
+    return !cvfs_notify_received_since(fs, attr->inode, requested_ns);
 }
 
 static uint64_t on_names_outdated(struct client_listener *l, const struct rec_notice *n)

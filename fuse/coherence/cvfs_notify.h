@@ -21,16 +21,16 @@ struct cvfs_notify {
     struct cvfs_held held;
     bool started;
     _Atomic enum cvfs_access access;
-    atomic_bool root_is_new;      /* no program has entered it, so the kernel may still have mode 0 */
-    _Atomic uint64_t notified_ns; /* of the last change of any inode */
+    atomic_bool root_is_new;      /* no program has entered the root, so the kernel may still have mode 0 */
+    _Atomic uint64_t notified_ns; /* when we received the last change of any inode */
 };
 
 int cvfs_notify_start(struct cvfs *fs);
-void cvfs_notify_stop(struct cvfs *fs); /* while the channel still serves: the thread may wait for a request */
+void cvfs_notify_stop(struct cvfs *fs); /* call while the channel still serves: the thread may wait for a request */
 void cvfs_notify_fini(struct cvfs *fs);
 
-/* Any thread, like all below.
- * Close-to-open must hold without a lease, too: if the file has just changed, the kernel may have an old size. Returns whether it has changed. */
+/* Returns whether a file that is being opened has just changed, so that the kernel may have an old size. Close-to-open
+ * must hold without a lease, too. Any thread, like all below. */
 bool cvfs_notify_opened(struct cvfs *fs, const struct curvine_attr *attr);
 
 /* May a notice of another host's change of this inode have come since since_ns? */

@@ -22,8 +22,8 @@
 
 #define WAIT_MS 1000
 
-/* The kernel ignores attributes that a write has overtaken. removexattr(2) refreshes them for its check of permissions, under the
- * inode's lock, which keeps writers out. */
+/* Returns the kernel's size of a file. The kernel ignores attributes that a write has overtaken. removexattr(2)
+ * refreshes them for its check of permissions, under the inode's lock, which keeps writers out. */
 static int64_t size_of(const char *path, bool refreshes)
 {
     char link[32];
@@ -33,7 +33,8 @@ static int64_t size_of(const char *path, bool refreshes)
         return -errno;
     snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
     const bool was_refused =
-        refreshes && removexattr(link, CVFS_PROBE_XATTR) < 0 && errno != ENODATA; /* such as EROFS */
+        /* A refusal is an error such as EROFS. */
+        refreshes && removexattr(link, CVFS_PROBE_XATTR) < 0 && errno != ENODATA;
     (void)!access(path, F_OK); /* a name works once, so the kernel now frees it */
     /* This call returns the daemon's size, even if the kernel has ignored it. */
     if (was_refused && statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st) < 0)
@@ -45,7 +46,8 @@ static void on_timer(int signal)
 {
 }
 
-/* Without a leader, a call would keep the mount busy until its deadline. SIGTERM makes the daemon cancel it (cvfs_interrupt.c). */
+/* Creates the timer that interrupts a slow call. Without a leader, a call would keep the mount busy until its deadline.
+ * SIGTERM makes the daemon cancel it (cvfs_interrupt.c). */
 static int make_timer(timer_t *ret)
 {
     sigset_t set;
@@ -57,14 +59,15 @@ static int make_timer(timer_t *ret)
     return timer_create(CLOCK_MONOTONIC, &event, ret) < 0 ? -errno : 0;
 }
 
-/* period_ms 0: never. */
+/* Makes the timer fire every period_ms; 0: never. */
 static void interrupt_each(timer_t timer, uint64_t period_ms)
 {
     const struct timespec period = ns_to_timespec(period_ms * NS_PER_MS);
     timer_settime(timer, 0, &(struct itimerspec){period, period}, NULL);
 }
 
-/* The probe forks, so that its parent need never wait for its end. Its first descriptors are those of the order. */
+/* The main function of the probe process. It forks, so that its parent need never wait for its end. Its first
+ * descriptors are those that came with CVFS_PROBE_ORDER. */
 int cvfs_probe_main(const char *point)
 {
     struct cvfs_probe_question q;
@@ -103,8 +106,8 @@ int cvfs_probe_spawn(char *point, const int fds[CVFS_PROBE_FDS])
     return -r;
 }
 
-/* Asks the supervisor to start a probe. One that starts none closes the probe's socket. One of version 0.5 also
- * responds on the relay, which we do not read. */
+/* Requests a probe process from the supervisor. A supervisor that starts none closes the probe's socket. One of version
+ * 0.5 also responds on the relay, which we do not read. */
 static int order_from_supervisor(int relay_fd, char *point, const int fds[CVFS_PROBE_FDS])
 {
     static char word[] = CVFS_PROBE_ORDER;

@@ -17,23 +17,23 @@
 #define CVFS_PROBE_PROGRAM "cv-probe"
 #define CVFS_PROBE_XATTR   "curvine.probe" /* the probe tries to remove this attribute, and the daemon refuses */
 #define CVFS_PROBE_NAME    256             /* bytes: one more than a file's name can have */
-#define CVFS_PROBE_ORDER   "probe 1 "      /* as a fuse_out_header, it is invalid */
+#define CVFS_PROBE_ORDER   "probe 1 "      /* the request for a probe; it is invalid as a fuse_out_header */
 
 /* The probe's end of its socket, and the daemon's root directory: the supervisor may not see the mount. */
 enum { CVFS_PROBE_SOCKET, CVFS_PROBE_ROOT, CVFS_PROBE_FDS };
 
 struct cvfs_probe {
-    int relay_fd; /* 0: there is no supervisor */
+    int relay_fd; /* the socket to the supervisor; 0: there is no supervisor */
     int fd;       /* the probe's socket; -1: not started. The probe ends when this is closed */
     bool is_own, has_responded;
     bool is_refused; /* the supervisor's probe was refused, so the daemon starts the next one */
-    bool is_busy;    /* with a query that has timed out */
-    uint64_t inode;  /* of that query. The caller sets it */
+    bool is_busy;    /* the probe still works on a query that has timed out */
+    uint64_t inode;  /* the inode of the query that has timed out. The caller sets it */
 };
 
 struct cvfs_probe_question {
-    char name[CVFS_PROBE_NAME + 1]; /* of the file, in the mount's root */
-    bool refreshes;                 /* otherwise it waits for no lock of the file or of its pages */
+    char name[CVFS_PROBE_NAME + 1]; /* the file's name in the mount's root */
+    bool refreshes; /* the probe refreshes the attributes; otherwise it waits for no lock of the file or of its pages */
 };
 
 bool cvfs_probe_is_busy(struct cvfs_probe *p);

@@ -11,16 +11,16 @@
 #include "fuse/cvfs_internal.h"
 #include "fuse/cvfs_mount.h"
 
-#define FOR_READS 0 /* READs have their own thread: the other probes may wait for the pages of a READ */
-#define TRIES     8 /* each further change can make the kernel ignore one probe */
+#define FOR_READS 0 /* the index of the thread for READs; the other probes may wait for the pages of a READ */
+#define TRIES     8 /* probes for one file; each further change can make the kernel ignore one */
 #define POLL_NS   (5 * NS_PER_MS)
-#define WAIT_NS   NS_PER_S /* well within a lease */
+#define WAIT_NS   NS_PER_S /* the longest wait for a probe; well within a lease */
 
 struct job {
     struct list link;
     uint64_t inode;
-    bool *done;                   /* of a thread that waits, or NULL */
-    struct cvfs_request *request; /* waits for this job; may be NULL */
+    bool *done;                   /* the flag of a thread that waits for the job, or NULL */
+    struct cvfs_request *request; /* the request that waits for this job; may be NULL */
 };
 
 /* Returns the inode of the probe with this name, or 0. The name is then used up. */
@@ -37,7 +37,8 @@ static uint64_t take_name(struct cvfs_sizes *s, const char *name)
     return inode;
 }
 
-/* The invalidation makes the kernel ignore this lookup's attributes, and all that it has requested before. */
+/* Resolves a probe's random name to its inode, and invalidates that inode. The kernel then ignores this lookup's
+ * attributes, and all that it has requested before. */
 uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
 {
     const uint64_t inode = take_name(&fs->sizes, name);
@@ -46,7 +47,8 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
         struct fuse_notify_inval_inode_out what;
     } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns()); /* after a probe that came too late */
+    /* A reader may be lowering the size if the probe came too late. */
+    const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns());
     if (e && !is_lowering) {
         cvfs_eof_invalidated(e, clock_ns());
         (void)!write(fs->config.fd, &out, sizeof(out));
@@ -63,7 +65,7 @@ static bool waits_for(struct cvfs_probe *probes, uint64_t inode)
     return false;
 }
 
-/* Under sizes.lock. */
+/* Returns whether this thread may start a probe now. Call under sizes.lock. */
 static bool may_probe(const struct cvfs_size_thread *t)
 {
     const struct cvfs_sizes *s = &t->fs->sizes;
@@ -165,7 +167,8 @@ static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool
     return size;
 }
 
-/* Returns whether the kernel has ignored the new size. */
+/* Lowers the kernel's size of the thread's file by a probe (cvfs_probe.h). Returns whether the kernel has ignored the
+ * new size. */
 static bool lower_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 {
     struct cvfs_nodes *nodes = &t->fs->nodes;
@@ -198,22 +201,24 @@ static uint64_t end_of(const struct cvfs_request *r)
     return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
 }
 
-/* A READ that ends below the file's present size is merely outdated. A running truncation sets the size by itself.
- * Another host's change waits for a running drop, which may wait for the READ. */
+/* Returns whether this short READ itself must lower the kernel's size. A READ that ends below the file's present size
+ * is merely outdated. A running truncation sets the size by itself. Another host's change waits for a running
+ * invalidation, which may wait for the READ. */
 static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
 {
     return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating && !e->dropping &&
            !e->raising && end_of(r) >= curvine_file_size(r->handle->file);
 }
 
-/* May the caller of a truncation still be asleep? Where a probe can tell that, we assume nothing about its time. */
+/* May the caller of a truncation still be asleep? Where a probe can detect that, we assume nothing about its time. */
 static bool awaits_truncation(const struct cvfs_request *r)
 {
     const uint64_t by_ns = cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
     return by_ns && (!r->fs->sizes.has_failed || clock_ns() < by_ns);
 }
 
-/* The caller of a truncation drops the pages behind the new end, and would wait for a READ of them. The kernel does not repeat that READ. */
+/* Returns whether delaying this READ would block a truncation. Its caller drops the pages behind the new end, and would
+ * wait for a READ of them. The kernel does not repeat that READ. */
 static bool holds_truncation_up(const struct cvfs_request *r)
 {
     return r->scratch == 0 && cvfs_size_is_unreachable(r->fs) && !r->fs->sizes.is_old_kernel &&
@@ -231,7 +236,8 @@ bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
            must_lower(r, e);
 }
 
-/* Unlike lower_size(), this does not wait for the file's lock, whose holder may wait for the READ's pages. */
+/* Reads the kernel's size of the file by a probe. Unlike lower_size(), this does not wait for the file's lock, whose
+ * holder may wait for the READ's pages. */
 static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 {
     struct cvfs_nodes *nodes = &t->fs->nodes;
@@ -299,7 +305,7 @@ static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const 
         ;
 }
 
-/* Under sizes.lock. With inode 0: the first idle thread. */
+/* Returns the thread that works on the inode; with inode 0, the first idle thread. Call under sizes.lock. */
 static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
 {
     for (size_t i = FOR_READS + 1; i < CVFS_PROBES; i++)
@@ -308,7 +314,7 @@ static struct cvfs_size_thread *thread_of(struct cvfs_sizes *s, uint64_t inode)
     return NULL;
 }
 
-/* Under sizes.lock. */
+/* Returns the first job whose inode no thread is working on. Call under sizes.lock. */
 static struct job *first_free(struct cvfs_sizes *s)
 {
     list_for_each (e, &s->jobs)
@@ -325,7 +331,7 @@ static bool is_started(struct cvfs_size_thread *t)
     return t->thread.running || thread_start(&t->thread, "probe", run, t) == 0;
 }
 
-/* Under sizes.lock. */
+/* Wakes an idle thread if there is a job for it. Call under sizes.lock. */
 static void wake_idle_thread(struct cvfs_sizes *s)
 {
     struct cvfs_size_thread *t = thread_of(s, 0);
@@ -333,7 +339,7 @@ static void wake_idle_thread(struct cvfs_sizes *s)
         thread_wake(&t->thread);
 }
 
-/* Ends `done`, which may be NULL. */
+/* Returns the thread's next job. Ends `done`, which may be NULL. */
 static struct job *next_job(struct cvfs_size_thread *t, struct job *done)
 {
     struct cvfs_sizes *s = &t->fs->sizes;
@@ -377,8 +383,8 @@ static void *run(void *arg)
 
 /* ---- callers ---- */
 
-/* Under sizes.lock. A job that has not begun also serves later changes of its file. So a slow probe cannot make the
- * queue grow. */
+/* Joins a queued job for the same file, under sizes.lock. A job that has not begun also serves later changes of its
+ * file. So a slow probe cannot make the queue grow. */
 static struct job *join_queued_job(struct cvfs_sizes *s, const struct job *what)
 {
     list_for_each (e, &s->jobs) {
@@ -397,7 +403,8 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
     const bool is_read = r && r->in->opcode == FUSE_READ;
     struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
     pthread_mutex_lock(&s->lock);
-    const bool is_full = r && s->requests >= r->fs->channel.request_count / 2; /* probes need slots */
+    /* Half of the slots stay free for the probes' requests. */
+    const bool is_full = r && s->requests >= r->fs->channel.request_count / 2;
     struct job *j = r ? NULL : join_queued_job(s, what);
     if (!j && may_probe(first) && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
         *j = *what;
@@ -428,8 +435,8 @@ void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct
     then(r);
 }
 
-/* Do not wait while a change by this host keeps the inode locked.
- * That change may wait for another host, whose probe waits for a change that waits for us. */
+/* Lowers the kernel's size of a file. It does not wait while a change by this host keeps the inode locked. That change
+ * may wait for another host, whose probe waits for a change that waits for us. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode))
 {
     struct cvfs_sizes *s = &fs->sizes;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lowers the kernel's size of an open file that another host has truncated. No notification can do that, and a read or page fault
- * below the old size asks for no attributes. So a probe (cvfs_probe.h) asks for them. It reaches the file by a random name in the
- * mount's root, which works once.
+ * Lowers the kernel's size of an open file that another host has truncated. No notification can do that, and a read or
+ * page fault below the old size requests no attributes. So a probe (cvfs_probe.h) requests them. It reaches the file by
+ * a random name in the mount's root, which works once.
  *
- * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There the next short READ lowers the size, during a
- * pause of the file (cvfs_eof.h). That can take a second, once for each truncation. Nothing else differs on such a mount.
+ * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There the next short READ lowers the
+ * size, during a pause of the file (cvfs_eof.h). That can take a second, once for each truncation. Nothing else differs
+ * on such a mount.
  */
 #pragma once
 
@@ -13,7 +14,8 @@
 #include "base/thread.h"
 #include "fuse/coherence/cvfs_probe.h"
 
-#define CVFS_PROBES 4 /* threads, and processes for each: a probe that waits for a lock cannot be stopped */
+/* The number of threads, and of processes for each: a probe that waits for a lock cannot be stopped. */
+#define CVFS_PROBES 4
 
 struct cvfs;
 struct cvfs_eof;
@@ -23,11 +25,12 @@ struct cvfs_request;
 enum cvfs_probing { CVFS_PROBE_ALL, CVFS_PROBE_FOR_READS, CVFS_PROBE_NONE };
 
 struct cvfs_sizes {
-    bool is_old_kernel;      /* before Linux 5.16: it rarely follows a short READ, and reads the page behind the end */
+    /* The kernel is older than Linux 5.16: it rarely follows a short READ, and reads the page behind the end. */
+    bool is_old_kernel;
     _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
     _Atomic bool has_failed; /* the last probe has not reached the mount */
-    _Atomic bool has_warned; /* that failure was logged */
-    pthread_mutex_t lock;    /* guards all below */
+    _Atomic bool has_warned; /* a probe's failure was logged */
+    pthread_mutex_t lock;    /* guards the fields below */
     pthread_cond_t finished;
     struct list jobs, reads;
     uint32_t unfinished, requests; /* all jobs; those for which a request waits */
@@ -35,7 +38,7 @@ struct cvfs_sizes {
     struct cvfs_size_thread {
         struct cvfs *fs;
         struct thread thread;
-        uint64_t inode; /* the inode that it works on; 0: it is idle */
+        uint64_t inode; /* the inode that the thread works on; 0: it is idle */
         struct cvfs_probe_question question;
     } threads[CVFS_PROBES];
 };
@@ -44,24 +47,26 @@ void cvfs_sizes_init(struct cvfs *fs);
 /* Waits for the running probes, and from now on starts only those that `probing` allows. A probe of our own that waited
  * for the next daemon could keep our container from ending. */
 void cvfs_sizes_pause(struct cvfs *fs, enum cvfs_probing probing);
-void cvfs_sizes_stop(struct cvfs *fs); /* while the channel still serves */
+void cvfs_sizes_stop(struct cvfs *fs); /* call while the channel still serves */
 
-/* Any thread, without the node's lock. It does not wait. */
+/* Queues the lowering of the kernel's size of a file, and does not wait. Any thread, without the node's lock. */
 void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode);
 
-/* An OPEN waits for a probe that lowers the size. A short READ waits until cvfs_size_admit_read() can decide. Then then(r) follows. */
+/* Checks the kernel's size of a file, and then runs then(r). An OPEN waits for a probe that lowers the size. A short
+ * READ waits until cvfs_size_admit_read() can decide. */
 void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r));
 
-/* These two need the node's lock. The READ has found r->scratch bytes, fewer than it has requested. */
+/* Returns whether a short READ has to wait. It has found r->scratch bytes, fewer than it has requested. This function
+ * and the next need the node's lock. */
 bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e);
-/* Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse the READ with that. */
+/* Decides on a short READ. Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse the READ with that. */
 int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e);
 
 /* Lowers the size, and waits for that up to a second. It gives up earlier if the probe is held up by a request that may
  * wait for the caller. is_awaited() says whether a request waits for a drop. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
 
-bool cvfs_size_is_unreachable(const struct cvfs *fs); /* as far as we know */
+bool cvfs_size_is_unreachable(const struct cvfs *fs); /* true if no probe reaches the mount, as far as we know */
 
 /* The inode that a probe means by this name, or 0. */
 uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name);

@@ -16,8 +16,8 @@
 #include "fuse/directory/cvfs_dir.h"
 #include "fuse/ops/cvfs_copy.h"
 
-#define LET_GO_MS       1000 /* for the kernel's last requests after unmounting */
-#define LAST_CHANGES_MS 5000 /* then cvfs_finish.h takes over */
+#define LET_GO_MS       1000 /* the wait for the kernel's last requests after unmounting */
+#define LAST_CHANGES_MS 5000 /* the wait for the last changes to be committed; then cvfs_finish.h takes over */
 #define RELEASES_MAX    1024u
 
 static void fill_gauges(void *arg, void *gauges)
@@ -84,7 +84,8 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     cvfs_ahead_init(&fs->ahead);
     cvfs_sizes_init(fs);
     int r = cvfs_nodes_init(&fs->nodes);
-    int plain = cvfs_plain_init(&fs->plain), channel = cvfs_channel_init(fs); /* both run, so that both can be freed */
+    /* Both initializations run, so that both parts can be freed. */
+    int plain = cvfs_plain_init(&fs->plain), channel = cvfs_channel_init(fs);
     r = r ? r : plain ? plain : channel;
     if (r == 0 && config->metrics)
         r = metrics_set_gauges(config->metrics, &cvfs_metric_set, fill_gauges, fs);

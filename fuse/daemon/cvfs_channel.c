@@ -22,7 +22,7 @@
 #include "io/loop.h"
 
 #define BULK_BYTES 65536u
-#define KICK       SIGURG /* gets a thread out of read(2); nothing else of ours uses it */
+#define KICK       SIGURG /* the signal that gets a thread out of read(2); nothing else of ours uses it */
 
 /* ---- threads ----------------------------------------------------------------------------------------------------------- */
 
@@ -46,8 +46,8 @@ void cvfs_channel_serve(struct cvfs_request *r, size_t n)
     cvfs_request_unref(r);
 }
 
-/* A read that races with an unmount can fail as after an abort (fuse_dev_do_read). When the kernel has closed the connection, poll
- * returns POLLERR, and another read tells the two apart. */
+/* Reads one request from the device. A read that races with an unmount can fail as after an abort (fuse_dev_do_read).
+ * When the kernel has closed the connection, poll returns POLLERR, and another read distinguishes the two. */
 static ssize_t read_request(int fd, void *into, size_t size)
 {
     enum { CLOSING_MS = 5000 };
@@ -57,7 +57,7 @@ static ssize_t read_request(int fd, void *into, size_t size)
     return n;
 }
 
-/* Returns false when the thread should end. */
+/* Reads and dispatches one request. Returns false when the thread should end. */
 static bool serve(struct cvfs_thread *t)
 {
     struct cvfs *fs = t->fs;
@@ -75,14 +75,15 @@ static bool serve(struct cvfs_thread *t)
         int error = n < 0 ? -errno : -ENODEV;
         t->dispatch_seq++;
         cvfs_request_unref(r);
-        if (error == -EINTR || error == -EAGAIN || error == -ENOENT) /* ENOENT: it was aborted while being read */
+        /* ENOENT: the request was aborted while being read. */
+        if (error == -EINTR || error == -EAGAIN || error == -ENOENT)
             return !atomic_load(&fs->channel.stopping);
         connection_ended(fs, error == -ENODEV ? 0 : error);
         return false;
     }
     if (n > BULK_BYTES) {
         cvfs_readers_call(readers, clock_ns());
-    } else if (fs->channel.thread_count > 2) { /* of two cores, the callers need one */
+    } else if (fs->channel.thread_count > 2) { /* with only two cores, the callers need one of them */
         cvfs_readers_note_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
     }
     loop_help_begin();
@@ -104,7 +105,7 @@ static void *thread_main(void *arg)
     t->id = gettid();
     sigemptyset(&set);
     sigaddset(&set, KICK);
-    sigaddset(&set, SIGBUS); /* cvfs_copy.h */
+    sigaddset(&set, SIGBUS); /* cvfs_copy.h handles SIGBUS */
     pthread_sigmask(SIG_UNBLOCK, &set, NULL);
     while (!atomic_load(&t->fs->channel.stopping) && serve(t))
         ;
@@ -130,7 +131,7 @@ static uint32_t thread_count(const struct cvfs *fs)
 int cvfs_channel_start(struct cvfs *fs)
 {
     struct cvfs_channel *c = &fs->channel;
-    struct sigaction kick = {.sa_handler = on_kick}; /* without SA_RESTART: read(2) returns */
+    struct sigaction kick = {.sa_handler = on_kick}; /* without SA_RESTART, so that the signal ends read(2) */
     sigaction(KICK, &kick, NULL);
     pthread_mutex_lock(&c->lock); /* the requests of a predecessor may be ending */
     c->thread_count = thread_count(fs);
@@ -157,7 +158,7 @@ void cvfs_channel_kick(const struct cvfs_thread *t)
     (void)tgkill(getpid(), t->id, KICK);
 }
 
-/* A thread may be about to read when it is kicked: kick until it has ended. */
+/* Stops a thread. It may be about to read when it gets the signal, so the signal is repeated until it has ended. */
 static void end_thread(struct cvfs_thread *t)
 {
     while (!atomic_load(&t->ended)) {

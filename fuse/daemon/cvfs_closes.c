@@ -42,7 +42,8 @@ static uint32_t count_requests(struct cvfs_channel *c, bool (*counts)(const stru
     return n;
 }
 
-/* This function and the next make `background` an upper bound of the background requests at the moment of the poll. */
+/* Returns whether the kernel's queue of requests is empty. This function and the next make `background` an upper bound
+ * of the background requests at the moment of the poll. */
 static bool kernel_is_empty(struct cvfs *fs)
 {
     struct cvfs_closes *s = &fs->closes;
@@ -77,7 +78,8 @@ static bool threads_have_dispatched(struct cvfs *fs)
     return all;
 }
 
-/* Returns whether the pass has ended. */
+/* Continues the search for pending closes through the kernel, the threads and the slots. Returns whether this pass has
+ * ended. */
 static bool continue_pass(struct cvfs *fs)
 {
     struct cvfs_closes *s = &fs->closes;

@@ -19,7 +19,7 @@
 int cvfs_channel_init(struct cvfs *fs);
 int cvfs_channel_start(struct cvfs *fs);
 void cvfs_channel_halt(struct cvfs *fs); /* ends the threads */
-void cvfs_channel_stop(struct cvfs *fs); /* the same, and waits until every request has a response */
+void cvfs_channel_stop(struct cvfs *fs); /* ends the threads, and waits until every request has a response */
 void cvfs_channel_fini(struct cvfs *fs);
 /* Interrupts the thread's read(2). The thread must have begun to run, and may have ended. */
 void cvfs_channel_kick(const struct cvfs_thread *t);
@@ -30,7 +30,7 @@ void cvfs_channel_serve(struct cvfs_request *r, size_t n);
 
 /* Rebuilds the predecessor's state. Its requests without a response go to *pending. Errors: -ENOMEM. */
 int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending);
-/* Serves those requests, and has the kernel forget what may have changed meanwhile. */
+/* Serves the predecessor's pending requests, and has the kernel forget what may have changed during the restart. */
 void cvfs_repeat(struct cvfs *fs, struct list *pending);
 
 /* ---- cvfs_closes.c ---- */

@@ -14,7 +14,7 @@
 #define TRY_MS 1000
 #define DAY_MS (24ull * 3600 * 1000)
 
-/* Returns 1 when the session has ended. */
+/* Sends the oldest changes of the log in one message. Returns 1 when the session has ended. */
 static int send_some(struct curvine *cv, struct change_log *log, uint64_t *sent)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
@@ -32,7 +32,8 @@ static int send_some(struct curvine *cv, struct change_log *log, uint64_t *sent)
     return a.ended != 0;
 }
 
-/* Without changes to send, one try is enough: the session also ends by itself. */
+/* Sends the whole log, and ends the session. Without changes to send, one try is enough: the session also ends by
+ * itself. */
 static uint64_t send_all(struct cvfs_state *state)
 {
     struct change_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);

@@ -7,5 +7,6 @@
 
 #include "fuse/cvfs_state.h"
 
-/* Without a master it gives up when the configuration file is gone, or after a day. Logs. Errors: -CV_CHANGES_LOST. */
+/* Sends the remaining changes, and ends the session. Without a master it gives up when the configuration file is gone,
+ * or after a day. Logs. Errors: -CV_CHANGES_LOST. */
 int cvfs_finish(struct cvfs_state *state);

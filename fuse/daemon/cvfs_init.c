@@ -19,7 +19,7 @@
 #include "fuse/ops/cvfs_splice.h"
 
 #define INIT_WAIT_MS 10000
-#define MINOR_MIN    31 /* Linux 5.4: max_pages, and all structs as we use them */
+#define MINOR_MIN    31 /* the oldest protocol version: Linux 5.4 has max_pages, and all structs as we use them */
 
 static const struct feature {
     uint64_t flag;
@@ -36,7 +36,7 @@ static const struct feature {
     {CVFS_PASSTHROUGH, "passthrough"}, {CVFS_ALLOW_IDMAP, "allow_idmap"},
 };
 
-/* Read-ahead leaves slots and memory to other requests. */
+/* Limits the kernel's background requests, so that read-ahead leaves slots and memory to other requests. */
 uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_max)
 {
     uint64_t reads = cvfs_budget(options).request_bytes * 2 / 3 / min(write_max, CVFS_SPLICE_MAX);
@@ -76,7 +76,8 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
         .congestion_threshold = (uint16_t)(background * 3 / 4),
         .max_write = write_max,
         .time_gran = 1,
-        .max_stack_depth = features & CVFS_PASSTHROUGH ? 1 : 0, /* 2 would forbid overlayfs above the mount */
+        /* A depth of 2 would forbid overlayfs above the mount. */
+        .max_stack_depth = features & CVFS_PASSTHROUGH ? 1 : 0,
         .max_pages = (uint16_t)(write_max / page),
     };
     *ret_features = features | (possible & CVFS_CITES_KERNEL);
@@ -123,7 +124,8 @@ static int respond(struct cvfs *fs, uint64_t unique, int error, const struct cvf
     return writev(fs->config.fd, iov, out ? 2 : 1) < 0 ? -errno : 0;
 }
 
-/* With id maps only the kernel can check a request's permissions, and only /proc tells its user. */
+/* Returns the optional features that cluster and host allow. With id maps only the kernel can check a request's
+ * permissions, and only /proc shows its user. */
 static uint64_t possible_features(const struct cvfs *fs)
 {
     if (!client_may_cite_kernel(fs->config.client))
@@ -146,7 +148,7 @@ int cvfs_init_respond(struct cvfs *fs)
         const struct cvfs_init_in *in = (const void *)(head + 1);
         if (n >= sizeof(*head) + 2 * sizeof(uint32_t) && in->major > FUSE_KERNEL_VERSION) {
             out = (struct cvfs_init_out){.major = FUSE_KERNEL_VERSION, .minor = FUSE_KERNEL_MINOR_VERSION};
-            error = respond(fs, head->unique, 0, &out); /* the kernel asks again, in our version */
+            error = respond(fs, head->unique, 0, &out); /* the kernel repeats FUSE_INIT, in our version */
             if (error < 0)
                 return log_error(error, "answer FUSE_INIT");
             continue;

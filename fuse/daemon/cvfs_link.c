@@ -66,7 +66,8 @@ static void execute_order(struct cvfs_link *l, uint32_t order)
     }
 }
 
-/* Without a supervisor, the next crash could hang the programs. So we commit and end as if we had been killed, too. */
+/* Handles the supervisor's death. Without it, the next crash could hang the programs. So we commit and end as if we had
+ * been killed, too. */
 static void lose_supervisor(struct cvfs_link *l)
 {
     pthread_mutex_lock(&l->lock);

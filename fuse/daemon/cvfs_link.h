@@ -21,7 +21,7 @@ struct cvfs_link {
 
     pthread_mutex_t lock; /* initialised by the owner. Held while the daemon tries to leave; guards `stopping` */
 
-    /* Private. */
+    /* The fields below are private to cvfs_link.c. */
     pthread_t thread;
     bool started, stopping;
     _Atomic bool over;
@@ -30,7 +30,7 @@ struct cvfs_link {
 /* Returns the daemon's end of a new relay. Errors: errno. */
 int cvfs_link_relay(const struct cvfs_link *l);
 
-/* Call when the fields above are set and the mount is served. Errors: errno. */
+/* Starts the link's thread. Call when the fields above are set and the mount is served. Errors: errno. */
 int cvfs_link_start(struct cvfs_link *l);
 
 /* Commits, and ends the process for a successor. Returns only with an error, and the daemon then keeps serving. */

@@ -14,7 +14,7 @@
 #include "fuse/cvfs_metrics.h"
 #include "rpc/rpc_supervisor.h"
 
-#define PAUSE_US 10000 /* after each response: bounds the time that other users' queries take */
+#define PAUSE_US 10000 /* the pause after each response, which bounds the time that other users' queries take */
 
 struct cvfs_report {
     struct client_report_mount mount;
@@ -34,7 +34,7 @@ static void add_rows(const struct client_report_mount *m, struct reporter *r)
     struct cvfs_metrics *sums cleanup(freep) = metrics_sum(p->metrics, &cvfs_metric_set);
     for (unsigned op = 0; sums && op < CVFS_OP_COUNT; op++)
         reporter_op(r, LAYER_MOUNT, cvfs_op_names[op], &sums->op_ns[op],
-                    op != CVFS_OP_SETLKW); /* SETLKW waits for others */
+                    op != CVFS_OP_SETLKW); /* SETLKW waits for other programs, so its time is no latency */
 }
 
 static void add_cells(const struct client_report_mount *m, struct reporter *r)

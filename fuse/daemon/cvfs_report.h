@@ -12,11 +12,11 @@
 
 struct cvfs_report;
 
-/* path: what is mounted; the pointers are borrowed. Takes fd, from cvfs_report_listen(). Failures are only logged,
- * since the mount works without reports. May return NULL. */
+/* Starts the reports. path: what is mounted; the pointers are borrowed. Takes fd, from cvfs_report_listen(). Failures
+ * are only logged, since the mount works without reports. May return NULL. */
 struct cvfs_report *cvfs_report_start(struct cvfs *fs, struct curvine *client, struct metrics *metrics,
                                       const char *path, int fd);
 struct cvfs_report *cvfs_report_stop(struct cvfs_report *p);
 
-/* The socket, named after this process. A supervisor makes it for all its daemons. Errors: errno. */
+/* Creates the socket, named after this process. A supervisor makes it for all its daemons. Errors: errno. */
 int cvfs_report_listen(void);

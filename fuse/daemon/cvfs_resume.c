@@ -65,7 +65,7 @@ static bool has_moved_to_a_row(const struct cvfs_state *s, const struct fuse_in_
     return false;
 }
 
-/* Closes a handle that the request has opened, since the kernel has not seen it. */
+/* Restores a predecessor's request. A handle that it has opened is closed, since the kernel has not seen it. */
 static void restore_record(struct cvfs_request *r, bool fault)
 {
     struct cvfs_record *record = r->record;
@@ -162,7 +162,8 @@ int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending)
     return r < 0 ? r : client_restore_locks(fs->client, file_of, fs);
 }
 
-/* Objects of read-only attachments need no drop: they get another inode when they change. */
+/* Invalidates the kernel's pages of all open files. Objects of read-only attachments need none: they get another inode
+ * when they change. */
 static void forget_open_files(struct cvfs *fs)
 {
     for (uint32_t i = 0; i < fs->state->handles_used; i++) {
@@ -232,8 +233,8 @@ static void release_held_writes(struct cvfs *fs)
     }
 }
 
-/* Other requests are served meanwhile, since a running write may need a page that one of them holds. The successor
- * repeats those that have no response in the end. */
+/* Commits all writes. Other requests are served during that, since a running write may need a page that one of them
+ * holds. The successor repeats those that have no response in the end. */
 static bool commit_all(struct cvfs *fs, uint64_t until_ms)
 {
     fs->channel.holding = true;
@@ -247,7 +248,8 @@ static bool commit_all(struct cvfs *fs, uint64_t until_ms)
     return true;
 }
 
-/* A held write may keep the page that an earlier one waits for. So the first attempt is short. */
+/* Prepares for a successor. A held write may keep the page that an earlier one waits for, so the first attempt is
+ * short. */
 int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
 {
     uint64_t until_ms = clock_ms() + timeout_ms;

@@ -9,8 +9,8 @@
 #include "base/clock.h"
 #include "base/hash.h"
 
-#define ROW       3  /* after this many lookups in order, a page pays */
-#define NAMES_MIN 32 /* of the first page; later ones grow */
+#define ROW       3  /* after this many lookups in order, prefetching a page pays */
+#define NAMES_MIN 32 /* the names in the first page; later pages grow */
 
 void cvfs_ahead_init(struct cvfs_ahead *a)
 {

@@ -21,7 +21,7 @@ struct cvfs_ahead {
         pthread_mutex_t lock;
         uint64_t directory;
         uint32_t thread;
-        int32_t row;    /* lookups in order since the last page; below 0: pages do not pay */
+        int32_t row;    /* lookups in order since the last page; below 0: prefetching does not pay */
         uint32_t used;  /* names of the page that were looked up */
         uint32_t names; /* the size of the next page */
         uint32_t last_n;
@@ -42,7 +42,8 @@ struct cvfs_ahead_response {
 void cvfs_ahead_init(struct cvfs_ahead *a);
 void cvfs_ahead_fini(struct cvfs_ahead *a);
 
-/* name: at most CVFS_NAME_MAX bytes. changed_ns: pages requested before it are invalid. Any thread, like the next. */
+/* Decides how to serve a lookup. name: at most CVFS_NAME_MAX bytes. changed_ns: pages requested before it are invalid.
+ * Any thread, like the next function. */
 enum cvfs_ahead_how cvfs_ahead_lookup(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, struct text name,
                                       uint64_t changed_ns, struct cvfs_ahead_response *ret);
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,

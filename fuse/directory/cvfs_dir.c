@@ -128,7 +128,7 @@ struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie)
         log_clear(d);
     d->valid &= cookie != 0;
     if (cookie > CVFS_DOT_COOKIE)
-        log_find(d, cookie, &found_cookie, &after); /* none: from the start */
+        log_find(d, cookie, &found_cookie, &after); /* without a logged name, the listing begins at the start */
     if (d->early.count && found_cookie == CVFS_DOT_COOKIE + d->early.count)
         after.n = 0;
     return after;

@@ -4,22 +4,24 @@
  *
  * A cookie is a number that grows with every entry, and always stands for the same name. It means "after the
  * entry with this number", and for that the entry's name is kept. The master lists by name, so continuing after a name
- * is right whatever was made or removed meanwhile: no entry that stays is shown twice or left out. Names take
+ * is right whatever was made or removed since: no entry that stays is shown twice or left out. Names take
  * DIR_LOG_BYTES at most. After that only the last name of each page is kept, and seekdir() into the middle of such a
  * page counts from its start.
  *
- * A page that is fetched again keeps its cookies if its names are the same, and otherwise gets new ones. rewinddir() and a seekdir() to the
- * first position both arrive as cookie 0. So that cookie forgets the others only if their names take half of DIR_LOG_BYTES.
+ * A page that is fetched again keeps its cookies if its names are the same, and otherwise gets new ones. rewinddir()
+ * and a seekdir() to the first position both arrive as cookie 0. So that cookie forgets the others only if their names
+ * take half of DIR_LOG_BYTES.
  *
  *      cookie 0        the start: the listing begins anew
  *      cookie 1, 2     after ".", ".."
  *      cookie 3...     after a name
  *
- * The first page may be an early one (wire/early_page.h). It is kept, and its cookies lead back into it. Its last cookie stands for
- * the start of the ordinary listing, whose pages lose the early names.
+ * The first page may be an early one (wire/early_page.h). It is kept, and its cookies lead back into it. Its last
+ * cookie stands for the start of the ordinary listing, whose pages lose the early names.
  *
- * An NFS server opens the directory anew for each request, and continues at the cookie that its client has. So an unfinished listing is
- * parked when it is closed, and the next one to name such a cookie adopts it. Otherwise an unknown cookie counts names from the start.
+ * An NFS server opens the directory anew for each request, and continues at the cookie that its client has. So an
+ * unfinished listing is parked when it is closed, and the next one to name such a cookie adopts it. Otherwise an
+ * unknown cookie counts names from the start.
  *
  * Owner: the operation that has it (cvfs_ops_dir.c lets one in at a time).
  */
@@ -42,20 +44,21 @@
 struct cvfs_dir {
     pthread_mutex_t lock; /* guards `busy` and `waiting` */
     bool busy;
-    struct list waiting; /* cvfs_request.link */
+    struct list waiting; /* the requests that wait for the directory (cvfs_request.link) */
 
-    /* the page: entry i has cookie cookie + 1 + i */
+    /* The current page. Its entry i has the cookie `cookie` + 1 + i. */
     struct cvfs_page page;
     uint64_t from; /* the cookie for which the page was fetched */
     uint32_t skip; /* the index of the entry that follows `from` */
     uint64_t cookie;
     bool valid, end;
-    struct cvfs_lister *lister; /* has the following pages; may be NULL */
-    struct cvfs_page early;     /* count 0: there was none. Its cookies follow CVFS_DOT_COOKIE */
-    char passed[UINT8_MAX];     /* see cvfs_dir_passes() */
+    struct cvfs_lister *lister; /* prefetches the following pages; may be NULL */
+    /* The early first page (wire/early_page.h); count 0: none. Its cookies follow CVFS_DOT_COOKIE. */
+    struct cvfs_page early;
+    char passed[UINT8_MAX]; /* the name after which to list when a page had only early names: see cvfs_dir_passes() */
 
-    /* the log of cookies */
-    struct buf log; /* u8 length, name */
+    /* The log of the names that the cookies stand for. */
+    struct buf log; /* each name has a u8 length */
     struct cvfs_dir_mark {
         uint64_t cookie;
         size_t at;
@@ -63,7 +66,7 @@ struct cvfs_dir {
     uint32_t mark_count, mark_capacity, since_mark;
     uint64_t last;        /* the highest cookie that was given out */
     bool finished;        /* a response has said that nothing follows */
-    size_t log_bytes_max; /* CVFS_DIR_LOG_BYTES */
+    size_t log_bytes_max; /* the limit of `log`, normally CVFS_DIR_LOG_BYTES */
 };
 
 int cvfs_dir_new(struct cvfs_dir **ret);
@@ -116,14 +119,15 @@ struct cvfs_dirs {
     pthread_mutex_t lock;
     struct cvfs_parked {
         uint64_t inode;
-        struct cvfs_dir *dir; /* NULL: none */
+        struct cvfs_dir *dir; /* a closed, unfinished listing; NULL: none */
         uint64_t stamp;
     } parked[CVFS_PARKED];
     uint32_t next;
     uint64_t stamp;
 };
 
-void cvfs_dirs_park(struct cvfs_dirs *s, uint64_t inode, struct cvfs_dir *d); /* takes d */
+/* Keeps a closed listing, and takes over d. */
+void cvfs_dirs_park(struct cvfs_dirs *s, uint64_t inode, struct cvfs_dir *d);
 /* If a parked listing of the inode has given out this cookie, d gets its cookies. */
 void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struct cvfs_dir *d);
 void cvfs_dirs_fini(struct cvfs_dirs *s);

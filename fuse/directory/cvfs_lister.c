@@ -8,8 +8,8 @@
 #include "fuse/cvfs_internal.h"
 #include "fuse/directory/cvfs_lister.h"
 
-#define AHEAD_MAX  32u /* pages of one listing */
-#define TIMEOUT_MS 500 /* short, since a request that waits for the page cannot be interrupted */
+#define AHEAD_MAX  32u /* the most prefetched pages of one listing */
+#define TIMEOUT_MS 500 /* the timeout is short, since a request that waits for the page cannot be interrupted */
 #define FRESH_NS   NS_PER_S
 
 struct page {
@@ -25,7 +25,7 @@ struct cvfs_lister {
     uint64_t inode, page_bytes;
     uint32_t page_names, flags;
 
-    pthread_mutex_t lock; /* guards the rest */
+    pthread_mutex_t lock; /* guards the fields below */
     struct list pages;
     uint32_t count, taken;
     bool requesting, ended, freed;
@@ -38,7 +38,7 @@ static void page_free(struct cvfs *fs, struct page *p)
 {
     cvfs_page_fini(&p->names);
     free(p);
-    fs->pages_ahead--; /* last: fs may be freed then */
+    fs->pages_ahead--; /* this comes last, because fs may be freed afterwards */
 }
 
 static void free_now(struct cvfs_lister *l)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fetches the next pages of a long listing while the program works on the last ones. It is at most as many pages ahead as were taken
- * from it, so a program that stops early wastes little. Any thread; one request of the directory at a time.
+ * Prefetches the next pages of a long listing while the program works on the last ones. It fetches at most one page
+ * more ahead than the program has taken, so a program that stops early wastes little. Any thread; one request of the
+ * directory at a time.
  */
 #pragma once
 
@@ -13,9 +14,9 @@ struct cvfs_lister;
 struct cvfs_request;
 struct cvfs_page;
 
-/* Continues after the page that r has just got, with r's rights. NULL: no memory. */
+/* Creates a lister that continues after the page that r has just got, with r's rights. NULL: no memory. */
 struct cvfs_lister *cvfs_lister_new(const struct cvfs_request *r);
-struct cvfs_lister *cvfs_lister_free(struct cvfs_lister *l); /* NULL is fine; so is a page in flight */
+struct cvfs_lister *cvfs_lister_free(struct cvfs_lister *l); /* l may be NULL, or have a page in flight */
 
 /* True: the next page is in flight. again(r) runs when it has come, or when its request has failed. */
 bool cvfs_lister_waits(struct cvfs_lister *l, struct cvfs_request *r, void (*again)(struct cvfs_request *r));

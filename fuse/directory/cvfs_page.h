@@ -12,17 +12,17 @@ struct cvfs_page {
     struct cvfs_page_entry {
         uint64_t inode;
         uint32_t type, name_at, name_bytes;
-        struct curvine_attr attr; /* attr.inode 0: none */
+        struct curvine_attr attr; /* attr.inode is 0 if the entry has no attributes */
     } * entries;
     struct buf names;
     uint32_t count, capacity;
-    uint64_t requested_ns; /* clock_ns() before it was requested */
+    uint64_t requested_ns; /* the clock_ns() before the page was requested */
     uint32_t lease_ms;
 };
 
 /* Replaces the page by q's entries. Errors: -ENOMEM. */
 int cvfs_page_take(struct cvfs_page *p, const struct curvine_request *q, uint64_t requested_ns);
-int cvfs_page_copy(struct cvfs_page *p, const struct cvfs_page *from); /* likewise */
+int cvfs_page_copy(struct cvfs_page *p, const struct cvfs_page *from); /* Errors: -ENOMEM */
 /* Remove the entries whose names the other page has. */
 void cvfs_page_subtract(struct cvfs_page *p, const struct cvfs_page *other);
 void cvfs_page_fini(struct cvfs_page *p);

@@ -19,12 +19,12 @@
 
 #define REPORT_AFTER_MS 3000
 #define REPORT_TIME_MS  5000
-#define REPORT_LAST_MS  1000 /* for the last report, which must not delay an unmount much */
+#define REPORT_LAST_MS  1000 /* the timeout of the last report, which must not delay an unmount much */
 #define DAY_NS          (24 * 3600 * (int64_t)NS_PER_S)
 
 /* ---- which reads count --------------------------------------------------------------------------------------------- */
 
-/* The last option counts, as in mount(8). */
+/* Applies the mount options about access times. The last option counts, as in mount(8). */
 static void apply_mount_options(struct cvfs_atimes *a, const struct option_list *options, bool read_only)
 {
     a->files = a->directories = true;
@@ -65,7 +65,8 @@ static struct cvfs_atime *place(const struct cvfs_atimes *a, uint64_t inode)
     return &a->table[i];
 }
 
-/* Under the lock. Reinserts the following entries, which may have been put there because this slot was taken. */
+/* Removes an entry, under the lock. It reinserts the following entries, which may have been put there because this slot
+ * was taken. */
 static void clear(struct cvfs_atimes *a, struct cvfs_atime *t)
 {
     a->count--;
@@ -77,7 +78,7 @@ static void clear(struct cvfs_atimes *a, struct cvfs_atime *t)
     }
 }
 
-/* True if there are too many times to wait any longer. */
+/* Returns whether so many access times are pending that the report should not wait any longer. */
 static bool is_many(const struct cvfs_atimes *a)
 {
     return a->count > bound(cvfs_atimes) / 3 * 2;
@@ -124,7 +125,7 @@ uint64_t cvfs_atime_of(struct cvfs_atimes *a, const struct curvine_attr *attr)
 /* ---- reporting ---- */
 
 /* Sends one message, with the inodes from *position on. They stay in the table until the response. Call under the lock,
- * which it releases meanwhile. */
+ * which it releases during the call. */
 static int send_some(struct cvfs_atimes *a, uint32_t *position)
 {
     struct cvfs_atime batch[ACCESSED_MAX];

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Access times. Reads are noted here, in memory, and a thread tells the master every few seconds, many inodes in a
- * message. So reading waits for nothing. Until the master knows, responses with attributes are corrected here.
+ * Access times. Reads are noted here, in memory, and a thread reports them to the master every few seconds, many inodes
+ * in a message. So reading waits for nothing. Until the master knows, responses with attributes are corrected here.
  *
  * The mount's options say which reads count, as on other file systems: relatime (the default), strictatime, noatime,
  * nodiratime. Read-only mounts change no times. Of a file that the kernel reads from its page cache, only the opening
- * for reading counts: the kernel tells us of no more.
+ * for reading counts: the kernel sends us no more.
  */
 #pragma once
 
@@ -23,17 +23,17 @@ struct cvfs_atimes {
     struct curvine *client;
     bool files, directories, strict; /* which reads count */
     pthread_t thread;
-    pthread_mutex_t lock; /* guards all below */
+    pthread_mutex_t lock; /* guards the fields below */
     pthread_cond_t changed;
     struct cvfs_atime {
-        uint64_t inode; /* 0: free */
+        uint64_t inode; /* the inode that was read; 0: the slot is free */
         uint64_t atime_ns;
-    } * table;              /* by hash, with open addressing */
-    _Atomic uint32_t count; /* written under the lock */
+    } * table;              /* a hash table with open addressing */
+    _Atomic uint32_t count; /* the used slots; written under the lock */
     bool started, stopping;
 };
 
-/* Errors: -ENOMEM. mount_options: fuse.mount_options. */
+/* Allocates the table and starts the reporting thread. mount_options: fuse.mount_options. Errors: -ENOMEM. */
 int cvfs_atimes_start(struct cvfs_atimes *a, struct curvine *client, const struct option_list *mount_options,
                       bool read_only);
 /* Both send the last times to the master. stop also frees the table. If not started, they do nothing. */

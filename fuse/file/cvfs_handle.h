@@ -13,25 +13,26 @@
 #include "fuse/caller/cvfs_closer.h"
 
 #define CVFS_HANDLE_CHUNK  256u
-#define CVFS_HANDLE_CHUNKS 4096u /* 1 Mi handles */
+#define CVFS_HANDLE_CHUNKS 4096u /* enough chunks for 1 Mi handles */
 
 struct curvine_file;
 struct cvfs_dir;
 
 struct cvfs_handle {
     _Atomic uint64_t opening;    /* the version of a file whose open drops its pages, until the first request; else 0 */
-    _Atomic uint32_t generation; /* odd: open */
-    _Atomic uint32_t truncator;  /* with O_TRUNC, its name as a caller (cvfs_node.h), until the first request; else 0 */
+    _Atomic uint32_t generation; /* the generation is odd while the handle is open */
+    /* For an open with O_TRUNC: its caller id (cvfs_node.h), until the first request; else 0. */
+    _Atomic uint32_t truncator;
     uint32_t next_free;
     uint64_t inode;
-    uint32_t flags;                    /* open(2) */
-    uint32_t place;                    /* of a directory: 1 + its pair of cvfs_state.places; 0: none */
+    uint32_t flags;                    /* the flags of open(2) */
+    uint32_t place;                    /* for a directory: 1 + the index of its pair of cvfs_state.places; 0: none */
     int32_t backing;                   /* the id of the backing file from which the kernel reads by itself; 0: none */
-    bool read_only;                    /* its file never changes */
-    bool around_pages;                 /* it bypasses the page cache, though the program did not ask for that */
+    bool read_only;                    /* the handle's file never changes */
+    bool around_pages;                 /* the handle bypasses the page cache, though the program did not request that */
     _Atomic bool moves_atime;          /* the next read moves the atime */
-    struct curvine_file *_Atomic file; /* of a file; NULL from its RELEASE on */
-    struct cvfs_dir *dir;              /* of a directory */
+    struct curvine_file *_Atomic file; /* the open file; NULL for a directory, and from the RELEASE on */
+    struct cvfs_dir *dir;              /* the open directory, if the handle is one */
     struct cvfs_closer closer;
     struct { /* the last reads that have failed after a long wait: see cvfs_ops_read.c */
         _Atomic uint64_t at_ns, from, end;
@@ -41,18 +42,18 @@ struct cvfs_handle {
 
 struct cvfs_handles {
     struct cvfs_handle *_Atomic chunks[CVFS_HANDLE_CHUNKS];
-    pthread_mutex_t lock; /* guards all below, and next_free */
+    pthread_mutex_t lock; /* guards the fields below, and each handle's next_free */
     uint32_t free, made, open;
 };
 
 void cvfs_handles_init(struct cvfs_handles *h);
-void cvfs_handles_fini(struct cvfs_handles *h); /* what handles point at is the caller's */
+void cvfs_handles_fini(struct cvfs_handles *h); /* the caller frees the files and directories of the handles */
 
-/* Any thread. Errors: -ENFILE, -ENOMEM. The handle is all zero but its number. */
+/* Allocates a handle, which is all zero but its number. Any thread. Errors: -ENFILE, -ENOMEM. */
 int cvfs_handle_new(struct cvfs_handles *h, uint64_t *ret_number, struct cvfs_handle **ret);
-/* Any thread. NULL: no such handle is open. */
+/* Returns the open handle with this number, or NULL. Any thread. */
 struct cvfs_handle *cvfs_handle_get(struct cvfs_handles *h, uint64_t number);
-/* Any thread. The number is invalid from now on. */
+/* Frees a handle, whose number is invalid from now on. Any thread. */
 void cvfs_handle_release(struct cvfs_handles *h, uint64_t number);
 
 /* Restores the next handle with this generation. Call it for each index from 0 on, before any other use. *ret is NULL

@@ -21,12 +21,14 @@
 struct cvfs_last_attrs {
     pthread_mutex_t locks[CVFS_LAST_ATTRS_LOCKS]; /* row i has lock i % CVFS_LAST_ATTRS_LOCKS */
     struct curvine_attr rows[CVFS_LAST_ATTRS_ROWS];
-    _Atomic uint64_t directories[CVFS_LAST_ATTRS_WORDS]; /* if two inodes share a bit, the later one decides */
+    /* A bit for each inode: it is a directory. If two inodes share a bit, the later one decides. */
+    _Atomic uint64_t directories[CVFS_LAST_ATTRS_WORDS];
 };
 
-void cvfs_last_attrs_init(struct cvfs_last_attrs *t); /* t is all zero */
+void cvfs_last_attrs_init(struct cvfs_last_attrs *t); /* t must be all zero */
 void cvfs_last_attrs_fini(struct cvfs_last_attrs *t);
 
 void cvfs_last_attrs_put(struct cvfs_last_attrs *t, const struct curvine_attr *attr);
-/* A directory that has lost its row gets the mode 0555. False: it is a regular file, or unknown. */
+/* Gets an inode's last attributes. A directory that has lost its row gets the mode 0555. False: the inode is a regular
+ * file, or unknown. */
 bool cvfs_last_attrs_get(struct cvfs_last_attrs *t, uint64_t inode, struct curvine_attr *ret);

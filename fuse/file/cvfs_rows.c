@@ -13,7 +13,8 @@ static struct cvfs_handle_row *row_of(struct cvfs *fs, uint64_t number)
     return &fs->state->handles[(uint32_t)number];
 }
 
-/* The request's record is written first. If the request is repeated, the kernel has never seen this handle. */
+/* Records an open handle in the state file. The request's record is written first. If the request is repeated, the
+ * kernel has never seen this handle. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode)
 {
     struct cvfs_handle_row *row = row_of(r->fs, number);
@@ -56,7 +57,8 @@ void cvfs_row_close(struct cvfs *fs, uint64_t number)
     if (!place)
         return;
     pthread_mutex_lock(&fs->places.lock);
-    (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t)); /* an error leaks the pair */
+    /* An error leaks the pair of places. */
+    (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t));
     pthread_mutex_unlock(&fs->places.lock);
 }
 

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "fuse/ops/cvfs_ops.h"
 
-/* Indexed by opcode. */
+/* The table of operations, indexed by opcode. */
 static const struct cvfs_op ops[] = {
 #define CVFS_OP(name_, argument, names_, run_)                                                                         \
     [FUSE_##name_] = {                                                                                                 \
@@ -33,7 +33,8 @@ static bool take_name(const char **p, const char *end, struct curvine_text *ret)
     return true;
 }
 
-/* Errors: -EINVAL the request is shorter than it says, or than its operation needs; -ENOSYS. */
+/* Finds the operation, argument and names of a request. Errors: -EINVAL the request is shorter than it says, or than
+ * its operation needs; -ENOSYS. */
 static int parse(struct cvfs_request *r, size_t n)
 {
     const struct fuse_in_header *in = r->in;
@@ -67,14 +68,16 @@ static uint32_t append_mark(const struct cvfs_request *r)
     return cvfs_is_append(r) ? cvfs_row_mark(r->fs, in->fh) : 0;
 }
 
-/* If the file got writes since a predecessor began an append, they may be that append. */
+/* Returns whether a predecessor's request may run again. If the file got writes since the predecessor began an append,
+ * they may be that append. */
 static bool may_be_repeated(const struct cvfs_request *r)
 {
     uint32_t mark = append_mark(r);
     return (!mark || mark == r->record->append_mark) && r->record->faults < CVFS_FAULTS_MAX;
 }
 
-/* After any other request, the kernel may cache something of the root. */
+/* Returns whether this request leaves the root uncached. After any other request, the kernel may cache something of the
+ * root. */
 static bool leaves_root_new(uint32_t opcode)
 {
     return opcode == FUSE_GETATTR || opcode == FUSE_STATX || opcode == FUSE_STATFS || opcode == FUSE_INTERRUPT;

@@ -21,13 +21,13 @@ void cvfs_run(struct cvfs_request *r);
 /* ---- cvfs_ops_lock.c ----------------------------------------------------------------------------------------------- */
 
 void cvfs_locks_stop(struct cvfs *fs);        /* ends all waits */
-void cvfs_locks_wait(struct cvfs_request *w); /* w is a waiter for a SETLK or SETLKW */
+void cvfs_locks_wait(struct cvfs_request *w); /* w is a SETLK or SETLKW that has left its slot */
 
 /* ---- cvfs_ops_file.c ------------------------------------------------------------------------------------------------- */
 
 /* Returns the open file of that number, and sets r->handle. NULL: there is none, and r has got its error. */
 struct cvfs_handle *cvfs_file_handle(struct cvfs_request *r, uint64_t number);
-void cvfs_write_drop_pages(struct cvfs_request *w); /* w is a waiter for a WRITE */
+void cvfs_write_drop_pages(struct cvfs_request *w); /* w is a WRITE that has left its slot */
 
 /* ---- handlers: named in cvfs_ops.def ---------------------------------------------------------------------------------- */
 

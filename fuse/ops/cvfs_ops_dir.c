@@ -7,7 +7,7 @@
  * Attributes cost the master, us and the kernel's memory. So a listing has them for its first names, and after those
  * only while somebody looks up names in the directory. find and du read 100,000 names before they look at the first,
  * and then go by inode number: the kernel's own way (READDIRPLUS_AUTO) would leave them a request for each. The kernel
- * does not tell us when it uses attributes. So the last name of each page goes without attributes, and its look-up
+ * does not notify us when it uses attributes. So the last name of each page goes without attributes, and its look-up
  * shows that they are used.
  */
 #include <dirent.h>
@@ -33,7 +33,7 @@ static bool is_known_removed(struct cvfs_request *r)
 
 void cvfs_op_opendir(struct cvfs_request *r)
 {
-    if (is_known_removed(r) && !cvfs_retry_is_active(r)) /* its path may lead to a new directory */
+    if (is_known_removed(r) && !cvfs_retry_is_active(r)) /* the directory's path may lead to a new directory */
         return cvfs_reply_error(r, -ESTALE);
     struct fuse_open_out out = {0};
     struct cvfs_handle *h;
@@ -65,7 +65,7 @@ void cvfs_op_releasedir(struct cvfs_request *r)
     cvfs_reply_error(r, 0);
 }
 
-/* For a removed directory, syncing the root makes its removal durable. */
+/* Responds to an FSYNCDIR. For a removed directory, it syncs the root, which makes the removal durable. */
 static void synced(struct cvfs_request *r)
 {
     if (r->q.result != -ESTALE || r->q.inode == r->fs->root)
@@ -92,7 +92,7 @@ struct listing {
     uint64_t now;
 };
 
-/* False: the entry does not fit any more. */
+/* Adds an entry to the response. False: the entry does not fit any more. */
 static bool add(struct listing *l, const char *name, uint32_t name_bytes, uint64_t inode, uint32_t type,
                 uint64_t cookie, const struct fuse_entry_out *entry)
 {
@@ -220,7 +220,8 @@ static void serve(struct cvfs_request *r)
     }
 }
 
-/* A listing from the start counts as an access. A master of version 0.1 does not send the attributes. */
+/* Notes a directory's access time: a listing from the start counts. A master of version 0.1 does not send the
+ * attributes. */
 static void note_access(struct cvfs_request *r)
 {
     struct cvfs_atimes *a = &r->fs->atimes;
@@ -243,7 +244,7 @@ static void got_page(struct cvfs_request *r)
     if (error == 0)
         note_access(r);
     if (error == 0 && !d->end && r->scratch >= d->last &&
-        d->skip == d->page.count) /* an unknown cookie: keep counting names */
+        d->skip == d->page.count) /* the cookie is unknown, so keep counting names */
         return serve(r);
     if (error == 0 && !d->end && r->scratch > CVFS_DOT_COOKIE && !cvfs_dir_overlaps_early(d))
         d->lister = cvfs_lister_new(r);

@@ -24,7 +24,8 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
 
 static void respond_with_error(struct cvfs_request *r)
 {
-    /* Refused writes leave the file shorter. Without a leader, a probe would only keep the mount busy. */
+    /* Refused writes leave the file shorter. Without a leader, a probe (cvfs_probe.h) would only keep the mount
+     * busy. */
     if (r->q.result == -CV_STALE_EPOCH)
         cvfs_size_lower_soon(r->fs, r->q.inode);
     cvfs_reply_error(r, r->q.result);
@@ -37,9 +38,9 @@ static bool writes(uint32_t flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-/* Appends bypass the page cache. There the kernel would split an append at a page's end, and another host's could land
- * between. It would also keep the bytes where it believes the end to be. The price before Linux 6.6: such a descriptor
- * has no shared mappings. */
+/* Returns whether the handle appends past the page cache. In that cache the kernel would split an append at a page's
+ * end, and another host's could land between. It would also keep the bytes where it believes the end to be. The price
+ * before Linux 6.6: such a descriptor has no shared mappings. */
 static bool appends_directly(uint32_t flags)
 {
     return flags & O_APPEND && writes(flags);
@@ -88,7 +89,7 @@ static void close_backing(const struct cvfs *fs, int32_t id)
         log_warn(-errno, "close backing file %d", id);
 }
 
-/* Returns the backing id; 0: the kernel refuses the file. */
+/* Registers a file for the kernel's passthrough. Returns its backing id; 0: the kernel refuses the file. */
 static int32_t open_backing(struct cvfs *fs, int fd)
 {
     int id = ioctl(fs->config.fd, CVFS_IOC_BACKING_OPEN, &(struct cvfs_backing_map){.fd = fd});
@@ -98,8 +99,8 @@ static int32_t open_backing(struct cvfs *fs, int fd)
     return max(id, 0);
 }
 
-/* whole_fd: a file with the whole content, or -1. A writer is refused: through a backing file it would change the
- * worker's file, whatever its mode. */
+/* Decides whether the handle uses passthrough. whole_fd: a file with the whole content, or -1. A writer is refused:
+ * through a backing file it would change the worker's file, whatever its mode. */
 static int choose_backing(struct cvfs *fs, struct cvfs_handle *h, int whole_fd)
 {
     int32_t offered = whole_fd < 0 ? 0 : open_backing(fs, whole_fd);
@@ -185,8 +186,8 @@ static void send_opened(struct cvfs_request *r)
     cvfs_reply_data(r, &r->opened, sizeof(r->opened));
 }
 
-/* If no probe has lowered the size, the first READ will. A drop of the pages spares it the wait for earlier
- * invalidations (cvfs_eof.h). */
+/* Responds to an open after its size check. If no probe has lowered the size, the first READ will. Invalidating the
+ * pages spares that READ the wait for earlier invalidations (cvfs_eof.h). */
 static void size_checked(struct cvfs_request *r)
 {
     cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -208,8 +209,8 @@ static bool doubts_size(struct cvfs_request *r)
     return doubts;
 }
 
-/* If the kernel does not take the response to an OPEN or CREATE, because its caller was killed, it still sends a
- * RELEASE by itself. */
+/* Responds to an OPEN or CREATE. If the kernel does not take the response, because its caller was killed, it still
+ * sends a RELEASE by itself. */
 static void reply_opened(struct cvfs_request *r)
 {
     struct fuse_open_out out = {0};
@@ -243,8 +244,8 @@ static void on_second_lookup(struct cvfs_request *r)
     give_up(r, r->q.result);
 }
 
-/* A notice that overtook the response found no reader, so it dropped no pages and raised no size. We then ask for the attributes again, and
- * count as a reader meanwhile. */
+/* Responds to an open that a notice may have overtaken. Such a notice found no reader, so it dropped no pages and
+ * raised no size. We then request the attributes again, and count as a reader until they come. */
 static void respond_to_open(struct cvfs_request *r)
 {
     bool keep;
@@ -268,9 +269,9 @@ static void force_kernel_lookup(struct cvfs_request *r)
     give_up(r, -ESTALE);
 }
 
-/* If the object behind the name was replaced or removed, ESTALE makes the kernel look the name up again, and open the
- * new one. It does so only once. So we first ask the leader, whose response follows its notice of the change. Other
- * errors are left for the program's reads. */
+/* Continues an open after its trial read. If the object behind the name was replaced or removed, ESTALE makes the
+ * kernel look the name up again, and open the new one. It does so only once. So we first query the leader, whose
+ * response follows its notice of the change. Other errors are left for the program's reads. */
 static void on_first_read(struct cvfs_request *r)
 {
     if (r->q.result != -CV_STALE_IDENTITY)
@@ -286,7 +287,8 @@ static bool was_read_lately(const struct cvfs_request *r)
     return checked_ns && r->start_ns < checked_ns + CHECKED_NS;
 }
 
-/* The kernel or a worker still has a small file that was opened a moment ago. The check would cost more than reading it. */
+/* Returns whether an open may skip its trial read. The kernel or a worker still has a small file that was opened a
+ * moment ago, so the check would cost more than reading it. */
 static bool was_checked(const struct cvfs_request *r)
 {
     return r->q.attr.flags & CURVINE_READ_ONLY && r->q.attr.size <= CHECKED_BYTES && was_read_lately(r);
@@ -317,8 +319,8 @@ static void whole_known(struct cvfs_request *r)
         respond_to_open(r);
 }
 
-/* Passthrough cannot be revoked, so it is only for files that never change. For an inode that is already open, the
- * choice is made. */
+/* Returns whether the file may use passthrough. That cannot be revoked, so it is only for files that never change. For
+ * an inode that is already open, the choice is made. */
 static bool may_pass(struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;
@@ -346,7 +348,7 @@ void cvfs_op_open(struct cvfs_request *r)
     begin(r, CURVINE_OPEN);
     if (r->fs->features & CVFS_PASSTHROUGH && (writes(in->flags) || in->flags & O_TRUNC) &&
         cvfs_node_is_passed(&r->fs->nodes, r->q.inode))
-        return cvfs_reply_error(r, -ETXTBSY); /* before O_TRUNC takes effect */
+        return cvfs_reply_error(r, -ETXTBSY); /* refuse the open before O_TRUNC takes effect */
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
     if (in->flags & O_TRUNC)
@@ -354,8 +356,9 @@ void cvfs_op_open(struct cvfs_request *r)
     cvfs_submit(r, opened);
 }
 
-/* The kernel creates a name that it believes free. If another host has made a symlink, fifo or device there since, we
- * have nothing to open. ESTALE makes the kernel look the name up again, and handle that kind of file itself. */
+/* Responds to a CREATE. The kernel creates a name that it believes free. If another host has made a symlink, fifo or
+ * device there since, we have nothing to open. ESTALE makes the kernel look the name up again, and handle that kind of
+ * file itself. */
 static void created(struct cvfs_request *r)
 {
     struct {
@@ -440,7 +443,7 @@ void cvfs_op_release(struct cvfs_request *r)
     struct cvfs_handle *h = cvfs_file_handle(r, in->fh);
     if (!h)
         return;
-    IO_RECEIVED(); /* the kernel sends it after the last response to a READ */
+    IO_RECEIVED(); /* the kernel sends RELEASE after the last response to a READ */
     begin(r, CURVINE_RELEASE);
     cvfs_node_returned(&r->fs->nodes, h->inode, (uint32_t)in->fh | CVFS_CALLER_HANDLE);
     r->q.flags = CLIENT_RELEASE_UNAWAITED;
@@ -481,8 +484,9 @@ void cvfs_op_fsync(struct cvfs_request *r)
 
 /* ---- writing --------------------------------------------------------------------------------------------------------------------- */
 
-/* The kernel splits a long write into several requests, and turns the error of a later one into a short count (fuse_direct_io). The
- * program then appends the rest again. If those bytes may be in the file already, that append must bring the error. */
+/* Fails a WRITE. The kernel splits a long write into several requests, and turns the error of a later one into a short
+ * count (fuse_direct_io). The program then appends the rest again. If those bytes may be in the file already, that
+ * append must bring the error. */
 void cvfs_write_fail(struct cvfs_request *r, int code)
 {
     const struct fuse_write_in *in = r->arg;
@@ -526,7 +530,8 @@ static bool extend(struct cvfs_request *r, uint64_t end)
     return uncovers;
 }
 
-/* Another host may have truncated the file since the write, and a reader may have found that end. */
+/* Responds to a write after its old pages are dropped. Another host may have truncated the file since the write, and a
+ * reader may have found that end. */
 static void dropped(struct cvfs_request *r)
 {
     if (extend(r, r->q.offset + r->scratch))
@@ -545,8 +550,8 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
     cvfs_forget_pages(w, arg->written.offset, dropped);
 }
 
-/* r->scratch bytes are written. After a write that bypassed the page cache, a reader on this host may have old pages,
- * or zeros where the new bytes are. */
+/* Invalidates the pages of a write of r->scratch bytes that bypassed the page cache. A reader on this host may have old
+ * pages, or zeros where the new bytes are. */
 static void drop_old_pages(struct cvfs_request *r)
 {
     const struct fuse_write_in *in = r->arg;
@@ -646,7 +651,8 @@ static void bits_cleared(struct cvfs_request *r)
     write_now(r);
 }
 
-/* Uses the current mode, not that of the open: the owner may have removed more than these bits since. */
+/* Clears the set-id bits before a write. It uses the current mode, not that of the open: the owner may have removed
+ * more than these bits since. */
 static void mode_known(struct cvfs_request *r)
 {
     if (r->q.result < 0) {

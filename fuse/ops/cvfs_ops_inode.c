@@ -43,7 +43,8 @@ static void got_attr(struct cvfs_request *r)
     cvfs_reply_attr(r, &r->q.attr);
 }
 
-/* A read asks where the file ends. If the kernel is made to ignore the response, it must get the size from a drop first. */
+/* Responds to the GETATTR by which a read finds the file's end. If the kernel is made to ignore the response, it must
+ * first get the size from an invalidation of pages. */
 static void got_end(struct cvfs_request *r)
 {
     const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -98,7 +99,7 @@ static void changed_attr(struct cvfs_request *r)
     got_attr(r);
 }
 
-/* The bits of `valid` are those of FUSE. The master clears set-id bits when the size changes. */
+/* Submits a SETATTR. The bits of `valid` are those of FUSE. The master clears set-id bits when the size changes. */
 static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct cvfs_request *))
 {
     const struct fuse_setattr_in *in = r->arg;
@@ -119,7 +120,8 @@ static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct
     cvfs_submit(r, done);
 }
 
-/* A commit or another writer may have cleared the set-id bits meanwhile. */
+/* Retries a refused chmod that only clears set-id bits. A commit or another writer may have cleared those bits
+ * already. */
 static void retry_if_clears_setid(struct cvfs_request *r)
 {
     const struct fuse_setattr_in *in = r->arg;
@@ -132,7 +134,8 @@ static void retry_if_clears_setid(struct cvfs_request *r)
     set_attr(r, r->as_root ? CURVINE_SET_MODE : in->valid & ~(uint32_t)CURVINE_SET_MODE, changed_attr);
 }
 
-/* Before Linux 5.11, the kernel clears set-id bits by a chmod in the name of the writer, who need not own the file. */
+/* Handles the result of a SETATTR. Before Linux 5.11, the kernel clears set-id bits by a chmod in the name of the
+ * writer, who need not own the file. */
 static void tried_attr(struct cvfs_request *r)
 {
     if (r->q.result != -EPERM || !(r->q.valid & CURVINE_SET_MODE) || r->fs->features & CVFS_HANDLE_KILLPRIV_V2)
@@ -181,7 +184,8 @@ static bool is_acl(const struct cvfs_request *r)
     return r->fs->features & FUSE_POSIX_ACL && begins_with(r, "system.posix_acl_");
 }
 
-/* Attributes in system.* other than ACLs are refused without a request, since ls asks for them for each file. */
+/* Returns whether the attribute is in system.* and no ACL. Those are refused without a request, since ls queries them
+ * for each file. */
 static bool is_foreign(const struct cvfs_request *r)
 {
     return begins_with(r, "system.") && !is_acl(r);
@@ -191,10 +195,10 @@ static void got_value(struct cvfs_request *r)
 {
     uint32_t size = ((const struct fuse_getxattr_in *)r->arg)->size;
     if (r->q.result == -EOPNOTSUPP && r->q.op == CURVINE_GETXATTR && is_acl(r))
-        r->q.result = -ENODATA; /* an older master: the kernel would deny all access */
+        r->q.result = -ENODATA; /* an older master gives EOPNOTSUPP, after which the kernel would deny all access */
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
-    } else if (size == 0) { /* the caller asks for the length */
+    } else if (size == 0) { /* the caller queries the length */
         struct fuse_getxattr_out out = {.size = r->q.data.n};
         cvfs_reply_data(r, &out, sizeof(out));
     } else if (r->q.data.n > size) {
@@ -204,8 +208,8 @@ static void got_value(struct cvfs_request *r)
     }
 }
 
-/* The kernel and ls ask for security.* attributes of each file, so their absence is cached. Others are fetched each
- * time, so that another host's change shows at once. */
+/* Returns whether the attribute is in security.*, whose absence is cached, since the kernel and ls query it for each
+ * file. Others are fetched each time, so that another host's change shows at once. */
 static bool is_of_system(const struct cvfs_request *r)
 {
     return begins_with(r, "security.");
@@ -233,7 +237,8 @@ void cvfs_op_listxattr(struct cvfs_request *r)
     cvfs_submit(r, got_value);
 }
 
-/* Call before and after a SETXATTR: during it, the inode may or may not have extended attributes. */
+/* Forgets that the inode has no extended attributes. Call before and after a SETXATTR: during it, the inode may or may
+ * not have some. */
 static void forget_plain(struct cvfs_request *r)
 {
     cvfs_touch(r->fs, r->q.inode);
@@ -248,7 +253,7 @@ static void xattr_set(struct cvfs_request *r)
 
 void cvfs_op_setxattr(struct cvfs_request *r)
 {
-    const struct fuse_setxattr_in *in = r->arg; /* only its first two fields: SETXATTR_EXT is not in use */
+    const struct fuse_setxattr_in *in = r->arg; /* only the first two fields are valid: SETXATTR_EXT is not in use */
     if (is_foreign(r) || in->size > r->b.n) {
         cvfs_reply_error(r, is_foreign(r) ? -EOPNOTSUPP : -EINVAL);
         return;

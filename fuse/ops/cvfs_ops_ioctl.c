@@ -8,7 +8,8 @@
 #include "client/rpc/client_query.h"
 #include "fuse/ops/cvfs_ops.h"
 
-/* There are two pairs of calls. The argument of each begins with 32 bits of flags, in a numbering of its own. */
+/* One of the two pairs of ioctl calls for flags. The argument of each call begins with 32 bits of flags, in the pair's
+ * own numbering. */
 static const struct dialect {
     uint32_t get, set, immutable, append;
 } dialects[] = {
@@ -24,7 +25,7 @@ static void respond(struct cvfs_request *r)
         struct fuse_ioctl_out head;
         struct fsxattr value;
     } out = {0};
-    if (r->q.result < 0) /* EINVAL: an older master */
+    if (r->q.result < 0) /* an older master gives EINVAL */
         return cvfs_reply_error(r, r->q.result == -EINVAL ? -EOPNOTSUPP : r->q.result);
     if (in->cmd == d->set)
         cvfs_touch(r->fs, r->q.inode);

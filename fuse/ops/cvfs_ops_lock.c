@@ -14,7 +14,7 @@
 #include "fuse/ops/cvfs_ops.h"
 
 #define RANGE_END ((uint64_t)INT64_MAX)
-#define NO_PAGES  UINT64_MAX /* as an offset */
+#define NO_PAGES  UINT64_MAX /* the offset that stands for no pages */
 
 static void respond(struct cvfs_request *r, int result)
 {
@@ -42,7 +42,8 @@ static void drop_pages(struct cvfs_request *r, bool changed)
         cvfs_request_end(r);
 }
 
-/* A lock that finds nothing changed still waits behind the drops of other locks, which may concern the same pages. */
+/* Continues a lock request after its result. A lock that finds nothing changed still waits behind the invalidations of
+ * other locks, which may concern the same pages. */
 static void on_lock_set(struct cvfs_request *r)
 {
     struct cvfs_locks *s = &r->fs->locks;
@@ -55,7 +56,7 @@ static void on_lock_set(struct cvfs_request *r)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* False: r has got an error. */
+/* Fills in the library's lock request. False: r has got an error. */
 static bool begin(struct cvfs_request *r, uint32_t flags)
 {
     const struct fuse_lk_in *in = r->arg;
@@ -126,7 +127,7 @@ void cvfs_op_setlkw(struct cvfs_request *r)
     if (!w)
         return cvfs_reply_error(r, -ENOLCK);
     cvfs_locks_wait(w);
-    if (atomic_load(&r->interrupted)) /* it was interrupted before w was in the list */
+    if (atomic_load(&r->interrupted)) /* the request was interrupted before w was in the list */
         cvfs_locks_interrupt(r->fs, r->in->unique);
     cvfs_request_end(r);
 }

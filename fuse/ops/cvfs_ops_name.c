@@ -59,7 +59,8 @@ static void look_up(struct cvfs_request *r)
 
 static void look_up_and_pin(struct cvfs_request *r);
 
-/* The name may have changed since it was found, so the kernel must not cache it. */
+/* Responds to a lookup whose file is now held open (cvfs_retry.h). The name may have changed since it was found, so the
+ * kernel must not cache it. */
 static void pinned(struct cvfs_request *r)
 {
     if (r->q.result == -ESTALE)
@@ -74,7 +75,8 @@ static void pinned(struct cvfs_request *r)
     cvfs_reply_entry(r, &r->q.attr);
 }
 
-/* r->scratch is the inode of the last attempt. So each further attempt follows another change of the name. */
+/* Opens the file that a lookup has found, so that a retried call cannot lose it (cvfs_retry.h). r->scratch is the inode
+ * of the last attempt, so each further attempt follows another change of the name. */
 static void pin(struct cvfs_request *r)
 {
     if (r->q.result < 0 || r->q.attr.inode == r->scratch || !cvfs_retry_needs_pin(r))
@@ -126,7 +128,8 @@ static void got_ahead(struct cvfs_request *r)
         look_up(r);
 }
 
-/* The kernel has checked that the caller may look up names here. */
+/* Fetches a page of names for the lookups that follow. The kernel has checked that the caller may look up names
+ * here. */
 static void prefetch_page(struct cvfs_request *r, uint32_t names)
 {
     char from[CVFS_NAME_MAX];
@@ -141,7 +144,7 @@ static void prefetch_page(struct cvfs_request *r, uint32_t names)
     cvfs_submit(r, got_ahead);
 }
 
-/* ---- file handles: the kernel asks for "." of an inode that it has forgotten, and for ".." to find its way up ---- */
+/* ---- file handles: the kernel looks up "." of an inode that it has forgotten, and ".." to find its way up ---- */
 
 static void found_by_handle(struct cvfs_request *r)
 {
@@ -149,7 +152,7 @@ static void found_by_handle(struct cvfs_request *r)
     const struct curvine_attr *attr = &r->q.attr;
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
-    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* it has left the mount */
+    if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* the inode has left the mount */
         return cvfs_reply_error(r, -ESTALE);
     cvfs_fill_entry(r, (struct curvine_text){0}, attr, r->start_ns, r->q.lease_ms, &out);
     if (r->a.n == 1)
@@ -185,7 +188,7 @@ static void look_up_long_name(struct cvfs_request *r)
     r->q.inode = cvfs_size_look_up(r->fs, r->a.p);
     if (r->q.inode)
         return cvfs_submit_or_view(r, found_for_probe);
-    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0); /* each probe ends like this, so we count no error */
+    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0); /* each probe (cvfs_probe.h) ends like this, so we count no error */
     cvfs_reply_none(r);
 }
 
@@ -251,7 +254,8 @@ void cvfs_op_symlink(struct cvfs_request *r)
     cvfs_submit(r, on_made);
 }
 
-/* Falls back to a copy, which is possible because the kernel accepts a response that names another inode. */
+/* Responds to a LINK, or falls back to a copy. A copy is possible because the kernel accepts a response that names
+ * another inode. */
 static void linked(struct cvfs_request *r)
 {
     if (r->q.result != -EPERM)
@@ -302,7 +306,8 @@ static void reply_to_rename(struct cvfs_request *r)
     cvfs_reply_error(r, r->q.result);
 }
 
-/* If another host has just replaced the source, the kernel would move the entry of the replaced file to the new name. */
+/* Returns until when the kernel's entry of a rename's source may be outdated. If another host has just replaced the
+ * source, the kernel would move the entry of the replaced file to the new name. */
 static uint64_t source_is_outdated_until_ns(const struct cvfs_request *r)
 {
     const uint64_t until_ns = cvfs_forget_outdated_until_ns(r->fs, r->q.inode, name_of(r));

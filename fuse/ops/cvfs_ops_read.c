@@ -24,7 +24,8 @@
 #define PIECES_MAX CLIENT_VECTOR_MAX
 #define REPEAT_NS  (200 * NS_PER_MS)
 
-/* A read that bypasses the page cache names a lock owner. */
+/* Returns whether the READ fills the page cache of a file that can change. A read that bypasses the page cache names a
+ * lock owner. */
 static bool fills_changing_pages(const struct cvfs_request *r)
 {
     const struct fuse_read_in *in = r->arg;
@@ -66,7 +67,8 @@ static void on_delivered(struct curvine_request *q, const struct iovec *v, unsig
 
 static void read_by_library(struct cvfs_request *r);
 
-/* The kernel repeats a failed read at once, and up to twice. Those repeats must not wait for a deadline each. */
+/* Remembers the range of a read that has timed out. The kernel repeats a failed read at once, and up to twice. Those
+ * repeats must not wait for a deadline each. */
 static void note_given_up(struct cvfs_request *r, int error)
 {
     const struct fuse_read_in *in = r->arg;
@@ -117,7 +119,7 @@ static void read_by_library(struct cvfs_request *r)
     cvfs_submit(r, read_done);
 }
 
-/* False: some pieces are not in our own memory. */
+/* Responds with pieces that lie in our own memory. False: some pieces lie elsewhere. */
 static bool send_from_memory(struct cvfs_request *r, const struct curvine_piece *pieces, unsigned n)
 {
     struct iovec v[PIECES_MAX];
@@ -156,7 +158,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     uint8_t *to = r->slot + CVFS_DATA_AT;
     for (unsigned i = 0; good && !*ret_sent && i < n; to += pieces[i++].n)
         good = cvfs_copy(to, &pieces[i]) == 0 && client_stamp_holds(stamps[i]);
-    curvine_pieces_done(file, pin); /* uses only the pin: after a response the file may be closed */
+    curvine_pieces_done(file, pin); /* this uses only the pin: after a response the file may be closed */
     return good ? got : -EAGAIN;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The handlers for fallocate(2), and lseek(2) to data and holes. The kernel writes mapped pages back before it asks for
+/* The handlers for fallocate(2), and lseek(2) to data and holes. The kernel writes mapped pages back before it requests
  * either PUNCH_HOLE or ZERO_RANGE, and drops its pages afterwards. */
 #include <errno.h>
 
@@ -32,7 +32,7 @@ static void allocated(struct cvfs_request *r)
     if (r->q.result != 0)
         return cvfs_reply_error(r, r->q.result);
     cvfs_touch(r->fs, r->q.inode);
-    if (mode != cvfs_without_setid(mode)) /* the master may have cleared these bits */
+    if (mode != cvfs_without_setid(mode)) /* the master may have cleared the set-id bits */
         cvfs_forget_attributes(r->fs, r->q.inode);
     cvfs_forget_await_unpaused(r, r->in->pid, reply_allocated);
 }

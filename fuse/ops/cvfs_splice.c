@@ -10,8 +10,8 @@
 #include "base/cleanup.h"
 #include "fuse/ops/cvfs_copy.h"
 
-#define PIECE_MIN  (64u << 10)           /* for less, the copy is cheaper than two more system calls */
-#define PIPE_BYTES (2 * CVFS_SPLICE_MAX) /* the header takes a page, too */
+#define PIECE_MIN  (64u << 10)           /* for a smaller piece, the copy is cheaper than two more system calls */
+#define PIPE_BYTES (2 * CVFS_SPLICE_MAX) /* the pipe is larger than a piece, because the header takes a page */
 
 enum { OUT, IN };
 static _Thread_local int ends[2] = {-1, -1};

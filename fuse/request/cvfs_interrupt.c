@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ends interrupted requests. The kernel tells us of every signal that a waiting caller gets, also of signals that
+ * Ends interrupted requests. The kernel notifies us of every signal that a waiting caller gets, also of signals that
  * programs expect to change nothing (SIGCHLD, SIGALRM, a runtime's own). Failing those with EINTR would break programs
  * that know it cannot happen on a disk. So a request ends at once only when its caller is being killed. It is cancelled
- * CANCEL_AFTER_MS later if a signal asks the caller to end. The kernel tells us only once, so a thread of its own
- * watches the caller's pending signals. The wait for a file lock is different: as on a disk, any signal ends it. An
+ * CANCEL_AFTER_MS later if a signal requests the caller to end. The kernel notifies us only once, so a thread of its
+ * own watches the caller's pending signals. The wait for a file lock is different: as on a disk, any signal ends it. An
  * append ends only for a kill: its bytes may be in the file, and programs repeat it after EINTR.
  */
 #include <errno.h>
@@ -20,7 +20,7 @@
 #define POLL_MS         50
 
 #define SIGNAL_BIT(number) (1ull << ((number)-1))
-/* These signals ask a program to end, even if it handles them. */
+/* These signals request that a program ends, even if it handles them. */
 #define ENDING (SIGNAL_BIT(SIGINT) | SIGNAL_BIT(SIGTERM) | SIGNAL_BIT(SIGHUP) | SIGNAL_BIT(SIGQUIT))
 /* These signals do not end a program that has no handler. */
 #define HARMLESS                                                                                                       \
@@ -33,7 +33,7 @@ static uint64_t mask_of(const struct buf *status, const char *field)
     return p ? strtoull(p + strlen(field), NULL, 16) : 0;
 }
 
-/* The pending signals of this thread and its process that end it, or ask it to end. */
+/* Returns the pending signals of this thread and its process that end it, or request its end. */
 static uint64_t ending_signals(uint32_t tid)
 {
     char path[32];
@@ -53,7 +53,8 @@ static void cancel_one(struct cvfs_request *r)
         curvine_cancel(r->fs->client, &r->q);
 }
 
-/* The pid is 0 outside our PID namespace. We cannot see the signal then, and it may be a kill. */
+/* Returns whether to cancel an interrupted request now. The pid is 0 outside our PID namespace. We cannot see the
+ * signal then, and it may be a kill. */
 static bool is_due(const struct cvfs_request *r, uint64_t waited_ns)
 {
     const uint64_t signals = r->in->pid ? ending_signals(r->in->pid) : ENDING;
@@ -111,7 +112,7 @@ static void interrupted(struct cvfs_request *r)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* False: no request of that number is running. */
+/* Marks the request with this number as interrupted. False: no such request is running. */
 static bool interrupt_one(struct cvfs *fs, uint64_t unique)
 {
     for (uint32_t i = 0; i < fs->channel.request_count; i++) {
@@ -153,9 +154,9 @@ static _Atomic uint64_t *early_place(struct cvfs *fs, uint64_t unique)
 }
 
 /*
- * On a channel thread. The kernel sends an interrupt once the request itself has been read, but another thread may have
- * read that and not dispatched it yet. So the number is kept until the request is dispatched. Either our second search
- * finds the request, or its thread finds the number.
+ * Handles an INTERRUPT. On a channel thread. The kernel sends an interrupt once the request itself has been read, but
+ * another thread may have read that and not dispatched it yet. So the number is kept until the request is dispatched.
+ * Either our second search finds the request, or its thread finds the number.
  */
 void cvfs_op_interrupt(struct cvfs_request *r)
 {

@@ -15,7 +15,8 @@ bool cvfs_readers_may_rest(const struct cvfs_readers *c)
     return c->reading && !c->stopping && clock_ns() > c->needed_until_ns;
 }
 
-/* A resting thread counts itself before it checks again, and a waker does the reverse. So one sees the other. */
+/* Sleeps while this thread is not needed. A sleeping thread counts itself before it checks again, and a waker does the
+ * reverse. So one sees the other. */
 void cvfs_readers_rest(struct cvfs_readers *c)
 {
     if (!cvfs_readers_may_rest(c))

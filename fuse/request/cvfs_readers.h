@@ -14,7 +14,8 @@
 struct cvfs_readers {
     pthread_mutex_t lock;
     pthread_cond_t called;
-    _Atomic uint32_t reading, resting; /* counts of threads. The channel counts those in read(2) */
+    /* The threads that are in read(2), which the channel counts; the threads that sleep here. */
+    _Atomic uint32_t reading, resting;
     _Atomic uint64_t needed_until_ns;
     _Atomic uint32_t last_pid;
     _Atomic bool stopping;
@@ -27,6 +28,6 @@ void cvfs_readers_rest(struct cvfs_readers *c);
 bool cvfs_readers_may_rest(const struct cvfs_readers *c);
 /* Wakes all threads to read for a while. Call it before this thread copies much, or may wait for a disk. */
 void cvfs_readers_call(struct cvfs_readers *c, uint64_t now_ns);
-/* The same if requests come from several threads. pid 0: the kernel itself. */
+/* Wakes all threads if the requests come from several calling threads. pid 0: the kernel itself. */
 void cvfs_readers_note_caller(struct cvfs_readers *c, uint32_t pid);
 void cvfs_readers_stop(struct cvfs_readers *c);

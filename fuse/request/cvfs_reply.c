@@ -38,7 +38,7 @@ static void note_program(struct cvfs_request *r)
     int fd cleanup(closep) = r->program[0] ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     const ssize_t n = fd < 0 ? 0 : read(fd, r->program, sizeof(r->program));
     if (n > 0)
-        r->program[n - 1] = '\0'; /* its newline */
+        r->program[n - 1] = '\0'; /* removes the final newline */
 }
 
 static bool names_a_file(const struct cvfs_request *r)
@@ -85,8 +85,9 @@ static void finish(struct cvfs_request *r, int error)
 
 /* ---- sending ----------------------------------------------------------------------------------------------------------- */
 
-/* Errors: why the kernel did not take the response. It has ended the request anyway, with EIO for the application, or
- * the request was aborted before (ENOENT, ENODEV). So no other response may follow. */
+/* Writes a response to the kernel. An error says why the kernel did not take it. The kernel has ended the request
+ * anyway, with EIO for the application, or the request was aborted before (ENOENT, ENODEV). So no other response may
+ * follow. */
 int cvfs_send_vector(struct cvfs_request *r, int error, const struct iovec *v, unsigned count)
 {
     struct iovec iov[1 + CLIENT_VECTOR_MAX];
@@ -124,7 +125,7 @@ static int errno_of(const struct cvfs_request *r, int code)
     if (code == -CV_CANCELLED || code == -ECANCELED)
         return atomic_load(&r->interrupted) ? EINTR : ETIMEDOUT;
     int e = cv_error_errno(code);
-    return e > 0 && e < 512 ? e : EIO; /* the kernel takes no others */
+    return e > 0 && e < 512 ? e : EIO; /* the kernel accepts no other error numbers */
 }
 
 /* An application sees only EIO, or "no route to host". So the real error is logged, at most once a second. */
@@ -156,7 +157,8 @@ void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned c
     finish(r, failed == -ENOENT ? 0 : failed);
 }
 
-/* The kernel repeats a refused read-ahead by itself. Programs repeat a read after EINTR. */
+/* Responds to a short READ, or refuses it (cvfs_eof.h). The kernel repeats a refused read-ahead by itself. Programs
+ * repeat a read after EINTR. */
 static void reply_short(struct cvfs_request *r)
 {
     const uint64_t inode = cvfs_inode_of(r->fs, r->in->nodeid);
@@ -192,8 +194,8 @@ void cvfs_reply_none(struct cvfs_request *r)
 
 /* ---- attributes ------------------------------------------------------------------------------------------------------------ */
 
-/* Tree walkers take 2 for a directory without subdirectories, and 1 for "unknown". In a read-only attachment the count must not depend on
- * what has been listed. */
+/* Returns the link count to show. Tree walkers take 2 for a directory without subdirectories, and 1 for "unknown". In a
+ * read-only attachment the count must not depend on what has been listed. */
 static uint32_t links_of(const struct curvine_attr *attr)
 {
     return S_ISDIR(attr->mode) && attr->flags & (ATTR_INCOMPLETE | CURVINE_READ_ONLY) ? min(attr->nlink, 1u)

@@ -36,7 +36,7 @@ static uint32_t spare_of(const struct cvfs_request *r, uint32_t needed)
     return r->resident > needed ? r->resident - needed : 0;
 }
 
-/* Under the channel's lock. */
+/* Updates the channel's sums for a request that now needs this much memory. Call under the channel's lock. */
 static void account(struct cvfs_request *r, uint32_t needed)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -59,8 +59,8 @@ void cvfs_request_cool(struct cvfs_request *r)
     trim(r, 0);
 }
 
-/* The request needs no more than `needed` from now on. Call under the channel's lock, which it may release meanwhile.
- * Returns whether the slot has freed memory. */
+/* Limits the request's memory to `needed` from now on. Call under the channel's lock, which it may release for a
+ * moment. Returns whether the slot has freed memory. */
 static bool shrink(struct cvfs_request *r, uint32_t needed)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -82,7 +82,7 @@ void cvfs_request_settle(struct cvfs_request *r, size_t n)
     uint32_t needed =
         (uint32_t)(min(max((end + page - 1) / page * page, c->head_bytes), c->slot_bytes) - c->head_bytes);
     r->resident = max(r->resident, needed);
-    if (atomic_load(&r->refs) == 1) /* it has its response already */
+    if (atomic_load(&r->refs) == 1) /* the request has its response already */
         return;
     pthread_mutex_lock(&c->lock);
     shrink(r, needed);
@@ -98,8 +98,8 @@ void cvfs_request_settle(struct cvfs_request *r, size_t n)
 
 /* ---- taking and giving back ---- */
 
-/* If the daemon is killed while the kernel waits for a page of the slot, the request fails. So the pages for a short
- * request are touched in advance. */
+/* Touches the slot's pages for a short request in advance. If the daemon is killed while the kernel waits for a page of
+ * the slot, the request fails. */
 static void prepare(struct cvfs_request *r)
 {
     const struct cvfs_channel *c = &r->fs->channel;
@@ -119,7 +119,8 @@ static void prepare(struct cvfs_request *r)
     atomic_store_explicit(&r->refs, 1, memory_order_release);
 }
 
-/* Under the channel's lock. False: it has waited, so call it again. */
+/* Returns whether a slot and its memory are free. False: the function has waited, so call it again. Call under the
+ * channel's lock. */
 static bool may_take(struct cvfs_channel *c)
 {
     if (!c->idle_count ||
@@ -175,7 +176,8 @@ void cvfs_request_take_this(struct cvfs_request *r)
     prepare(r);
 }
 
-/* A slot that has lost its memory is used last, after those that have kept theirs. */
+/* Returns a request's slot to the pool. A slot that has lost its memory is used last, after those that have kept
+ * theirs. */
 static void give_back(struct cvfs_request *r)
 {
     struct cvfs_channel *c = &r->fs->channel;

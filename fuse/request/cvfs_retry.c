@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks retrying threads and their pins, and gives the results for removed inodes: see cvfs_retry.h. */
+/* Tracks the threads that retry a call after ESTALE, keeps the files that they find open, and gives the results for
+ * removed inodes: see cvfs_retry.h. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -8,7 +9,8 @@
 #include "client/rpc/client_query.h"
 #include "fuse/cvfs_internal.h"
 
-/* A retry may wait for the locks of several changes, and each of those for an entry to expire. */
+/* How long a thread counts as retrying. A retry may wait for the locks of several changes, and each of those for an
+ * entry to expire. */
 #define RETRY_NS (10 * NS_PER_S)
 #define PINS_MAX 1024u
 
@@ -16,7 +18,7 @@ struct cvfs_pin {
     struct list link;
     uint64_t inode, until_ns;
     uint32_t tid, target_bytes;
-    struct curvine_request release; /* holds the pinned file */
+    struct curvine_request release; /* the RELEASE that will close the file, which stays open for the retried call */
     char target[];
 };
 
@@ -26,10 +28,10 @@ static void on_released(struct curvine_request *q)
 {
     struct cvfs_retries *t = q->user;
     free(container_of(q, struct cvfs_pin, release));
-    t->closing--; /* last: t may be freed then */
+    t->closing--; /* this comes last, because t may be freed afterwards */
 }
 
-/* Under retries.lock, like the next two. */
+/* Removes a pin, and closes its file. Call this function and the next two under retries.lock. */
 static void unpin(struct cvfs *fs, struct cvfs_pin *p)
 {
     list_remove(&p->link);
@@ -40,7 +42,7 @@ static void unpin(struct cvfs *fs, struct cvfs_pin *p)
     curvine_submit(fs->client, &p->release);
 }
 
-/* Returns when the next pin expires. */
+/* Removes the expired pins, and those beyond PINS_MAX. Returns when the next one expires. */
 static uint64_t unpin_expired(struct cvfs *fs, uint64_t now_ns)
 {
     list_for_each_safe (e, &fs->retries.pins) {
@@ -154,9 +156,10 @@ void cvfs_retry_note_reply(const struct cvfs_request *r, int error)
         end_retry(r);
 }
 
-/* ---- what their lookups pin ---- */
+/* ---- the files that retried lookups keep open ---- */
 
-/* A path ends in one file, but the kernel may look its name up several times. No call removes a read-only name. */
+/* Returns whether a lookup must keep its file open for a retried call. A path ends in one file, but the kernel may look
+ * its name up several times. No call removes a read-only name. */
 bool cvfs_retry_needs_pin(const struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;
@@ -239,7 +242,8 @@ static void set_attributes(struct curvine_request *q)
         a->mtime_ns = q->valid & CURVINE_SET_MTIME_NOW ? a->ctime_ns : q->mtime_ns;
 }
 
-/* A mount whose top directory is removed must look broken. */
+/* Serves a request for a removed inode from its last attributes. The root is excepted: a mount whose top directory is
+ * removed must look broken. */
 static int run_on_last_attributes(struct cvfs_request *r)
 {
     struct curvine_request *q = &r->q;
@@ -255,7 +259,8 @@ static int run_on_last_attributes(struct cvfs_request *r)
 
 static int result_for_removed(struct cvfs_request *r)
 {
-    if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP) /* it pins, prefetches, or has a file handle */
+    /* The lookup opens its file, prefetches, or has a file handle. */
+    if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP)
         return -ESTALE;
     switch (r->q.op) {
     case CURVINE_LOOKUP: return -ENOENT;
@@ -285,7 +290,7 @@ void cvfs_retry_replace_stale(struct cvfs_request *r)
     r->q.lease_ms = 0;
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
 void cvfs_retries_init(struct cvfs_retries *t)
 {

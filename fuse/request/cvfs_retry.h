@@ -32,21 +32,21 @@ struct cvfs_retries {
     pthread_mutex_t lock; /* guards all but the atomic fields */
     struct cvfs_retry {
         _Atomic uint64_t until_ns;
-        uint64_t file_name; /* the hash of the name whose files the retry pins; 0: none yet */
-        uint32_t tid;       /* 0: shared by all threads of this row */
+        uint64_t file_name; /* the hash of the name whose files the retry keeps open; 0: none yet */
+        uint32_t tid;       /* the retrying thread; 0: the row is shared by all threads that hash to it */
     } rows[CVFS_RETRIES];
-    struct list pins; /* oldest first */
+    struct list pins; /* the files and symlinks kept for retried calls, oldest first */
     uint32_t pin_count;
-    _Atomic uint32_t closing; /* pins that are being closed */
+    _Atomic uint32_t closing; /* how many of the kept files are being closed */
     struct thread expirer;
 };
 
-void cvfs_retries_init(struct cvfs_retries *t); /* t is all zero */
+void cvfs_retries_init(struct cvfs_retries *t); /* t must be all zero */
 void cvfs_retries_fini(struct cvfs_retries *t);
 int cvfs_retries_start(struct cvfs *fs);
-void cvfs_retries_stop(struct cvfs *fs); /* when no request runs; it waits until all pins are closed */
+void cvfs_retries_stop(struct cvfs *fs); /* call when no request runs; waits until all kept files are closed */
 
-/* The kernel is about to get this result of r, which is 0 or a negative errno. */
+/* Notes that the kernel is about to get this result of r, which is 0 or a negative errno. */
 void cvfs_retry_note_reply(const struct cvfs_request *r, int error);
 bool cvfs_retry_is_active(const struct cvfs_request *r);
 

@@ -6,12 +6,12 @@
 #include "base/clock.h"
 #include "fuse/cvfs_internal.h"
 
-/* cvfs_request_unref() frees it. */
+/* A request that waits on the heap, outside the slots. cvfs_request_unref() frees it. */
 struct waiter {
     struct cvfs_request r;
     struct fuse_in_header in;
     union cvfs_waiter_arg arg;
-    uint32_t row; /* its index in cvfs_state.waiters */
+    uint32_t row; /* the waiter's index in cvfs_state.waiters */
 };
 
 void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index)
@@ -22,7 +22,7 @@ void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index)
     pthread_mutex_unlock(&fs->waiters.lock);
 }
 
-/* CVFS_WAITERS_MAX: none is free. */
+/* Takes a free row of cvfs_state.waiters. Returns CVFS_WAITERS_MAX if none is free. */
 static uint32_t take_row(struct cvfs *fs)
 {
     struct cvfs_waiters *s = &fs->waiters;
@@ -75,7 +75,7 @@ struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union c
     return w;
 }
 
-/* The row stays until the kernel has the response. */
+/* Responds to a waiting request. Its row stays until the kernel has the response. */
 void cvfs_waiter_reply(struct cvfs_request *r, int error, const void *p, size_t n)
 {
     struct cvfs *fs = r->fs;

@@ -28,7 +28,8 @@ static char **environment(void)
     return list;
 }
 
-/* After fork(2) in a process with threads: only system calls. Blocked signals stay blocked, so none is lost before the daemon reads them. */
+/* Executes the daemon, after fork(2) in a process with threads, so it makes only system calls. Blocked signals stay
+ * blocked, so none is lost before the daemon reads them. */
 static void become_daemon(int program_fd, char **argv, char **env, int link_fd, int report_fd)
 {
     static char name[] = SUPERVISOR_DAEMON;

@@ -8,11 +8,11 @@
 #include "rpc/rpc_supervisor.h"
 
 struct cvfs_child {
-    int fd;         /* the link; -1: there is no daemon */
-    int program_fd; /* its program, even if an upgrade has replaced the file; -1: not known */
-    pid_t pid;      /* 0: it is not our child */
+    int fd;         /* the socket to the daemon; -1: there is no daemon */
+    int program_fd; /* the daemon's program, even if an upgrade has replaced the file; -1: not known */
+    pid_t pid;      /* the daemon's process; 0: it is not our child */
     unsigned silent_s;
-    bool approved, ready, leaving, stopping, hung; /* what it has reported; hung: we killed it */
+    bool approved, ready, leaving, stopping, hung; /* the states that the daemon has reported; hung: we killed it */
 };
 
 #define CVFS_NO_CHILD ((struct cvfs_child){.fd = -1, .program_fd = -1})

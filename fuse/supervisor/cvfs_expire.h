@@ -10,5 +10,6 @@
 /* Returns the clock_ms() shortly before the lease ends, or UINT64_MAX if the state does not say. */
 uint64_t cvfs_expire_due_ms(int state_fd);
 
-/* Does not wait: threads do the work, since a locked page blocks them until a daemon responds. Errors: errno. */
+/* Invalidates the kernel's pages of the open files, without waiting. Threads do the work, since a locked page blocks
+ * them until a daemon responds. Errors: errno. */
 int cvfs_expire_pages(int state_fd, int device_fd);

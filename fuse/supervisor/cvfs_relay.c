@@ -36,7 +36,7 @@ static void start_probe(char *order, size_t n, const int *fds)
         log_warn(r, "start " CVFS_PROBE_PROGRAM ", leaving that to the daemon");
 }
 
-/* Returns false at the end of the socket. */
+/* Receives and serves one packet of the daemon. Returns false at the end of the socket. */
 static bool serve_packet(const struct relay *r)
 {
     char packet[SUPERVISOR_RELAY_BYTES];

@@ -8,5 +8,6 @@
  */
 #pragma once
 
-/* A thread serves socket_fd until its other end is closed. Takes socket_fd, also on an error. Errors: errno. */
+/* Starts a thread that serves socket_fd until its other end is closed. Takes socket_fd, also on an error. Errors:
+ * errno. */
 int cvfs_relay_start(int socket_fd, int device_fd);

@@ -15,14 +15,14 @@
 #include "base/cleanup.h"
 
 #define NAME      "cv-sentry"
-#define ENDING_MS 1000 /* for the supervisor's other threads */
+#define ENDING_MS 1000 /* the time that the supervisor's other threads get to end */
 
-enum { PIPE_FD, ABORT_FD, FREE_FD }; /* of the sentry */
+enum { PIPE_FD, ABORT_FD, FREE_FD }; /* the descriptor numbers in the sentry process */
 
-/* In memory that both processes share. */
+/* The state that the supervisor and its sentry process share in memory. */
 struct cvfs_sentry {
     pthread_mutex_t alive;
-    int pipe_fd; /* the supervisor's end, which closes with its last thread */
+    int pipe_fd; /* the supervisor's end of the pipe, which closes with its last thread */
 };
 
 static _Noreturn void watch(struct cvfs_sentry *s)
@@ -47,7 +47,8 @@ static void change_name(char **argv)
     prctl(PR_SET_NAME, NAME);
 }
 
-/* After fork(2) in a process with threads. Exits with an errno. */
+/* Starts the sentry in a session of its own, by a second fork. This runs after fork(2) in a process with threads, and
+ * exits with an errno. */
 static _Noreturn void detach(struct cvfs_sentry *s, int pipe_fd, int abort_fd, char **argv)
 {
     change_name(argv);
@@ -61,7 +62,8 @@ static _Noreturn void detach(struct cvfs_sentry *s, int pipe_fd, int abort_fd, c
     _exit(pid < 0 ? errno : 0);
 }
 
-/* We lock after the fork, or the thread sanitizer would take the sentry for the owner. It waits for our byte. */
+/* Forks the sentry. We lock the mutex after the fork, or the thread sanitizer would take the sentry for the owner. The
+ * sentry waits for our byte. */
 static int start(struct cvfs_sentry *s, int abort_fd, char **argv)
 {
     int ends[2], status;

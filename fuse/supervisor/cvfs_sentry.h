@@ -13,8 +13,9 @@
 
 struct cvfs_sentry;
 
-/* Watches the calling thread. abort_fd stays the caller's. argv is that of main(). Errors: errno. */
+/* Starts a sentry process that watches the calling thread. abort_fd stays the caller's. argv is that of main(). Errors:
+ * errno. */
 int cvfs_sentry_new(int abort_fd, char **argv, struct cvfs_sentry **ret);
 
-/* Call on the same thread. The sentry ends, and aborts nothing. */
+/* Ends the sentry, which aborts nothing. Call on the thread that called cvfs_sentry_new(). */
 struct cvfs_sentry *cvfs_sentry_free(struct cvfs_sentry *s);

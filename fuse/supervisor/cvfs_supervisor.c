@@ -36,8 +36,8 @@
 struct supervisor {
     const struct cvfs_supervisor_options *o;
     int status;              /* the exit status */
-    int fds[SUPERVISOR_FDS]; /* of the mount */
-    int given_fd;            /* until a daemon has taken it */
+    int fds[SUPERVISOR_FDS]; /* the descriptors of the mount */
+    int given_fd;            /* a descriptor of /dev/fuse from another program, until a daemon has taken it */
     bool served;             /* a daemon has served the mount, so the state can be continued */
     bool stopping, leave_sent;
     enum supervisor_end end; /* how the last daemon ended */
@@ -45,7 +45,7 @@ struct supervisor {
     struct cvfs_sentry *sentry;
     int signal_fd, listen_fd, report_fd;
     int visitor_fd, requester_fd; /* a connection that has sent nothing yet; one that waits for a restart */
-    int program_fd;               /* of the last daemon that served */
+    int program_fd;               /* the program of the last daemon that served */
     char program[PATH_MAX];
     unsigned absent_s, visitor_s, crashes;
     uint64_t crashes_since_ms;
@@ -95,9 +95,9 @@ static void send_finish(struct supervisor *s, int fd)
     s->served = false;
 }
 
-/* The mount stays, dead: its errors are better than files that are written into the directory below it. A last daemon,
- * which outlives us, sends the remaining changes. If daemons connect by themselves, the next one does that, and the one
- * after it mounts anew. */
+/* Ends the mount after its daemons have failed. The mount stays, dead: its errors are better than files that are
+ * written into the directory below it. A last daemon, which outlives us, sends the remaining changes. If daemons
+ * connect by themselves, the next one does that, and the one after it mounts anew. */
 static void give_up(struct supervisor *s)
 {
     struct cvfs_child last;
@@ -135,7 +135,7 @@ static void assign_mount(struct supervisor *s, struct cvfs_child c)
         notify_child(&c, SUPERVISOR_STOP);
 }
 
-/* Without memory or processes, the next tick tries again. */
+/* Starts a daemon. If memory or processes are lacking, the next tick tries again. */
 static void start_daemon(struct supervisor *s)
 {
     struct cvfs_child c;
@@ -182,7 +182,7 @@ static void daemon_has_ended(struct supervisor *s)
         s->status = WEXITSTATUS(status);
         return;
     }
-    if (!was.pid && !has_mount(s)) /* it never mounted, or its mount is dead */
+    if (!was.pid && !has_mount(s)) /* the daemon never mounted, or its mount is dead */
         return;
     if (s->end != SUPERVISOR_LEFT)
         log_crash(was.pid, status);
@@ -273,7 +273,8 @@ static void check_candidate(struct supervisor *s, struct cvfs_child c)
     (void)supervisor_send(c.fd, SUPERVISOR_CHECK, 0, NULL, s->fds, 1);
 }
 
-/* If the candidate ends after its approval, the daemon may leave all the same. Then the former program continues. */
+/* Handles a message of the daemon that is to take over. If that candidate ends after its approval, the old daemon may
+ * leave all the same. Then the former program continues. */
 static void receive_from_candidate(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
@@ -376,7 +377,8 @@ static void receive_signal(struct supervisor *s)
     notify_child(&s->daemon, SUPERVISOR_STOP);
 }
 
-/* Process 1 of a container inherits the sentry of each mount, and the probes of each daemon. */
+/* Reaps orphaned processes. Process 1 of a container inherits the sentry (cvfs_sentry.h) of each mount, and the probes
+ * (cvfs_probe.h) of each daemon. */
 static void reap_orphans(const struct supervisor *s)
 {
     for (siginfo_t ended = {0}; waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0; ended.si_pid = 0) {
@@ -386,7 +388,8 @@ static void reap_orphans(const struct supervisor *s)
     }
 }
 
-/* Ticks are counted, not seconds, so that a frozen host or container does not count against the daemon. */
+/* Checks the timeouts. Ticks are counted, not seconds, so that a frozen host or container does not count against the
+ * daemon. */
 static void tick(struct supervisor *s)
 {
     struct cvfs_child *d = &s->daemon;
@@ -424,7 +427,7 @@ static uint64_t watch_lease(struct supervisor *s, uint64_t now_ms)
     return UINT64_MAX;
 }
 
-/* One event at a time: each may close the descriptors of the others. */
+/* The event loop. It handles one event at a time, because each may close the descriptors of the others. */
 static void run(struct supervisor *s)
 {
     uint64_t watchdog_us = 0, tick_ms = clock_ms() + TICK_MS;
@@ -468,7 +471,7 @@ static void find_program(struct supervisor *s)
     s->program_fd = open("/proc/self/exe", O_PATH | O_CLOEXEC);
 }
 
-/* A socket that nobody listens at is a former supervisor's. */
+/* Listens at a unix socket. An existing socket that nobody listens at is a former supervisor's. */
 static int listen_at(const char *path)
 {
     struct stat st;

@@ -14,10 +14,10 @@
 
 struct cvfs_supervisor_options {
     const struct cvfs_options *options;
-    char **argv;        /* it starts its daemons with these arguments, */
-    const char *socket; /* or waits for them at this path */
-    int given_fd;       /* of /dev/fuse, if another program has mounted; else -1. It is taken */
+    char **argv;        /* the arguments with which the supervisor starts its daemons */
+    const char *socket; /* the path at which the supervisor waits for daemons, instead of starting them */
+    int given_fd;       /* /dev/fuse, if another program has mounted; else -1. The supervisor takes it over */
 };
 
-/* SIGTERM, SIGINT and SIGHUP are blocked. Logs errors. Returns the exit status. */
+/* Runs the supervisor, and returns the exit status. SIGTERM, SIGINT and SIGHUP must be blocked. Logs errors. */
 int cvfs_supervise(const struct cvfs_supervisor_options *o);
