@@ -163,7 +163,8 @@ static struct account *find_or_add_account(struct accounts *all, const char *id,
     return found;
 }
 
-/* Waits a few seconds for the first connection, so that a client can send requests as soon as the gateway has started. */
+/* Returns the gateway's own handle. It waits a few seconds for the first connection, so that a client can send requests
+ * as soon as the gateway has started. */
 static struct curvine *gateway_handle(const struct accounts *all)
 {
     const struct gateway *g = all->gateway;
@@ -188,7 +189,7 @@ int account_find(struct accounts *all, const char *id, struct account **ret)
     return 0;
 }
 
-/* If all sessions are in use, the least recently used idle one is closed. */
+/* Reserves a session for an account. If all sessions are in use, the least recently used idle one is closed. */
 static int take_session(struct accounts *all)
 {
     struct account *oldest = NULL;
@@ -318,7 +319,7 @@ int account_record(struct account *a, const struct curvine_attr *attr, struct ar
         struct curvine_request q cleanup(curvine_request_free) = {
             .op = CURVINE_GETXATTR, .inode = attr->inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n}};
         int r = curvine_run(a->cv, &q);
-        if (r < 0 && r != -ENODATA && r != -EOPNOTSUPP) /* an older master does not know the name */
+        if (r < 0 && r != -ENODATA && r != -EOPNOTSUPP) /* an older master does not know the attribute's name */
             return r;
         text = arena_copy(arena, r < 0 ? TEXT("") : (struct text){q.data.p, q.data.n});
         record_cache_put(a->records, attr, text);

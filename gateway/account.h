@@ -13,16 +13,16 @@
 struct account {
     struct gateway *gateway;
     struct auth_key key;
-    struct curvine *_Atomic cv;  /* NULL before account_connect() */
-    _Atomic uint64_t held_bytes; /* exchange_hold() */
+    struct curvine *_Atomic cv;  /* the key's handle; NULL before account_connect() */
+    _Atomic uint64_t held_bytes; /* the memory that this key's requests hold for documents: exchange_hold() */
 
-    struct list link; /* this and the next four are protected by the lock of all accounts */
+    struct list link; /* the lock of all accounts guards this field and the next four */
     unsigned refs;
     uint64_t used_ms, tidied_ms;
     bool refused, tidying;
     struct helper_job tidy;
     pthread_mutex_t connecting;
-    struct record_cache *records; /* NULL before account_connect() */
+    struct record_cache *records; /* the cache of object records; NULL before account_connect() */
 };
 
 struct accounts *accounts_new(struct gateway *g);

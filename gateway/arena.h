@@ -23,13 +23,13 @@ static inline bool begins(const char *s, const char *start)
     return strncmp(s, start, strlen(start)) == 0;
 }
 
-/* s may be NULL. */
+/* Returns whether two strings are equal. s may be NULL. */
 static inline bool equals(const char *s, const char *other)
 {
     return s && strcmp(s, other) == 0;
 }
 
-/* Accepts only decimal digits, up to INT64_MAX. s may be NULL. */
+/* Parses a number of only decimal digits, up to INT64_MAX. s may be NULL. */
 bool parse_number(const char *s, uint64_t *ret);
 bool is_utf8(const char *s);
 /* Returns whether two hex digits follow each percent sign. */
@@ -41,7 +41,7 @@ struct arena {
 };
 
 void arena_release(struct arena *a);
-void *arena_take(struct arena *a, size_t n); /* zeroed */
+void *arena_take(struct arena *a, size_t n); /* returns n zeroed bytes */
 char *arena_copy(struct arena *a, struct text t);
 char *arena_printf(struct arena *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Percent-encodes everything except letters, digits and - . _ ~ */

@@ -5,9 +5,10 @@
 #include <errno.h>
 
 #define SENDFILE_MIN (128u << 10) /* below this size, a copy is cheaper than the descriptor and the pin */
-/* sending by pieces closes the connection, which clients reuse for their ranges of 8 or 16 MiB. */
+/* The shortest range that is sent from several local files. Sending that way closes the connection, which clients reuse
+ * for their ranges of 8 or 16 MiB. */
 #define PIECES_MIN  (17u << 20)
-#define PIECE_BYTES (1u << 20) /* no block is smaller */
+#define PIECE_BYTES (1u << 20) /* the most bytes of one piece; no block is smaller */
 
 int download_parse_range(struct arena *arena, const char *header, uint64_t size, struct download_range *range)
 {
@@ -56,7 +57,8 @@ static bool find_piece(struct download *d, uint64_t at, uint32_t n)
     return true;
 }
 
-/* Bytes that find_piece() finds count as read. So a probe of one byte first checks whether the block is on this host. */
+/* Finds the local file for the bytes at `at`. Bytes that find_piece() finds count as read, so a probe of one byte first
+ * checks whether the block is on this host. */
 bool download_find_piece(struct download *d, uint64_t at)
 {
     const uint64_t n = min(PIECE_BYTES - (d->offset + at) % PIECE_BYTES, d->length - at);

@@ -13,7 +13,7 @@ enum download_way {
     DOWNLOAD_PIECES,   /* the range is long, and `piece` is its beginning */
 };
 
-/* A zeroed struct means that there is no download. */
+/* The state of one download. A zeroed struct means that there is none. */
 struct download {
     struct curvine_file *file;
     uint64_t offset, length;
@@ -32,10 +32,10 @@ struct download_range {
  * leaves *range unchanged. Errors: -ERANGE the range begins after the end. */
 int download_parse_range(struct arena *arena, const char *header, uint64_t size, struct download_range *range);
 
-/* Takes ownership of the file. Reads the first byte, so that most errors occur before the status is sent. may_sendfile
- * must be false with TLS. Blocks. */
+/* Starts a download, and takes ownership of the file. Reads the first byte, so that most errors occur before the status
+ * is sent. may_sendfile must be false with TLS. Blocks. */
 int download_init(struct download *d, struct curvine_file *file, uint64_t offset, uint64_t length, bool may_sendfile);
-/* Blocks if the download has a file. */
+/* Closes the download's file, if it has one. That blocks. */
 void download_fini(struct download *d);
 
 /* Keeps the rest of the current piece, or sets `piece` and `pin` to some bytes from position `at` of the range. Returns

@@ -12,8 +12,9 @@
 #include "base/this_cluster.h"
 #include "client/rpc/client_query.h"
 
-#define PARAM_BYTES 16u    /* counted for each parameter beside its text, because an empty one takes memory too */
-#define FREE_BYTES  16384u /* documents up to this size do not count: a connection takes as much anyway */
+#define PARAM_BYTES 16u /* counted for each parameter beside its text, because an empty one takes memory too */
+/* Documents up to this size do not count against the budget: a connection takes as much anyway. */
+#define FREE_BYTES 16384u
 
 void exchange_init(struct exchange *x, struct gateway *g, const char *target)
 {
@@ -45,7 +46,7 @@ void exchange_add_header(struct exchange *x, const char *name, const char *value
     const char *before = header_of(x, lower);
     fields_set(&x->headers, &x->arena, lower,
                before ? arena_printf(&x->arena, "%s," TEXT_FMT, before, TEXT_ARG(t)) : arena_copy(&x->arena, t));
-    x->head_bytes += before ? strlen(before) / 16 : 0; /* joining takes memory, too */
+    x->head_bytes += before ? strlen(before) / 16 : 0; /* joining repeated headers takes memory, too */
 }
 
 void exchange_fini(struct exchange *x)
@@ -123,7 +124,8 @@ void exchange_reset(struct exchange *x)
     }
 }
 
-/* Clusters of 0.4 and before do not send CLUSTER_HEADER, so only their user agent identifies them. */
+/* Passes a request to its protocol, unless this cluster has sent it. Clusters of 0.4 and before do not send
+ * CLUSTER_HEADER, so only their user agent identifies them. */
 void exchange_begin(struct exchange *x)
 {
     const char *named = header_of(x, CLUSTER_HEADER);

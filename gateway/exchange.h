@@ -16,7 +16,7 @@
 #include "gateway/account.h"
 #include "gateway/download.h"
 
-#define EXCHANGE_HEAD_MAX 16384u /* bytes of the first line and the headers */
+#define EXCHANGE_HEAD_MAX 16384u /* the most bytes of a request's first line and headers */
 #define LENGTH_UNKNOWN    UINT64_MAX
 
 struct exchange {
@@ -25,16 +25,17 @@ struct exchange {
     char id[17];
 
     const char *method, *raw_path, *raw_query;
-    const char *path;              /* decoded; NULL: the target is malformed */
-    struct fields params, headers; /* decoded; names of headers in lower case, repeated ones joined by commas */
+    const char *path; /* the decoded path of the request; NULL: the target is malformed */
+    /* Both are decoded; header names are in lower case, and repeated headers are joined by commas. */
+    struct fields params, headers;
     size_t head_bytes;
-    uint64_t length;    /* of the body; LENGTH_UNKNOWN: the body is chunked */
-    const char *origin; /* of a web page that may read the response, or NULL */
+    uint64_t length;    /* the length of the request's body; LENGTH_UNKNOWN: the body is chunked */
+    const char *origin; /* the origin of a web page that may read the response (CORS), or NULL */
     bool secure;
     bool of_peer; /* the sender is another cluster, which uses this gateway as its store */
 
     enum gateway_op op;
-    struct account *account; /* a reference, or NULL */
+    struct account *account; /* a reference to the client's account, or NULL */
     uint64_t losses;         /* client_losses_reported() before the request's first change */
     uint64_t held_bytes;
     void *call; /* the protocol's state */
@@ -46,16 +47,16 @@ struct exchange {
     unsigned status;
     struct fields reply; /* the headers of the response */
     struct buf body;
-    struct download download; /* in place of the body */
+    struct download download; /* a file range that is sent in place of the body */
     uint64_t head_length;     /* the Content-Length of a response to HEAD */
 };
 
-/* `target` is the request target, as it stands in the first line of the request. */
+/* Initializes an exchange. `target` is the request target, as it stands in the first line of the request. */
 void exchange_init(struct exchange *x, struct gateway *g, const char *target);
 void exchange_add_header(struct exchange *x, const char *name, const char *value);
 /* Passes the request to its protocol, unless it comes from this same cluster. */
 void exchange_begin(struct exchange *x);
-/* Blocks if the exchange has fini() or a download. */
+/* Frees the exchange. Blocks if the exchange has fini() or a download. */
 void exchange_fini(struct exchange *x);
 
 /* Connects x->account. Errors: those of account_connect(). */
@@ -64,11 +65,12 @@ int exchange_connect(struct exchange *x);
  * documents do not count. Errors: -CV_BUSY all requests together, or those of this key, would exceed their share of
  * gateway.document_bytes. */
 int exchange_hold(struct exchange *x, uint64_t bytes);
-/* Call this when the request's work is done and synced. Errors: -CV_ACK_LOST another request of the key has received
- * the report that changes may be lost; -CV_BUSY there is no memory for the response to a read. */
+/* Confirms that the request may get its response; call it when the work is done and synced. Errors: -CV_ACK_LOST
+ * another request of the key has received the report that changes may be lost; -CV_BUSY there is no memory for the
+ * response to a read. */
 int exchange_confirm(struct exchange *x);
 
-/* Returns NULL if the header is absent. */
+/* Returns a header of the request, or NULL if it is absent. */
 static inline const char *header_of(const struct exchange *x, const char *name)
 {
     return fields_get(&x->headers, name);

@@ -40,7 +40,7 @@ const char *files_path_fault(struct text path)
     return NULL;
 }
 
-/* ESTALE means that the inode was removed between two steps. */
+/* Returns whether the error means a missing name. ESTALE means that the inode was removed between two steps. */
 bool files_is_missing(int r)
 {
     return r == -ENOENT || r == -ENOTDIR || r == -ESTALE;

@@ -33,7 +33,7 @@ int files_run(struct curvine *cv, struct curvine_request *q);
 int files_run_as(struct curvine *cv, uint32_t head_flags, struct curvine_request *q);
 
 int files_stat(struct curvine *cv, const char *path, struct curvine_attr *ret);
-/* ret_attr may be NULL. */
+/* Opens a file by path. ret_attr may be NULL. */
 int files_open(struct curvine *cv, const char *path, uint32_t flags, struct curvine_file **ret,
                struct curvine_attr *ret_attr);
 /* Creates an unnamed file in the deepest existing directory on the way to `path`. */

@@ -31,26 +31,26 @@ struct exchange;
 struct gateway_config {
     const struct gateway_options *options;
     const char *masters, *config_path; /* as in curvine_options */
-    uint64_t memory_bytes;             /* of each key's handle */
+    uint64_t memory_bytes;             /* the memory limit of each key's handle */
     struct metrics *metrics;
     void (*begin)(struct exchange *x); /* called for each new request (exchange.h) */
     void (*tidy)(struct account *a);   /* called periodically for each key in use, on a helper thread */
 };
 
-/* Any thread may read this. Only the atomic fields change while the gateway runs. */
+/* The state of a running gateway. Any thread may read it. Only the atomic fields change. */
 struct gateway {
     struct gateway_config config;
     const struct gateway_options *options;
-    char root[1025]; /* without a trailing slash; "" for the whole namespace */
+    char root[1025]; /* the served directory, without a trailing slash; "" for the whole namespace */
     uint32_t umask;
     struct gateway_metrics *counts;
     struct helpers *helpers;
     struct accounts *accounts;
     struct server *server;
-    _Atomic uint64_t held_bytes; /* exchange_hold() */
+    _Atomic uint64_t held_bytes; /* the memory that all requests hold for documents: exchange_hold() */
     _Atomic int trouble;         /* the error that keeps the gateway from serving, or 0 */
     _Atomic uint64_t undescribed_until_ms
-        [64]; /* by the inode of a bucket: its store does not respond, so it gets no requests until then */
+        [64]; /* by bucket inode: until when a bucket whose store does not respond gets no requests */
     _Atomic bool stopping;
     pthread_t housekeeper;
     bool has_housekeeper;
@@ -58,7 +58,7 @@ struct gateway {
 
 /* Starts to listen and serve, even if the cluster is down. Errors are logged. */
 int gateway_start(const struct gateway_config *config, struct gateway **ret);
-/* Requests in progress get a few seconds to finish. */
+/* Stops and frees the gateway. Requests in progress get a few seconds to finish. */
 struct gateway *gateway_stop(struct gateway *g);
 
 /* Returns 0 if the gateway can serve, or else a negative code with the reason in `why`. */

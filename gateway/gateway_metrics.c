@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The tables of the gateway's metrics, and the names of their labels (gateway_metrics.h). */
 #include "gateway/gateway_metrics.h"
 
 const char *const gateway_op_names[GATEWAY_OPS] = {

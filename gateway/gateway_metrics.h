@@ -20,7 +20,7 @@ enum gateway_op {
 };
 extern const char *const gateway_op_names[GATEWAY_OPS];
 
-#define GATEWAY_STATUSES 5 /* "cut", then 2xx to 5xx */
+#define GATEWAY_STATUSES 5 /* the classes of responses: "cut" (broken off), then 2xx to 5xx */
 extern const char *const gateway_status_names[GATEWAY_STATUSES];
 
 #define METRICS_DEF "gateway/gateway_metrics.def"

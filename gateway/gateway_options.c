@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The table of the configuration section "gateway" (gateway_options.h). */
 #include "gateway/gateway_options.h"
 
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The pool of helper threads (helpers.h). */
+/* The gateway's thread pool for blocking work. Its threads make the libcurvine calls of HTTP requests, so that network
+ * threads never wait for the cluster (helpers.h). */
 #include "gateway/helpers.h"
 
 #include "base/log.h"
@@ -7,7 +8,7 @@
 #include "gateway/arena.h"
 
 #define THREADS_MAX 512u
-#define STACK_BYTES (4u << 20) /* a listing recurses as deep as a key is */
+#define STACK_BYTES (4u << 20) /* the stack is large, because a listing recurses for each directory of a key */
 
 struct helpers {
     struct thread_pool pool;

@@ -11,14 +11,14 @@ struct helpers;
 struct helper_job {
     struct thread_task task;
     struct helpers *helpers;
-    void (*run)(struct helper_job *job); /* may free the job */
+    void (*run)(struct helper_job *job); /* runs on a helper thread, and may free the job */
 };
 
 struct helpers *helpers_new(void);
-/* Waits for all jobs. */
+/* Waits for all jobs, and frees the pool. */
 void helpers_free(struct helpers *h);
 
-/* Jobs start in the order in which they are posted. */
+/* Queues a job for a helper thread. Jobs start in the order in which they are posted. */
 void helpers_post(struct helpers *h, struct helper_job *job, void (*run)(struct helper_job *job));
 /* Cancels the current and all future libcurvine calls of the helpers. */
 void helpers_give_up(struct helpers *h);

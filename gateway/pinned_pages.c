@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 
-#define UNREAD_MAX (128u << 20) /* more than the queues of two sockets hold */
+#define UNREAD_MAX (128u << 20) /* a bound of a client's unread bytes: more than the queues of two sockets hold */
 
 struct lent {
     void *pin;
@@ -53,7 +53,7 @@ static void pinned_pages_free(struct pinned_pages *l)
     free(l);
 }
 
-/* The pieces of one block have equal pins, and one of those is enough. */
+/* Keeps a pin until its bytes are read. The pieces of one block have equal pins, and one of those is enough. */
 void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
 {
     struct lent *last = l->pins.n ? (struct lent *)(l->pins.p + l->pins.n) - 1 : NULL;
@@ -67,7 +67,8 @@ void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
         unpin_until(l, end - UNREAD_MAX);
 }
 
-/* A client has read the response if it has closed, or if it has sent another request and has acknowledged every byte. */
+/* Returns whether the socket may still hold unread bytes. A client has read the response if it has closed, or if it has
+ * sent another request and has acknowledged every byte. */
 static bool may_be_unread(int socket, bool closing)
 {
     struct tcp_info info;
@@ -76,7 +77,7 @@ static bool may_be_unread(int socket, bool closing)
     if (ioctl(socket, SIOCOUTQ, &queued) < 0 || getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) < 0)
         return true;
     if (!closing || info.tcpi_state == TCP_CLOSE_WAIT || info.tcpi_state == TCP_LAST_ACK)
-        return queued > (closing ? 1 : 0); /* our FIN counts */
+        return queued > (closing ? 1 : 0); /* our FIN counts as one queued byte */
     return info.tcpi_state != TCP_CLOSE;
 }
 
@@ -99,8 +100,8 @@ void pinned_backlog_init(struct pinned_backlog *all)
     list_init(&all->list);
 }
 
-/* A client that still reads gets more time. Any other is reset, because the kernel would keep sending pages that are
- * not pinned. */
+/* Returns whether an ended response still needs its pins. A client that still reads gets more time. Any other is reset,
+ * because the kernel would keep sending pages that are not pinned. */
 static bool must_stay_pinned(struct pinned_pages *l, uint64_t now_ms)
 {
     int queued;
@@ -112,7 +113,7 @@ static bool must_stay_pinned(struct pinned_pages *l, uint64_t now_ms)
         l->queued = queued;
         l->due_ms = now_ms + l->idle_ms;
     }
-    if (now_ms >= l->due_ms && queued > 1) /* our FIN counts */
+    if (now_ms >= l->due_ms && queued > 1) /* our FIN counts as one queued byte */
         (void)setsockopt(l->socket, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
     return now_ms < l->due_ms;
 }

@@ -15,7 +15,8 @@
 #include "client/client_options.h"
 #include "wire/objects.h"
 
-#define TEXT_MAX        (17u << 10) /* enough for the checksums of parts; longer records are fetched each time */
+/* The longest cached record has space for the checksums of parts; longer ones are fetched each time. */
+#define TEXT_MAX        (17u << 10)
 #define SHARDS          16u
 #define IDLE_MS         3600000u
 #define IDLE_IF_FULL_MS 60000u
@@ -82,7 +83,7 @@ char *record_cache_get(struct record_cache *c, const struct curvine_attr *attr, 
     return text;
 }
 
-/* Drops only a few entries at a time, because readers wait for the lock. */
+/* Drops unused entries, but only a few at a time, because readers wait for the lock. */
 static void drop_idle(struct shard *s, uint64_t now_ms)
 {
     unsigned left = 16;

@@ -13,6 +13,6 @@ struct record_cache *record_cache_new(void);
 void record_cache_free(struct record_cache *c); /* NULL is fine */
 
 char *record_cache_get(struct record_cache *c, const struct curvine_attr *attr,
-                       struct arena *arena); /* NULL: not cached */
+                       struct arena *arena); /* returns NULL if the record is not cached */
 void record_cache_put(struct record_cache *c, const struct curvine_attr *attr, const char *text);
 void record_cache_forget(struct record_cache *c, uint64_t inode);

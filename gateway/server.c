@@ -24,28 +24,29 @@
 #include "gateway/exchange.h"
 #include "gateway/pinned_pages.h"
 
-#define CONNECTION_BYTES     (32u << 10) /* libmicrohttpd's memory per connection, for the head and for reading */
-#define BUFFER_SMALL         (16u << 10)
-#define DOWNLOAD_MAX         (256u << 10) /* a buffer of this size stays in the processor's cache */
-#define UPLOAD_MAX           (1u << 20)   /* each buffer costs a helper job and a request */
-#define DROP_MAX             (16u << 20)  /* so much of a refused body is read, or the client would miss the response */
-#define PIECES_PER_ITERATION 16           /* then other connections are served */
+#define CONNECTION_BYTES (32u << 10) /* libmicrohttpd's memory per connection, for the head and for reading */
+#define BUFFER_SMALL     (16u << 10)
+#define DOWNLOAD_MAX     (256u << 10) /* a buffer of this size stays in the processor's cache */
+#define UPLOAD_MAX       (1u << 20)   /* upload buffers are large, because each costs a helper job and a request */
+/* This much of a refused body is read, or the client would miss the response. */
+#define DROP_MAX             (16u << 20)
+#define PIECES_PER_ITERATION 16 /* after this many pieces, other connections are served */
 #define DRAIN_MS             10000u
 
 struct server {
     struct gateway *gateway;
     struct MHD_Daemon *daemon;
     _Atomic int quiet_fd;                 /* the listening socket, once it accepts no connections */
-    struct http_certificate *certificate; /* NULL: no TLS */
+    struct http_certificate *certificate; /* the server's certificate; NULL: no TLS */
     _Atomic uint32_t connections, visits, suspended;
-    _Atomic uint64_t buffer_bytes; /* of all visits */
+    _Atomic uint64_t buffer_bytes; /* the size of all requests' buffers */
     pthread_mutex_t lock;
-    struct list receiving; /* the visits that have a body; protected by the lock */
+    struct list receiving; /* the requests (struct visit) that have a body; protected by the lock */
     struct pinned_backlog pinned_backlog;
 };
 
 struct peer {
-    struct pinned_pages *pinned; /* of the last response, or NULL */
+    struct pinned_pages *pinned; /* the pinned pages of the connection's last response, or NULL */
     struct http_credentials *credentials;
 };
 
@@ -61,11 +62,11 @@ struct visit {
     enum phase phase;
     bool has_body, last, fetched;
     uint64_t began_ns, sent_bytes, buffer_bytes;
-    uint8_t *buffer; /* of the request's body */
+    uint8_t *buffer; /* collects the request's body */
     char *target;    /* libmicrohttpd's buffer for the response, while a helper reads into it */
     size_t n, capacity;
     uint64_t at;       /* the position in the response */
-    uint64_t position; /* in a download that is sent by pieces */
+    uint64_t position; /* the position in a download that is sent by pieces */
     int64_t fetch;     /* the result of a helper's read */
 };
 
@@ -87,8 +88,8 @@ static void end_pinned_pages(struct server *s, struct MHD_Connection *c, struct 
         pinned_pages_end(take(p->pinned), &s->pinned_backlog, socket_of(c), closing, s->gateway->options->idle_ms);
 }
 
-/* libmicrohttpd misses the end of a connection if it arrives together with the last bytes. shutdown() raises another
- * event. */
+/* Finds connections that ended during their body. libmicrohttpd misses the end of a connection if it arrives together
+ * with the last bytes. shutdown() raises another event. */
 static void notice_truncated_bodies(struct server *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -180,7 +181,8 @@ static void run_free(struct helper_job *job)
 
 /* ---- on a network thread ---- */
 
-/* Returns false if the gateway is stopping, because libmicrohttpd cannot stop while a connection is suspended. */
+/* Suspends the connection, and runs a job on a helper thread. Returns false if the gateway is stopping, because
+ * libmicrohttpd cannot stop while a connection is suspended. */
 static bool call_helper(struct visit *v, void (*run)(struct helper_job *job))
 {
     struct server *s = v->server;
@@ -194,7 +196,8 @@ static bool call_helper(struct visit *v, void (*run)(struct helper_job *job))
     return true;
 }
 
-/* Buffers shrink as their budget fills: to 256 KiB after a quarter, to 64 KiB after three, and to BUFFER_SMALL when it is used up. */
+/* Returns the size of a new buffer. Buffers shrink as their budget fills: to 256 KiB after a quarter, to 64 KiB after
+ * three, and to BUFFER_SMALL when it is used up. */
 static size_t buffer_size(struct visit *v, uint64_t length, uint32_t most)
 {
     static const uint32_t by_quarter[] = {UPLOAD_MAX, DOWNLOAD_MAX, DOWNLOAD_MAX, 64u << 10, BUFFER_SMALL};
@@ -205,7 +208,8 @@ static size_t buffer_size(struct visit *v, uint64_t length, uint32_t most)
     return n;
 }
 
-/* A helper reads directly into libmicrohttpd's buffer for the response, which does not move. */
+/* Supplies the next bytes of a download. A helper reads directly into libmicrohttpd's buffer for the response, which
+ * does not move. */
 static ssize_t read_download(void *arg, uint64_t at, char *p, size_t n)
 {
     struct visit *v = arg;
@@ -248,9 +252,10 @@ static int send_local_pieces(struct visit *v)
     return 0;
 }
 
-/* libmicrohttpd sends from one file only, and 128 KiB at a time, which is a third slower. It calls this function when
- * it has sent all that it was given, so we may write to the socket directly. The library then gets the next byte, and
- * waits for the socket as usual. It has counted too few bytes, so it closes the connection at the end. */
+/* Sends a download from several local files. libmicrohttpd sends from one file only, and 128 KiB at a time, which is a
+ * third slower. It calls this function when it has sent all that it was given, so we may write to the socket directly.
+ * The library then gets the next byte, and waits for the socket as usual. It has counted too few bytes, so it closes
+ * the connection at the end. */
 static ssize_t send_pieces(void *arg, uint64_t counted, char *p, size_t n)
 {
     struct visit *v = arg;
@@ -325,7 +330,8 @@ static struct MHD_Response *response_of(struct visit *v)
     return MHD_create_response_from_buffer(x->body.n, x->body.p, MHD_RESPMEM_PERSISTENT);
 }
 
-/* libmicrohttpd omits a header that has a line break. It would also omit an empty one, so that gets a space. */
+/* Queues the response. libmicrohttpd omits a header that has a line break. It would also omit an empty one, so that
+ * gets a space. */
 static enum MHD_Result respond(struct visit *v)
 {
     struct MHD_Response *response = must_have(response_of(v));
@@ -363,7 +369,8 @@ static void read_head(struct visit *v, const char *method)
     pthread_mutex_unlock(&v->server->lock);
 }
 
-/* The connection is suspended only while bytes are left over. Otherwise libmicrohttpd may call again at once. */
+/* Copies body bytes into the buffer. The connection is suspended only while bytes are left over. Otherwise
+ * libmicrohttpd may call again at once. */
 static bool buffer_body(struct visit *v, const char *p, size_t *left)
 {
     size_t n = *left;
@@ -379,7 +386,8 @@ static bool buffer_body(struct visit *v, const char *p, size_t *left)
     return !*left || call_helper(v, run_receive);
 }
 
-/* Responding before the end of the request closes the connection. */
+/* libmicrohttpd's callback for the head and each part of a request's body. Responding before the end of the request
+ * closes the connection. */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const char *url, const char *method,
                                   const char *version, const char *upload, size_t *upload_size, void **state)
 {
@@ -404,7 +412,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *c, const cha
     }
 }
 
-/* Only this callback gets the target as the client sent and signed it. */
+/* Starts a request from its target. Only this callback gets the target as the client sent and signed it. */
 static void *on_target(void *arg, const char *target, struct MHD_Connection *c)
 {
     struct server *s = arg;
@@ -472,7 +480,8 @@ static void on_connection(void *arg, struct MHD_Connection *c, void **state, enu
     s->connections--;
 }
 
-/* Most messages of libmicrohttpd are about clients that misbehave. Those during the start say why the start fails. */
+/* Logs a message of libmicrohttpd. Most are about clients that misbehave. Those during the start say why the start
+ * fails. */
 static __attribute__((format(printf, 2, 0))) void on_log(void *arg, const char *format, va_list args)
 {
     const struct server *s = arg;
@@ -504,7 +513,8 @@ static int start_daemon(struct server *s)
     };
     struct MHD_OptionItem tls[] = {
         http_certificate_option(s->certificate),
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, (char *)"NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"}, /* older S3 clients need 1.2 */
+        /* Older S3 clients need TLS 1.2. */
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, (char *)"NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"},
         {MHD_OPTION_END},
     };
     s->daemon = MHD_start_daemon(MHD_USE_EPOLL_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG |

@@ -5,14 +5,14 @@
 
 #include "gateway/gateway.h"
 
-/* Errors are logged. */
+/* Starts to listen and serve. Errors are logged. */
 int server_start(struct gateway *g, struct server **ret);
 /* Stops accepting connections, and waits a few seconds for the requests in progress. */
 void server_drain(struct server *s);
-/* Call this after gateway.stopping is set. It leaves jobs that the helpers still have to run. */
+/* Stops the server; call this after gateway.stopping is set. It leaves jobs that the helpers still have to run. */
 void server_stop(struct server *s);
 
-/* Call this once a second. */
+/* Runs the server's periodic work. Call this once a second. */
 void server_tick(struct server *s);
 uint32_t server_connections(const struct server *s);
 /* Returns the expiry of the certificate in ns since 1970 if that is soon or past, or else 0. */

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "conf/json.h"
 
-#define REF_TRIES 3 /* the branch may move while its file is read */
+#define REF_TRIES 3 /* attempts to resolve a branch, which may move while its file is read */
 
 int hub_respond_json(struct hub_call *c)
 {
@@ -30,7 +30,7 @@ bool hub_wants_field(const struct hub_call *c, const char *name)
     return !chooses;
 }
 
-/* A response to HEAD has no body, so a header has the message, too. */
+/* Responds with an error. A response to HEAD has no body, so a header has the message, too. */
 int hub_refuse(struct hub_call *c, unsigned status, const char *code, const char *format, ...)
 {
     struct exchange *x = c->x;
@@ -54,7 +54,8 @@ int hub_refuse(struct hub_call *c, unsigned status, const char *code, const char
     return -ECANCELED;
 }
 
-/* Clients cache EntryNotFound permanently, so no other error may be reported as that. */
+/* Responds with the Hub's error for r. Clients cache EntryNotFound permanently, so no other error may be reported as
+ * that. */
 void hub_fail(struct hub_call *c, int r)
 {
     const int error = cv_error_errno(r);
@@ -147,7 +148,8 @@ int hub_look_up(struct hub_call *c, const char *path, struct curvine_attr *ret)
     return r < 0 ? r : stat_place(c, place, ret);
 }
 
-/* Clients keep one file for each id. A folder that is no attachment of hf:// has no digests. */
+/* Finds the id of a file's content. Clients keep one file for each id. A folder that is no attachment of hf:// has no
+ * digests. */
 int hub_content_id(struct hub_call *c, const struct curvine_attr *attr, const char *tag, const char **ret)
 {
     char *record = NULL;

@@ -16,9 +16,9 @@ struct hub_call {
     const char *bucket;
     struct hub_repository repository;
     const char *revision;
-    const char *path; /* in the repository; "" is its root */
+    const char *path; /* the path in the repository; "" is its root */
     struct buf form;  /* the body of the request */
-    /* Set by hub_find_commit(). */
+    /* The commit that the revision names, which hub_find_commit() sets. */
     char commit[HUB_COMMIT_DIGITS + 1];
     const char *snapshot; /* the commit's directory in the namespace */
 };

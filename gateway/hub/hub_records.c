@@ -9,7 +9,7 @@
 #include "conf/json.h"
 #include "gateway/hub/hub_call.h"
 
-#define TRIES 3 /* the record may change while it is read */
+#define TRIES 3 /* attempts to read a record, which may change while it is read */
 
 static int read_place(struct hub_call *c, const char *place, struct text *ret)
 {
@@ -24,7 +24,8 @@ static int read_place(struct hub_call *c, const char *place, struct text *ret)
     return (int)min(r, (int64_t)0);
 }
 
-/* Errors: -ENOENT the Hub has no such record, the leader is of release 0.5, or the bucket is no attachment of hf://. */
+/* Reads a metadata record of the repository. Errors: -ENOENT the Hub has no such record, the leader is of release 0.5,
+ * or the bucket is no attachment of hf://. */
 static int read_record(struct hub_call *c, const char *what, struct text *ret)
 {
     struct buf place cleanup(buf_fini) = {0};
@@ -50,8 +51,8 @@ static bool needs_record(const struct hub_call *c)
     return hub_wants_field(c, "tags");
 }
 
-/* A download works without the record, even while the Hub is down. But a client that requests a field by name gets the
- * error instead of a response without the field. */
+/* Begins the response with the commit's record. A download works without the record, even while the Hub is down. But a
+ * client that requests a field by name gets the error instead of a response without the field. */
 int hub_put_record(struct hub_call *c)
 {
     struct text text = TEXT("{}");
@@ -78,8 +79,9 @@ int hub_put_record(struct hub_call *c)
     return 0;
 }
 
-/* Without the Hub's list, only the branch main is known. llama.cpp needs no more, so it gets a cached model while the
- * Hub is down. Other clients get the error, because they would conclude that the branches and tags are gone. */
+/* Lists the branches and tags. Without the Hub's list, only the branch main is known. llama.cpp needs no more, so it
+ * gets a cached model while the Hub is down. Other clients get the error, because they would conclude that the branches
+ * and tags are gone. */
 int hub_get_refs(struct hub_call *c)
 {
     struct text refs;
@@ -114,7 +116,7 @@ int hub_check_access(struct hub_call *c)
     return hub_respond_json(c);
 }
 
-/* The token is Curvine's, so the key is reported as its user. */
+/* Responds with the client's identity. The token is Curvine's, so the key is reported as its user. */
 int hub_get_user(struct hub_call *c)
 {
     const char *id = c->x->account->key.id;

@@ -8,11 +8,11 @@
 
 #define BEARER    "Bearer "
 #define FORM_MAX  (1u << 20)
-#define PARTS_MAX 2 /* of a repository's name */
+#define PARTS_MAX 2 /* the most path segments in a repository's name */
 
 static const struct route {
     bool of_api, posts, has_revision;
-    const char *word; /* between the repository and the revision */
+    const char *word; /* the path segment between the repository and the revision */
     int (*run)(struct hub_call *c);
 } routes[] = {
     {false, false, true, "resolve", hub_get_content}, {true, false, true, "revision", hub_get_revision},
@@ -20,7 +20,8 @@ static const struct route {
     {true, false, false, "refs", hub_get_refs},       {true, false, false, "auth-check", hub_check_access},
 };
 
-/* A Hub client without a token is routed here too, so that it gets an error which names the missing token. */
+/* Returns whether the request is for the Hub protocol. A Hub client without a token is routed here too, so that it gets
+ * an error which names the missing token. */
 bool hub_router_is_meant(const struct exchange *x)
 {
     const char *authorization = header_of(x, "authorization"), *agent = header_of(x, "user-agent") ?: "";
@@ -29,7 +30,8 @@ bool hub_router_is_meant(const struct exchange *x)
     return (strstr(agent, "hf_hub/") || begins(agent, "llama-cpp")) && !strstr(x->raw_query ?: "", "Signature=");
 }
 
-/* Refuses with 403, because clients interpret a 401 as a repository that does not exist. */
+/* Checks the request's token. It refuses with 403, because clients interpret a 401 as a repository that does not
+ * exist. */
 static int authenticate(struct hub_call *c)
 {
     const char *header = header_of(c->x, "authorization");
@@ -58,7 +60,8 @@ static bool skip(const char **rest, const char *start)
     return has;
 }
 
-/* A segment is decoded only after the split, because a revision may contain encoded slashes. */
+/* Takes the next path segment. A segment is decoded only after the split, because a revision may contain encoded
+ * slashes. */
 static const char *take_part(struct hub_call *c, const char **rest)
 {
     const struct text part = {*rest, (uint32_t)strcspn(*rest, "/")};

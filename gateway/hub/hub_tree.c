@@ -7,13 +7,14 @@
 #include "conf/json.h"
 #include "gateway/hub/hub_call.h"
 
-#define DEPTH_MAX     64
-#define POINTER_BYTES 125 /* of the file that Git LFS keeps in place of a large one, without the digits of its size */
+#define DEPTH_MAX 64
+/* The size of the file that Git LFS keeps in place of a large one, without the digits of that one's size. */
+#define POINTER_BYTES 125
 
 struct walk {
     struct hub_call *c;
     bool recursive, only_names;
-    struct buf path; /* of the current entry */
+    struct buf path; /* the path of the current entry */
     uint64_t count;
 };
 
@@ -22,8 +23,8 @@ static bool is_true(const char *value)
     return value && (strcasecmp(value, "true") == 0 || equals(value, "1"));
 }
 
-/* Git's id of a directory or of a large file is unknown here. Clients only compare these ids, so the commit and the
- * SHA-256 stand in for them. */
+/* Appends one entry of a tree. Git's id of a directory or of a large file is unknown here. Clients only compare these
+ * ids, so the commit and the SHA-256 stand in for them. */
 static int put_entry(struct walk *w, const struct curvine_attr *attr, const char *tag)
 {
     struct hub_call *c = w->c;
@@ -98,7 +99,7 @@ int hub_get_tree(struct hub_call *c)
     return r < 0 ? r : hub_respond_json(c);
 }
 
-/* Paths that do not exist are left out. */
+/* Describes the paths that the request lists. Paths that do not exist are left out. */
 int hub_get_paths(struct hub_call *c)
 {
     struct walk w = {c};

@@ -11,7 +11,7 @@
 #include "wire/objects.h"
 
 #define BUCKETS_PAGE_MAX 10000u
-#define REGION           "us-east-1" /* for clients that query the region; signatures may name any */
+#define REGION           "us-east-1" /* the region for clients that query it; signatures may name any */
 
 static void put_bucket(struct buf *out, const char *name, const struct curvine_attr *attr)
 {
@@ -21,7 +21,7 @@ static void put_bucket(struct buf *out, const char *name, const struct curvine_a
     put(out, "<BucketRegion>" REGION "</BucketRegion></Bucket>");
 }
 
-/* A key that is confined to a subtree lists the bucket that contains the subtree. Returns whether the key is such a key. */
+/* Lists the one bucket that contains the key's subtree, if the key is confined to one. Returns whether it is. */
 static bool put_subtree_bucket(struct call *c, const char *prefix, struct buf *out)
 {
     const char *root = arena_printf(c->arena, "%s/", c->x->gateway->root),
@@ -185,7 +185,7 @@ int s3_get_versioning(struct call *c)
     return call_respond_xml(c, "VersioningConfiguration", &(struct buf){0});
 }
 
-/* Everything is private: only keys and file permissions give rights. */
+/* Responds with a private ACL: only keys and file permissions give rights. */
 int s3_get_acl(struct call *c)
 {
     struct buf out cleanup(buf_fini) = {0};
@@ -210,7 +210,7 @@ static bool is_private(struct call *c, const struct xml *policy, uint32_t owner)
            equals(xml_text(xml_child(grant, "Grantee"), "ID"), arena_printf(c->arena, "%u", owner));
 }
 
-/* The ACL is private already, so nothing changes. The router has refused the headers that request another ACL. */
+/* Accepts a private ACL, which changes nothing. The router has refused the headers that request another ACL. */
 int s3_put_acl(struct call *c)
 {
     const char *canned = call_header(c, "x-amz-acl");

@@ -164,7 +164,8 @@ static bool produce_keep_alive(struct exchange *x)
     return !p->ended;
 }
 
-/* Only the work may use the arena while it runs, so the header is set beforehand. */
+/* Runs slow work while the connection is kept alive. Only the work may use the arena while it runs, so the header is
+ * set beforehand. */
 int call_respond_patiently(struct call *c, const char *name, bool may_be_slow,
                            int (*work)(struct call *c, struct buf *out))
 {

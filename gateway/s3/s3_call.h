@@ -14,23 +14,24 @@
 
 /* The bucket and key of a request, and their paths in the namespace. */
 struct place {
-    const char *bucket, *key;       /* NULL: the request names none */
-    const char *bucket_path, *path; /* in the namespace, without the key's last slash */
-    bool directory;                 /* the key ends with a slash */
-    const char *fault;              /* why the key is not a valid path, if it has to be one */
+    const char *bucket, *key; /* NULL: the request names none */
+    /* The paths of the bucket and the key in the namespace, without the key's last slash. */
+    const char *bucket_path, *path;
+    bool directory;    /* the key ends with a slash */
+    const char *fault; /* why the key is not a valid path, if it has to be one */
     struct curvine_attr bucket_attr;
 };
 
 /* The body of a request (s3_payload.h). */
 struct payload {
-    uint64_t length, taken; /* of the content; length may be LENGTH_UNKNOWN */
+    uint64_t length, taken; /* the content's length, which may be LENGTH_UNKNOWN; the bytes received so far */
     uint64_t limit;
     bool chunked, is_xml; /* a body that is neither content nor XML is checked and dropped */
     struct chunks chunks;
     struct checksum sha256, md5, sum;
-    enum checksum_kind kind;         /* of the checksum that is computed */
+    enum checksum_kind kind;         /* the kind of checksum that is computed */
     const char *given;               /* the checksum's value in a header, or NULL */
-    struct checksum_value given_md5; /* n 0: none */
+    struct checksum_value given_md5; /* the MD5 that the client has sent; n 0: none */
     struct curvine_file *file;       /* where the content goes, or NULL */
     uint64_t offset;
     struct buf xml;
@@ -47,13 +48,13 @@ struct call {
     struct signature signature;
     struct s3_fault fault;
     struct payload payload;
-    struct curvine_file *source; /* of a copy */
+    struct curvine_file *source; /* the open source file of a copy */
     uint64_t source_offset;
     const char *stored_etag; /* the ETag that the bucket gave to the object that this call has published, or NULL */
-    const char *peer_mtime;  /* this and the next: see s3_peer.h */
+    const char *peer_mtime;  /* the mtime that another cluster has sent: see s3_peer.h */
     bool has_new_rights;     /* the published file does not inherit the permissions of the replaced file */
     void *state;             /* the operation's state */
-    void (*undo)(struct call *c); /* runs at the end, if it is still set */
+    void (*undo)(struct call *c); /* runs at the end of the request, if it is still set */
     struct patience *patience;
 };
 
@@ -73,7 +74,7 @@ void call_put_owner(struct buf *out, const char *element, uint32_t uid);
 
 /* These functions set the response and return 0. */
 int call_respond(struct call *c, unsigned status);
-/* The body is one element of this name, around `inner`. */
+/* Responds with an XML body: one element of this name, around `inner`. */
 int call_respond_xml(struct call *c, const char *name, const struct buf *inner);
 
 /* Responds with the call's fault, or else with the S3 error for r. */

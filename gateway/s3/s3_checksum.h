@@ -5,7 +5,7 @@
 #include "base/text.h"
 
 #define CHECKSUM_BYTES_MAX 64
-#define CHECKSUM_TEXT_SIZE 96 /* Base64, "-10000" and a zero */
+#define CHECKSUM_TEXT_SIZE 96 /* space for Base64, "-10000" and a zero byte */
 
 enum checksum_kind {
     CHECKSUM_NONE,
@@ -23,9 +23,9 @@ enum checksum_kind {
 };
 
 extern const struct checksum_info {
-    const char *name, *header, *element; /* "CRC32", "x-amz-checksum-crc32", "ChecksumCRC32" */
+    const char *name, *header, *element; /* for example "CRC32", "x-amz-checksum-crc32", "ChecksumCRC32" */
     uint32_t bytes;
-    uint64_t polynomial; /* of a CRC, reflected; otherwise 0 */
+    uint64_t polynomial; /* the reflected polynomial of a CRC; 0 for other kinds */
 } checksum_infos[CHECKSUM_KINDS];
 
 /* Find a kind by its name or by its header, ignoring case. s may be NULL. */
@@ -37,7 +37,7 @@ struct checksum_value {
     uint32_t n;
 };
 
-/* A zeroed struct computes nothing. */
+/* A checksum that is being computed. A zeroed struct computes nothing. */
 struct checksum {
     enum checksum_kind kind;
     uint64_t crc;
@@ -53,8 +53,8 @@ void checksum_fini(struct checksum *c);
 /* Combines two CRCs: *sum becomes the CRC of its bytes followed by the n bytes whose CRC is `next`. */
 void checksum_join(enum checksum_kind kind, struct checksum_value *sum, const struct checksum_value *next, uint64_t n);
 
-/* Returns false if the text is not a value of this kind. */
+/* Parses a checksum in Base64. Returns false if the text is not a value of this kind. */
 bool checksum_parse(enum checksum_kind kind, const char *base64, struct checksum_value *ret);
 char *checksum_format(const struct checksum_value *v, char out[CHECKSUM_TEXT_SIZE]);
-char *checksum_hex(const struct checksum_value *v, char *out); /* 2 * n + 1 bytes */
+char *checksum_hex(const struct checksum_value *v, char *out); /* out needs 2 * n + 1 bytes */
 bool checksum_equal(const struct checksum_value *a, const struct checksum_value *b);

@@ -39,7 +39,7 @@ static int take_size(struct chunks *c)
     return c->left ? 0 : check_signature(c, false, c->given);
 }
 
-/* Clients differ in the empty lines that they put between the lines of the trailer. */
+/* Handles a line of the trailer. Clients differ in the empty lines that they put between its lines. */
 static int take_trailer(struct chunks *c)
 {
     char *value = c->line, signed_text[2 * CHUNKS_LINE_MAX];

@@ -16,10 +16,10 @@
 
 #define CHUNKS_LINE_MAX 256u
 
-/* Set the first fields and zero the rest. */
+/* The state of the decoder. Set the first fields and zero the rest. */
 struct chunks {
-    struct signature *signature; /* NULL: chunks are not signed */
-    enum checksum_kind trailer;  /* the kind that x-amz-trailer announces */
+    struct signature *signature; /* the request's signature; NULL: the chunks are not signed */
+    enum checksum_kind trailer;  /* the kind of checksum that x-amz-trailer announces */
     struct s3_fault *fault;
     int (*content)(void *arg, const uint8_t *p, size_t n);
     void *arg;
@@ -30,7 +30,7 @@ struct chunks {
     bool trailer_signed, ended;
     struct checksum sum;
     char line[CHUNKS_LINE_MAX + 1], given[CHUNKS_LINE_MAX + 1];
-    char checksum[CHUNKS_LINE_MAX + 1]; /* the trailer's value */
+    char checksum[CHUNKS_LINE_MAX + 1]; /* the checksum in the trailer */
 };
 
 int chunks_take(struct chunks *c, const uint8_t *p, size_t n);

@@ -19,7 +19,8 @@
 #include "gateway/s3/s3_staging.h"
 #include "wire/meta_flags.h"
 
-#define PARTS_TEXT_MAX 16000u /* of FIELD_PARTS; an object with more different sizes does not record its parts */
+/* The longest FIELD_PARTS; an object with more different sizes does not record its parts. */
+#define PARTS_TEXT_MAX 16000u
 #define NOT_IN_PLACE   1
 #define RIVAL_MS       10000u
 #define RIVAL_POLL_MS  20u
@@ -35,7 +36,7 @@ struct completion {
     uint32_t count;
     bool has_rival; /* another request has created the file "sealed" */
     uint64_t size;
-    struct record record; /* of the object */
+    struct record record; /* the record of the new object */
 };
 
 /* ---- choosing the parts ---- */
@@ -150,7 +151,7 @@ static const char *sizes_of_parts(struct call *c, const struct completion *m)
     return text.n <= PARTS_TEXT_MAX ? arena_copy(c->arena, text_in(&text)) : NULL;
 }
 
-/* The attached bucket gets the same parts only if their sizes are equal. */
+/* Returns whether the attached bucket gets the same parts, which it does only if their sizes are equal. */
 static bool has_parts_for_bucket(const struct completion *m)
 {
     const uint64_t length = m->chosen[0]->size;
@@ -160,7 +161,8 @@ static bool has_parts_for_bucket(const struct completion *m)
     return m->upload.attr.flags & CURVINE_BUCKET_FIRST;
 }
 
-/* The text for equal sizes is short. Unequal sizes share PARTS_TEXT_MAX with the checksums. */
+/* Stores the sizes and checksums of the parts in the record. The text for equal sizes is short. Unequal sizes share
+ * PARTS_TEXT_MAX with the checksums. */
 static void record_parts(struct call *c, struct completion *m)
 {
     struct buf sums cleanup(buf_fini) = {0};
@@ -267,7 +269,8 @@ static int copy_in_store(struct call *c, const struct completion *m)
     return r == -EXDEV || r == -CV_SOURCE_CHANGED ? NOT_IN_PLACE : r;
 }
 
-/* A slot beyond the last part would be truncated, but the upload must stay intact in case the completion fails. */
+/* Returns whether the data file can become the object. A slot beyond the last part would be truncated, but the upload
+ * must stay intact in case the completion fails. */
 static bool fits_data_file(const struct completion *m)
 {
     const uint64_t length = m->chosen[0]->size;
@@ -319,8 +322,8 @@ static bool is_result(struct call *c, const char *path, struct object *ret)
            equals(fields_get(&ret->record.fields, FIELD_UPLOAD), param_of(c->x, "uploadId"));
 }
 
-/* Only the first request that completes the upload may use the data file. It reloads the parts, because slots could be
- * taken until now. */
+/* Builds the object from its parts. Only the first request that completes the upload may use the data file. It reloads
+ * the parts, because slots could be taken until now. */
 static int assemble(struct call *c, struct completion *m)
 {
     const char *temporary = upload_temporary_path(c, &m->upload);

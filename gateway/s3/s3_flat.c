@@ -23,7 +23,8 @@ static int fetch_page(struct flat *f, const char *after)
     return response.more && !response.objects.count ? -EOPNOTSUPP : 0;
 }
 
-/* If the store's ETags are not of S3's form, an object needs an inode to get one. */
+/* Makes a listed object the current one. If the store's ETags are not of S3's form, an object needs an inode to get
+ * one. */
 static int take_object(struct flat *f, const struct rec_listed_object *o)
 {
     snprintf(f->key, sizeof(f->key), TEXT_FMT, TEXT_ARG(o->key));

@@ -8,7 +8,7 @@
 #include "gateway/s3/s3_object.h"
 #include "wire/message.h"
 
-/* Set the first fields and zero the rest. Keys are relative to the directory. */
+/* The state of a flat listing. Set the first fields and zero the rest. Keys are relative to the directory. */
 struct flat {
     struct curvine *cv;
     uint64_t directory;

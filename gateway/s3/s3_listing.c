@@ -69,7 +69,8 @@ static int respond(struct call *c, const char *name, const struct listing *l, st
     return call_respond_xml(c, name, out);
 }
 
-/* The continuation token is the last key, percent-encoded so that any XML parser accepts it. */
+/* Lists a page for ListObjectsV2. The continuation token is the last key, percent-encoded so that any XML parser
+ * accepts it. */
 static int list_page_v2(struct call *c, struct listing *l, struct buf *out)
 {
     const char *token = param_of(c->x, "continuation-token"), *start = call_param(c, "start-after");

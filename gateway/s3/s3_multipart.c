@@ -11,7 +11,8 @@
 
 /* ---- beginning and aborting ---- */
 
-/* Only the CRCs of parts can be combined into a checksum of the whole object. CRC64NVME has only that type. */
+/* Chooses the upload's checksum from the headers. Only the CRCs of parts can be combined into a checksum of the whole
+ * object. CRC64NVME has only that type. */
 static int choose_checksum(struct call *c, struct record *record)
 {
     const char *algorithm = call_header(c, "x-amz-checksum-algorithm"), *type = call_header(c, "x-amz-checksum-type");
@@ -208,7 +209,7 @@ static int by_key_and_id(const void *a, const void *b)
     return order ? order : strcmp(p->id, q->id);
 }
 
-/* The uploads of other users are not readable, and are left out. */
+/* Collects the uploads in one staging directory. The uploads of other users are not readable, and are left out. */
 static int gather_uploads(struct call *c, const char *home, const char *prefix, struct buf *all)
 {
     struct curvine_attr attr;

@@ -21,8 +21,8 @@
 #include "wire/objects.h"
 
 #define UNDESCRIBED_MS 10000u
-#define METADATA_MAX   2048u /* names and values of x-amz-meta-*, as in S3 */
-#define HEADERS_MAX    8192u /* with the other stored headers */
+#define METADATA_MAX   2048u /* the most bytes of the names and values of x-amz-meta-*, as in S3 */
+#define HEADERS_MAX    8192u /* the most bytes of all stored headers, x-amz-meta-* included */
 
 /* ---- records ---- */
 
@@ -169,7 +169,7 @@ static void take_facts(const char *facts, struct tag *t)
     take_etag(end + (*end == ' '), t->other_etag);
 }
 
-/* In mode fs a client gets its ETag before the store has one. */
+/* Returns an object's ETag and checksum. In mode fs a client gets its ETag before the store has one. */
 struct tag tag_of(const struct curvine_attr *attr, const char *text)
 {
     struct tag t = {.time_ns = attr->mtime_ns, .storage_class = object_class_name(0)};
@@ -245,7 +245,8 @@ bool place_escapes(const struct place *at)
     return at->bucket_attr.flags & (CURVINE_READ_ONLY | ATTR_IN_BUCKET);
 }
 
-/* Among the keys that are not valid paths, only those with empty components can be written. */
+/* Maps a key that is no valid path to an escaped path. Among such keys, only those with empty components can be
+ * written. */
 void place_escape(struct call *c, struct place *at)
 {
     struct buf escaped cleanup(buf_fini) = {0}, key cleanup(buf_fini) = {0};
@@ -402,21 +403,23 @@ static int complete_record(struct call *c, const struct place *at, struct object
 
 enum find_mode { PEEK, FIND, OPEN };
 
-/* A read of an object does not need to know whether its key is also a directory. */
+/* Returns the flags for looking a key up. A read of an object does not need to know whether its key is also a
+ * directory. */
 static uint32_t lookup_flags(const struct call *c, const struct place *at, enum find_mode how)
 {
     const bool reads = equals(c->x->method, "GET") || equals(c->x->method, "HEAD");
     return how == PEEK ? OP_MAY_BE_OLD : reads && !at->directory ? OP_WANTS_FILE | OP_AS_OBJECT : 0;
 }
 
-/* Retries, because a file that is replaced between two steps is gone although its key still exists. */
+/* Finds an object. It retries, because a file that is replaced between two steps is gone although its key still
+ * exists. */
 static int find_object(struct call *c, struct place *at, enum find_mode how, struct object *ret)
 {
     for (int tries = 0; at->path && tries < PLACE_TRIES; tries++) {
         struct object o = {0};
         int r = stat_as(c, at, lookup_flags(c, at, how), &o.attr);
         if ((r == -ENOENT || r == -ENOTDIR) && how != PEEK && !tries && place_refresh(c, at))
-            continue; /* another program has just written it */
+            continue; /* another program has just written the object */
         if (r == -ENOENT || r == -ENOTDIR || (r == 0 && !is_of_kind(c, at, o.attr.mode)))
             return -ENOENT;
         if (r == 0 && how == OPEN && S_ISREG(o.attr.mode))
@@ -463,7 +466,8 @@ int object_refuse_unsaved(struct call *c)
                   "the bucket must get an earlier change of this object first: retry, or see cv sync status");
 }
 
-/* A record that a write has invalidated cannot be replaced, so new content never gets an old ETag. */
+/* Changes an object's record. A record that a write has invalidated cannot be replaced, so new content never gets an
+ * old ETag. */
 int object_update(struct call *c, const struct object *o, const struct record *record)
 {
     int r = record_apply(c, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
@@ -600,7 +604,8 @@ int object_publish_copy(struct call *c, const struct curvine_attr *source, const
                         const struct condition *when)
 {
     struct buf text cleanup(buf_fini) = {0};
-    if (peer_needs_rights(c, &record->fields) || object_copy_mode(source) != DEFFILEMODE) /* these need a draft */
+    /* The bucket's copy cannot set other rights. */
+    if (peer_needs_rights(c, &record->fields) || object_copy_mode(source) != DEFFILEMODE)
         return -EXDEV;
     c->has_new_rights = peer_mode(c, &record->fields);
     record_format(record, &text);
@@ -609,7 +614,7 @@ int object_publish_copy(struct call *c, const struct curvine_attr *source, const
     return object_publish_by(c, &q, when);
 }
 
-/* The record is valid for the content that is committed when the record is set. */
+/* Publishes a file as an object. The record is valid for the content that is committed when the record is set. */
 int object_publish(struct call *c, struct curvine_file **file, const struct record *record,
                    const struct condition *when)
 {
@@ -629,7 +634,8 @@ int directory_prune(struct curvine *cv, const char *path)
                         &(struct curvine_request){.op = CURVINE_RMDIR, .path = path});
 }
 
-/* The record mostly comes from the caches, and checking it first saves the master a change that would fail. */
+/* Removes the empty implicit directories above a path. The record mostly comes from the caches, and checking it first
+ * saves the master a change that would fail. */
 void object_prune(struct account *a, const char *top, const char *path)
 {
     struct arena arena cleanup(arena_release) = {0};

@@ -14,25 +14,25 @@
 #include "gateway/s3/s3_call.h"
 #include "attachment/object_record.h"
 
-#define PLACE_TRIES 20 /* other requests may prune the directories that we create */
+#define PLACE_TRIES 20 /* attempts to place an object; other requests may prune the directories that we create */
 #define EMPTY_MD5   "d41d8cd98f00b204e9800998ecf8427e"
 
 #define FIELD_REDIRECT   "x-amz-website-redirect-location"
 #define FIELD_CLASS      "x-amz-storage-class"
-#define FIELD_ENCRYPTION "x-amz-server-side-encryption" /* the prefix of several names */
+#define FIELD_ENCRYPTION "x-amz-server-side-encryption" /* the prefix of several header names */
 #define FIELD_UPLOAD     ".upload"                      /* the id of the multipart upload that created the object */
 
 struct record {
     const char *tag;
     struct fields fields;
-    const char *shown; /* after record_parse(): the tag with its facts */
+    const char *shown; /* after record_parse(): the record's tag with its facts (attachment/object_record.h) */
 };
 
-/* Modifies `text`, and keeps pointers into it. */
+/* Parses an object's record. It modifies `text`, and keeps pointers into it. */
 void record_parse(char *text, struct arena *a, struct record *ret);
 int record_get(struct account *account, const struct curvine_attr *attr, struct arena *a, struct record *ret);
 void record_format(const struct record *record, struct buf *out);
-/* flags: those of setxattr(2). */
+/* Stores a record with an inode. flags: those of setxattr(2). */
 int record_put(struct curvine *cv, uint64_t inode, const struct record *record, uint32_t flags);
 /* Like record_put(), for the object of this call. Also applies the permissions that a peer requests (s3_peer.h). */
 int record_apply(struct call *c, uint64_t inode, const struct record *record, uint32_t flags);
@@ -52,7 +52,7 @@ struct tag {
     char other_etag[ETAG_SIZE]; /* a second valid ETag if the store and the record differ; may be empty */
     uint64_t time_ns;
     const char *storage_class;
-    /* saved: in an attached bucket; undescribed: the bucket has metadata that is not fetched yet. */
+    /* saved: an attached bucket has the object; undescribed: the bucket has metadata that is not fetched yet. */
     bool saved, undescribed;
 };
 
@@ -62,11 +62,13 @@ struct tag tag_for(const struct call *c, const struct curvine_attr *attr, const 
 /* Returns whether the header lists the ETag or is "*". */
 bool etag_matches(const char *header, const char *etag);
 
-/* key may be NULL. A key that cannot be a path is refused by place_find_bucket(), if `strict`; otherwise ret->path is NULL. */
+/* Maps a bucket and a key to their paths. key may be NULL. A key that cannot be a path is refused by
+ * place_find_bucket(), if `strict`; otherwise ret->path is NULL. */
 int place_init(struct call *c, const char *bucket, const char *key, bool strict, struct place *ret);
 /* Looks up the bucket, and sets bucket_attr. */
 int place_find_bucket(struct call *c, struct place *at);
-/* An attached store may have keys that are not valid paths. They have escaped names (ufs/ufs_escape.h). */
+/* Returns whether the bucket uses escaped names (ufs/ufs_escape.h). An attached store may have keys that are not valid
+ * paths. */
 bool place_escapes(const struct place *at);
 void place_escape(struct call *c, struct place *at);
 /* Looks up the key's path. The cached listing may be of any age, because the bucket makes the final decision. If a
@@ -80,12 +82,12 @@ struct object {
     struct record record;
     struct tag tag;
     uint64_t size;
-    struct curvine_file *file; /* after object_open(); NULL for a directory or symlink */
+    struct curvine_file *file; /* the open file, after object_open(); NULL for a directory or symlink */
 };
 
 /* Returns 1 if a directory with this tag is an object, or else 0. */
 int directory_is_object(struct curvine *cv, uint64_t inode, const char *tag);
-/* Errors: -ENOENT there is no such object. */
+/* Looks up the object of a key. Errors: -ENOENT there is no such object. */
 int object_find(struct call *c, struct place *at, struct object *ret);
 int object_open(struct call *c, struct place *at, struct object *ret);
 /* Like object_find(), but sends no request to an attached bucket. */

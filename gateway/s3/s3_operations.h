@@ -16,7 +16,7 @@ int s3_get_versioning(struct call *c);
 int s3_get_acl(struct call *c);
 int s3_put_acl(struct call *c);
 
-/* Only new buckets need such a name. Directories that others have created may have any name. */
+/* Returns whether a new bucket may have this name. Directories that others have created may have any name. */
 bool s3_is_name_for_new_bucket(const char *name);
 
 /* s3_complete.c */
@@ -58,7 +58,7 @@ int s3_list_objects(struct call *c);
 int s3_list_versions(struct call *c);
 
 /* s3_read.c */
-int s3_get_object(struct call *c); /* and HEAD */
+int s3_get_object(struct call *c); /* serves GET and HEAD */
 int s3_get_attributes(struct call *c);
 
 /* Evaluates the conditions in the headers PREFIXif-*. Returns the status 200, 304 or 412. */

@@ -23,7 +23,8 @@ static uint32_t usual_permissions(const struct call *c, uint32_t mode)
     return (S_ISDIR(mode) ? ACCESSPERMS : DEFFILEMODE) & ~c->x->gateway->umask;
 }
 
-/* A peer stages files under such keys at the top of its store, where their directories do not protect them. */
+/* Returns whether the key is a staging key of another cluster (s3_peer.h). Such keys lie at the top of its store, where
+ * their directories do not protect them. */
 static bool is_set_aside(const struct call *c)
 {
     return strstr(c->at.path, "/" WRITEBACK_STAGING);
@@ -48,7 +49,8 @@ bool peer_shows_directory(const struct call *c, const struct curvine_attr *attr,
     return c->x->of_peer && (!is_implicit || (attr->mode & ALLPERMS) != usual_permissions(c, attr->mode));
 }
 
-/* A peer passes on modes that s3fs has written in decimal, and that rclone has written in octal without a leading zero. */
+/* Parses the mode in an object's metadata. A peer passes on modes that s3fs has written in decimal, and that rclone has
+ * written in octal without a leading zero. */
 uint32_t peer_mode(const struct call *c, const struct fields *fields)
 {
     const char *text = c->x->of_peer ? fields_get(fields, FIELD_MODE) : NULL;
@@ -66,7 +68,8 @@ static struct rights recorded_rights(const struct call *c, const struct fields *
                            (uint32_t)strtoul(fields_get(fields, FIELD_GID) ?: "", NULL, 10)};
 }
 
-/* An ACL is not sent to the peer, and without the ACL the bits of group and others would allow too much. */
+/* Returns the rights to report for a file. An ACL is not sent to the peer, and without the ACL the bits of group and
+ * others would allow too much. */
 static struct rights rights_of(const struct curvine_attr *attr)
 {
     const uint32_t hidden = attr->flags & CURVINE_HAS_ACL ? S_IRWXG | S_IRWXO : 0;
@@ -101,14 +104,15 @@ bool peer_needs_rights(const struct call *c, const struct fields *fields)
                                                                  (struct rights){S_IFREG | usual_permissions(c, 0)}));
 }
 
-/* Metadata of a bucket must not make a set-user-ID program. */
+/* Sets a file's owner and mode. Metadata of a bucket must not make a set-user-ID program. */
 static int set_rights(struct call *c, uint64_t inode, struct rights wanted)
 {
     const uint32_t bits = S_ISDIR(wanted.mode) ? ALLPERMS : ACCESSPERMS | S_ISVTX;
     int r = files_do(c->cv, .op = CURVINE_SETATTR, .inode = inode, .uid = wanted.uid, .gid = wanted.gid,
                      .mode = wanted.mode & bits,
                      .valid = CURVINE_SET_UID | CURVINE_SET_GID | (S_ISLNK(wanted.mode) ? 0 : CURVINE_SET_MODE));
-    if (r == 0 && ~wanted.mode & (S_IRUSR | S_IWUSR)) /* only root can continue with such a file */
+    /* Only root can continue with a file that its owner cannot read and write. */
+    if (r == 0 && ~wanted.mode & (S_IRUSR | S_IWUSR))
         r = files_do(c->cv, .op = CURVINE_ACCESS, .inode = inode, .mode = R_OK | W_OK);
     return r;
 }
@@ -139,7 +143,8 @@ int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields)
     return 0;
 }
 
-/* Skipped in an attached bucket, where it would cost a second write and the object's metadata already has the time. */
+/* Sets the mtime that a peer has sent. That is skipped in an attached bucket, where it would cost a second write and
+ * the object's metadata already has the time. */
 void peer_give_time(struct call *c, const struct curvine_attr *attr)
 {
     char *rest;

@@ -24,7 +24,7 @@ static const char *condition(struct call *c, const char *prefix, const char *nam
     return header_of(c->x, *prefix ? arena_printf(c->arena, "%s%s", prefix, name) : name);
 }
 
-/* RFC 9110, 13.2.2 */
+/* Evaluates the conditional headers in the order of RFC 9110, 13.2.2. */
 unsigned s3_judge_conditions(struct call *c, const char *prefix, const struct object *o)
 {
     const char *match = condition(c, prefix, "if-match"), *none = condition(c, prefix, "if-none-match");
@@ -68,8 +68,8 @@ static uint64_t find_part(const struct object *o, uint64_t number, struct downlo
     return count;
 }
 
-/* Returns NULL if the record has no checksums for `count` parts. All checksums have the same length, and a comma
- * follows each. */
+/* Returns the checksum of a part, or NULL if the record has no checksums for `count` parts. All checksums have the same
+ * length, and a comma follows each. */
 static const char *checksum_of_part(struct call *c, const struct object *o, uint64_t number, uint64_t count)
 {
     const char *sums =
@@ -104,7 +104,7 @@ static void reply_description(struct call *c, const struct object *o, bool whole
     exchange_reply(x, "content-type", type && !as_stored ? type : "binary/octet-stream");
     exchange_reply(x, "Accept-Ranges", "bytes");
     exchange_reply(x, FIELD_CLASS, o->tag.storage_class);
-    fields_for_each (f, &o->record.fields) /* anybody who may write the file could have set these */
+    fields_for_each (f, &o->record.fields) /* anybody who may write the file could have set these fields */
         if (object_header_is_kept(text_of(f->name)) && !(o->tag.saved && equals(f->name, FIELD_CLASS)))
             exchange_reply(x, f->name, f->value);
     peer_reply(c, &o->attr, &o->record.fields);
@@ -155,7 +155,7 @@ static int set_response_head(struct call *c, const struct object *o, struct down
     return call_respond(c, range.partial ? 206 : 200);
 }
 
-/* Returns false if the file is no longer the object that was found. */
+/* Reads a small object into the response's body. Returns false if the file is no longer the object that was found. */
 static bool read_small(struct call *c, const struct object *o, struct download_range range)
 {
     struct buf *body = &c->x->body;
@@ -215,7 +215,8 @@ static int get_object(struct call *c)
     return r;
 }
 
-/* After another program has replaced an object, a retry gets the new one. But a frozen file does not follow its store. */
+/* Serves GetObject and HeadObject. After another program has replaced an object, a retry gets the new one. But a frozen
+ * file does not follow its store. */
 int s3_get_object(struct call *c)
 {
     int r = get_object(c);
@@ -225,7 +226,7 @@ int s3_get_object(struct call *c)
                   "the store has lost this frozen file, and no running worker has it: see cv freeze --check");
 }
 
-/* As at S3, only an object with checksums lists its parts. */
+/* Appends the object's parts to GetObjectAttributes. As at S3, only an object with checksums lists its parts. */
 static int put_parts(struct call *c, const struct object *o, uint64_t count, struct buf *out)
 {
     const char *most = call_header(c, "x-amz-max-parts"), *marker = call_header(c, "x-amz-part-number-marker");

@@ -18,7 +18,7 @@ enum route_flag {
     XML = 8,       /* the body is XML */
 };
 
-/* The first matching row is used. */
+/* The table that maps requests to operations. The first matching row is used. */
 static const struct route {
     const char *method;
     enum target target;
@@ -26,7 +26,7 @@ static const struct route {
     enum gateway_op op;
     int (*run)(struct call *c);
     unsigned flags;
-    int (*begin)(struct call *c); /* set if the body is content */
+    int (*begin)(struct call *c); /* runs before the body arrives; set if the body is content */
 } routes[] = {
     // clang-format off
     {"GET",    OBJECT,  NULL,         GATEWAY_GET,      s3_get_object},
@@ -187,7 +187,8 @@ static int find_route(struct call *c, enum target target)
     return refuse(c, MethodNotAllowed, "S3 has no such operation");
 }
 
-/* This step needs no key, and reveals nothing about the cluster. */
+/* Parses the bucket and the key of the request. This step needs no access key, and reveals nothing about the
+ * cluster. */
 static int read_target(struct call *c)
 {
     char *rest = arena_copy(c->arena, text_of(c->x->path + 1));
@@ -285,7 +286,8 @@ static void on_fini(struct exchange *x)
     release_call(x->call);
 }
 
-/* Everything that a refused request has created is removed before the client gets the response. */
+/* Ends a step of the request. Everything that a refused request has created is removed before the client gets the
+ * response. */
 static void finish_step(struct call *c, int r)
 {
     if (r < 0)

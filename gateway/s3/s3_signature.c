@@ -35,7 +35,7 @@ static int old_version(struct s3_fault *f)
                      "only Signature Version 4 is accepted (boto3: Config(signature_version='s3v4'))");
 }
 
-/* Accepts only a text that has exactly this format. */
+/* Parses a time. Only a text that has exactly this format is accepted. */
 static bool parse_time(const char *text, const char *format, int64_t *ret_s)
 {
     struct tm tm = {0};
@@ -183,7 +183,8 @@ static void put_query(struct buf *out, struct exchange *x)
         put(out, "%s%s=%s", p == sorted.items ? "" : "&", p->name, p->value);
 }
 
-/* Returns false if the names do not ascend. A repeated name could make the text very long. */
+/* Appends the signed headers to the canonical request. Returns false if the names do not ascend: a repeated name could
+ * make the text very long. */
 static bool put_headers(struct buf *out, struct exchange *x, const struct signature *s)
 {
     const char *before = "";
@@ -207,7 +208,8 @@ static bool put_headers(struct buf *out, struct exchange *x, const struct signat
     return true;
 }
 
-/* `lines` is the part of the string to sign that follows date and scope. */
+/* Returns whether `given` is the valid signature. `lines` is the part of the string to sign that follows date and
+ * scope. */
 static bool signs(const struct signature *s, const char *algorithm, const char *lines, const char *given)
 {
     char text[512], hex[SHA256_HEX + 1];
@@ -235,7 +237,7 @@ static bool signs_request(struct exchange *x, const struct signature *s, const c
     return signs(s, ALGORITHM, checksum_hex(&value, hash), s->last);
 }
 
-/* Deriving the day's signing key takes four of the five HMACs, so each thread caches its last key. */
+/* Derives the day's signing key. That takes four of the five HMACs, so each thread caches its last key. */
 static void derive_key(struct signature *s, const char *secret)
 {
     static _Thread_local char of[256];
@@ -249,7 +251,7 @@ static void derive_key(struct signature *s, const char *secret)
     memcpy(s->key, key, sizeof(key));
 }
 
-/* Some clients, curl among them, sign path and query as they send them. */
+/* Verifies a request's signature. Some clients, curl among them, sign path and query as they send them. */
 int signature_check(struct exchange *x, struct signature *s, const char *secret, struct s3_fault *f)
 {
     derive_key(s, secret);

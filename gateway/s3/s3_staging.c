@@ -10,9 +10,10 @@
 #include "base/random.h"
 #include "wire/objects.h"
 
-#define GONE         "gone-"
-#define REFERS       "REFERS" /* in place of the kind of a checksum; INODE:VERSION:OFFSET follows */
-#define CREATE_TRIES 20       /* other requests may remove the empty staging directory */
+#define GONE "gone-"
+/* Marks a part that refers to another object, in place of a checksum's kind; INODE:VERSION:OFFSET follows. */
+#define REFERS       "REFERS"
+#define CREATE_TRIES 20 /* attempts to create an upload; other requests may remove the empty staging directory */
 #define TIME_DIGITS  12u
 #define DEPTH_DIGITS 3u
 
@@ -84,8 +85,8 @@ static int remove_temporary(struct account *a, const char *staging, const char *
     return files_is_missing(r) ? 0 : r;
 }
 
-/* After an error, the directory stays for the next cleanup. The temporary file is removed last, when no file can be
- * renamed to it any more. */
+/* Removes the files of an ended upload. After an error, the directory stays for the next cleanup. The temporary file is
+ * removed last, when no file can be renamed to it any more. */
 static void remove_gone(struct account *a, const char *staging, const char *id)
 {
     struct arena arena cleanup(arena_release) = {0};
@@ -233,7 +234,7 @@ struct writing_part {
     uint64_t slot; /* the slot's inode; 0: the part gets a separate file */
 };
 
-/* After a failed close, writes may still arrive, so the slot stays taken. */
+/* Frees the slot of a part that has failed. After a failed close, writes may still arrive, so the slot stays taken. */
 static void release_slot(struct call *c)
 {
     const struct writing_part *w = c->state;
@@ -241,7 +242,7 @@ static void release_slot(struct call *c)
         (void)files_do(c->cv, .op = CURVINE_UNLINK, .path = w->slot_path);
 }
 
-/* Also returns 0 if the slot is not available. */
+/* Takes the part's slot in the data file (s3_staging.h). Also returns 0 if the slot is not available. */
 static int take_slot(struct call *c, const struct upload *u, uint32_t number, struct writing_part *w)
 {
     struct payload *p = &c->payload;
@@ -266,8 +267,9 @@ static int take_slot(struct call *c, const struct upload *u, uint32_t number, st
     return 0;
 }
 
-/* A data file that spills is stored with its holes. So a last part of another length gets no data file, and no part
- * does once the upload has three lengths. An empty data file records a length. */
+/* Returns whether the part goes into a data file (s3_staging.h). A data file that a full cache uploads is stored with
+ * its holes. So a last part of another length gets no data file, and no part does once the upload has three lengths. An
+ * empty data file records a length. */
 static bool suits_data_file(struct call *c, const struct upload *u, uint32_t number)
 {
     struct client_listing d cleanup(client_listing_fini) = {

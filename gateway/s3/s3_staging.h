@@ -23,7 +23,7 @@
 #define UPLOAD_ID_SIZE                                                                                                 \
     32u /* hex: 12 digits of milliseconds since 1970, 5 of nanoseconds, 12 random ones, 3 of the depth of HOME */
 
-#define FIELD_KEY       ".key" /* these three are only in the record of an upload */
+#define FIELD_KEY       ".key" /* this field and the next two are only in the record of an upload */
 #define FIELD_ALGORITHM ".algorithm"
 #define FIELD_TYPE      ".type"
 
@@ -32,7 +32,7 @@ struct upload {
     struct curvine_attr attr;
     struct record record;
     enum checksum_kind kind;
-    const char *type; /* of its checksum, or NULL */
+    const char *type; /* the type of the upload's checksum, or NULL */
 };
 
 /* Creates an upload for the call's key. Sets ret->id only. */
@@ -54,7 +54,7 @@ void staging_tidy(struct account *a, const char *home, bool all);
 
 /* Sets the payload's file and offset for a part of the payload's length. The call's `undo` releases the slot. */
 int part_begin(struct call *c, const struct upload *u, uint32_t number);
-/* Call this after payload_end(). */
+/* Records the part as complete. Call this after payload_end(). */
 int part_end(struct call *c);
 
 /* Replaces part_begin() and part_end(): the part refers to this range of an object, which must be unchanged at
@@ -65,9 +65,9 @@ int part_refer(struct call *c, const struct upload *u, const struct curvine_attr
 struct part {
     uint32_t number;
     uint64_t size, time_ns;
-    uint64_t inode;     /* of the part's separate file; 0: the part is in its slot */
-    uint64_t slot_size; /* the size of the data in its slot; 0: none */
-    bool refers;        /* inode is that of another object, in this version */
+    uint64_t inode;     /* the inode of the part's separate file; 0: the part is in its slot */
+    uint64_t slot_size; /* the size of the data in the part's slot; 0: none */
+    bool refers;        /* the part refers to another object, whose inode and version these fields have */
     uint64_t version, offset;
     enum checksum_kind kind;
     char etag[ETAG_SIZE], checksum[CHECKSUM_TEXT_SIZE];
@@ -76,7 +76,7 @@ struct part {
 struct parts {
     struct buf all; /* an array of struct part, sorted by number */
     uint32_t count;
-    bool writing; /* a slot has no record */
+    bool writing; /* a part is still being written: its slot has no record */
 };
 
 int parts_load(struct call *c, const struct upload *u, struct parts *ret);

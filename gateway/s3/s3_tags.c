@@ -6,12 +6,12 @@
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_payload.h"
 
-#define ATTEMPTS_MAX    3 /* for an object that others keep replacing */
+#define ATTEMPTS_MAX    3 /* attempts for an object that others keep replacing */
 #define OBJECT_TAGS_MAX 10u
 #define BUCKET_TAGS_MAX 50u
-#define TAG_KEY_MAX     128u /* characters */
+#define TAG_KEY_MAX     128u /* the most characters in a tag's key */
 #define TAG_VALUE_MAX   256u
-#define TAGS_BYTES_MAX  40000u /* encoded: a record has 64 KiB */
+#define TAGS_BYTES_MAX  40000u /* the most bytes of all tags, encoded; a record has 64 KiB */
 
 static bool is_tag_text(const char *s, size_t limit)
 {

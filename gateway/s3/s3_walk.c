@@ -186,7 +186,7 @@ static int find_start(struct level *l, const char *start, char ret[FILES_NAME_MA
     return hold_passed(l, first, strlen(start));
 }
 
-/* The master compares a directory with its store only when a listing begins at its start. */
+/* Begins a listing of the directory at its start. Only then does the master compare a directory with its store. */
 static int begin_listing(struct walk *w, uint64_t directory)
 {
     struct client_listing d cleanup(client_listing_fini) = {.cv = w->call->cv, .inode = directory, .page_max = 1};
@@ -219,7 +219,8 @@ static int gather_escaped(struct level *l, uint64_t directory, const char *start
     return r < 0 && !files_is_missing(r) ? r : 0;
 }
 
-/* The key of the directory itself comes first. Without a tag, the directory is an object only if it is empty. */
+/* Walks the keys of one directory. The key of the directory itself comes first. Without a tag, the directory is an
+ * object only if it is empty. */
 static int walk_names(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     struct level l = {.w = w, .at = at};
@@ -282,7 +283,8 @@ static int walk_flat(struct walk *w, const struct curvine_attr *attr, size_t at)
     return r < 0 ? r : any ? 0 : -ENODATA;
 }
 
-/* After a failure, walk_names() takes over, and show() skips the keys that were already shown. */
+/* Walks a directory that is not imported, through the bucket's flat listing. After a failure, walk_names() takes over,
+ * and show() skips the keys that were already shown. */
 static int walk_unlisted(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     int r = at && strlen(w->prefix) <= at && *tag && !equals(tag, TAG_IMPLICIT) ? show(w, attr, tag) : 0;

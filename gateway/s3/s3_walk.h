@@ -7,11 +7,11 @@
 
 #include "gateway/s3/s3_flat.h"
 
-/* Set the first fields and zero the rest. */
+/* The state of a walk. Set the first fields and zero the rest. */
 struct walk {
     struct call *call;
-    const char *prefix, *delimiter, *after; /* each may be empty */
-    uint32_t limit;                         /* of keys and common prefixes together */
+    const char *prefix, *delimiter, *after; /* the parameters of the listing; each may be empty */
+    uint32_t limit;                         /* the most keys and common prefixes together */
     /* Called for each key. attr is NULL for a common prefix. */
     void (*show)(struct walk *w, const char *key, const struct curvine_attr *attr, const char *tag);
 
@@ -19,8 +19,8 @@ struct walk {
     bool truncated;
     char last[KEY_MAX + 1];                 /* the last key that was passed to show() */
     char key[KEY_MAX + FILES_NAME_MAX + 2]; /* the current key */
-    struct flat flat;                       /* of the highest directory with --rw that the walk is in */
-    size_t flat_at;                         /* the length of that directory's key */
+    struct flat flat; /* the flat listing of the highest directory with --rw that the walk is in */
+    size_t flat_at;   /* the length of the key of the flat listing's directory */
     bool flat_failed;
 };
 

@@ -18,7 +18,7 @@
 struct writing {
     struct record record;
     struct condition condition;
-    /* Only for a copy. */
+    /* The source of a copy; unused for a PUT. */
     struct place from;
     struct object *source;
     enum checksum_kind kind;
@@ -46,7 +46,8 @@ static int open_target(struct call *c)
                                                     &c->payload.file);
 }
 
-/* Errors: -ESTALE the directory was pruned before it got its record. */
+/* Gives a directory the record that makes it an object. Errors: -ESTALE the directory was pruned before it got its
+ * record. */
 static int mark_directory(struct call *c, const struct record *record)
 {
     struct curvine_attr attr, after;
@@ -183,7 +184,8 @@ static bool may_lack_headers(const struct object *o)
     return !o->record.fields.n && (o->tag.saved ? o->tag.undescribed : !*o->record.tag);
 }
 
-/* A copy must not bring back old extended attributes, nor lose headers or tags of its source. */
+/* Checks that the source's record is current. A copy must not bring back old extended attributes, nor lose headers or
+ * tags of its source. */
 static int check_source_record(struct call *c, struct writing *w)
 {
     struct object *o = w->source;
@@ -193,7 +195,8 @@ static int check_source_record(struct call *c, struct writing *w)
         return 0;
     if (same ? !w->new_metadata : may_lack_headers(o) && !(w->new_metadata && w->new_tags)) {
         int r = object_sync_tags(c, o, NULL);
-        const bool replaced = r == -CV_STALE_IDENTITY || (r == -ESTALE && !same); /* the copy itself detects that */
+        /* The copy itself detects a replaced source. */
+        const bool replaced = r == -CV_STALE_IDENTITY || (r == -ESTALE && !same);
         if (r < 0 && r != -ENODATA && !replaced)
             return r;
         if (same && may_lack_headers(o))
@@ -232,7 +235,8 @@ static bool store_can_copy(const struct call *c, const struct writing *w)
            w->condition.when == CURVINE_ALWAYS && w->kind == o->tag.kind;
 }
 
-/* The copy of a multipart object has a single part, and an ETag that only the store knows. */
+/* Has the attached bucket copy the object. The copy of a multipart object has a single part, and an ETag that only the
+ * store knows. */
 static int copy_in_store(struct call *c, struct writing *w, struct buf *out)
 {
     const struct object *o = w->source;
@@ -274,7 +278,7 @@ static int copy(struct call *c, struct buf *out)
     return 0;
 }
 
-/* A copy onto itself changes only the record. */
+/* Serves a copy of an object onto itself, which changes only the record. */
 static int replace_record(struct call *c, struct buf *out)
 {
     struct writing *w = c->state;
@@ -294,7 +298,7 @@ static int replace_record(struct call *c, struct buf *out)
     return r;
 }
 
-/* Returns 1 for REPLACE and 0 for COPY. */
+/* Parses a directive header of a copy. Returns 1 for REPLACE and 0 for COPY. */
 static int read_directive(struct call *c, const char *header)
 {
     const char *value = call_header(c, header);
@@ -335,14 +339,14 @@ int s3_copy_object(struct call *c)
 
 /* ---- delete ---- */
 
-/* A directory that has keys below it stays, and becomes implicit. */
+/* Deletes the object of a directory. A directory that has keys below it stays, and becomes implicit. */
 static int delete_directory(struct call *c, const struct place *at, const struct object *o)
 {
     int r = files_run_as(c->cv, OP_AS_OBJECT, &(struct curvine_request){.op = CURVINE_RMDIR, .path = at->path});
     if (r != -ENOTEMPTY && r != -EBUSY)
         return r;
     r = record_put(c->cv, o->attr.inode, &(struct record){.tag = TAG_IMPLICIT}, 0);
-    if (r == 0) /* its last key may have been deleted meanwhile */
+    if (r == 0) /* the directory's last key may have been deleted at the same time */
         (void)directory_prune(c->cv, at->path);
     return r;
 }
@@ -365,13 +369,13 @@ static int find_to_delete(struct call *c, struct place *at, const char *match, s
     return files_is_missing(r) && place_refresh(c, at) ? place_stat(c, at, &o->attr) : r;
 }
 
-/* Deleting a missing key succeeds. match may be NULL. */
+/* Deletes one key; a missing key is no error. match: the If-Match value, which may be NULL. */
 static int delete_key(struct call *c, struct place *at, const char *match)
 {
     struct object o = {0};
     int r = find_to_delete(c, at, match, &o);
     if (r == -ENOENT && at->path && at->directory && files_stat(c->cv, at->path, &o.attr) == 0 && S_ISDIR(o.attr.mode))
-        (void)directory_prune(c->cv, at->path); /* an implicit directory that a mount has emptied */
+        (void)directory_prune(c->cv, at->path); /* removes an implicit directory that a mount has emptied */
     if (r == 0 && at->directory)
         r = delete_directory(c, at, &o);
     else if (r == 0 && peer_is_file(c, o.attr.mode))

@@ -13,7 +13,7 @@
 struct reading {
     XML_Parser parser;
     struct arena *arena;
-    struct xml *open[XML_DEPTH_MAX], *last[XML_DEPTH_MAX + 1]; /* by depth; last: the newest element there */
+    struct xml *open[XML_DEPTH_MAX], *last[XML_DEPTH_MAX + 1]; /* by depth: the open element, and the newest element */
     uint32_t depth, elements;
     struct buf text;
     const char *fault;
@@ -80,7 +80,8 @@ int xml_parse(struct text document, const char *root, struct arena *a, struct s3
     return 0;
 }
 
-/* An element takes its node, plus the arena's padding for its two strings. */
+/* Returns an upper bound of a document's tree. An element takes its node, plus the arena's alignment for its two
+ * strings. */
 uint64_t xml_tree_bytes(struct text document)
 {
     uint64_t elements = 0;
@@ -161,7 +162,7 @@ void xml_put_number(struct buf *out, const char *name, uint64_t value)
     xml_put(out, name, digits(text + sizeof(text) - 1, value, 1));
 }
 
-/* Whole seconds, as Last-Modified has them. */
+/* Appends a time in whole seconds, as Last-Modified has them. */
 void xml_put_time(struct buf *out, const char *name, uint64_t ns)
 {
     const time_t seconds = ns_to_timespec(ns).tv_sec;

@@ -13,11 +13,11 @@
 #define XML_NAMESPACE   " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\""
 
 struct xml {
-    const char *name, *text; /* text: of an element without children */
+    const char *name, *text; /* text: the content of an element without children */
     struct xml *first, *next;
 };
 
-/* The root element must have the name `root`. A document type is refused. */
+/* Parses a document, whose root element must have the name `root`. A document type is refused. */
 int xml_parse(struct text document, const char *root, struct arena *a, struct s3_fault *f, const struct xml **ret);
 /* Returns an upper bound of the memory that xml_parse() takes from the arena. */
 uint64_t xml_tree_bytes(struct text document);
@@ -33,4 +33,4 @@ const char *xml_text(const struct xml *parent, const char *name);
 void xml_put(struct buf *out, const char *name, const char *value);
 void xml_put_number(struct buf *out, const char *name, uint64_t value);
 void xml_put_time(struct buf *out, const char *name, uint64_t ns);
-void xml_put_etag(struct buf *out, const char *etag); /* in quotes */
+void xml_put_etag(struct buf *out, const char *etag); /* appends the ETag in quotes */

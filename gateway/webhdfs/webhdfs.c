@@ -40,7 +40,7 @@ static int get_defaults(struct web_call *c)
     return web_respond(c, 200);
 }
 
-/* The attachment decides how many replicas a file has. */
+/* Serves SETREPLICATION without a change: the attachment decides how many replicas a file has. */
 static int set_replication(struct web_call *c)
 {
     return web_respond_boolean(c, false);
@@ -81,7 +81,8 @@ bool webhdfs_is_meant(const struct exchange *x)
            web_param(x, "op");
 }
 
-/* Hadoop's client shows the message of a 403, but not that of a 401. user.name proves nothing. */
+/* Checks the request's token; user.name proves nothing. Hadoop's client shows the message of a 403, but not that of a
+ * 401. */
 static int authenticate(struct web_call *c)
 {
     const char *text = web_param(c->x, "delegation"), *denied = "org.apache.hadoop.security.AccessControlException";

@@ -73,7 +73,7 @@ void web_fail(struct web_call *c, int r)
         i++;
     if (account_has_ended(c->x->account, r))
         web_throw(c, 401, "java.lang.SecurityException", "the key of the token: %s", cv_error_text(r));
-    else /* Hadoop's client matches these words */
+    else /* Hadoop's client matches the words of this message */
         web_throw(c, exceptions[i].status, exceptions[i].java_class, "%s: %s",
                   r == -ENOENT ? "File does not exist" : cv_error_text(r), c->name ? c->name : "/");
 }

@@ -8,7 +8,7 @@
 #include "gateway/exchange.h"
 
 #define WEBHDFS_PREFIX "/webhdfs/v1"
-#define WEBHDFS_BLOCK  (128ull << 20) /* the size by which Hadoop splits its work */
+#define WEBHDFS_BLOCK  (128ull << 20) /* the block size by which Hadoop splits its work */
 
 #define JAVA_ARGUMENT "java.lang.IllegalArgumentException"
 #define JAVA_IO       "java.io.IOException"
@@ -17,9 +17,9 @@ struct web_call {
     struct exchange *x;
     struct curvine *cv;
     const char *name; /* the path as the client sent it */
-    const char *path; /* in the namespace */
+    const char *path; /* the path in the namespace */
     const struct web_route *route;
-    struct curvine_file *file; /* receives the body */
+    struct curvine_file *file; /* the file that receives the request's body */
     uint64_t offset;
     struct web_listing *listing;
     uint32_t uid, gid; /* the ids whose names are cached below */
@@ -29,7 +29,7 @@ struct web_call {
 /* These functions set the response. web_throw() returns -ECANCELED, and the others return 0. */
 int web_throw(struct web_call *c, unsigned status, const char *java_class, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-int web_respond(struct web_call *c, unsigned status); /* with the JSON in the body, if there is any */
+int web_respond(struct web_call *c, unsigned status); /* sends the JSON in the body, if there is any */
 int web_respond_boolean(struct web_call *c, bool value);
 /* Responds with the exception for r, unless there is already a response. */
 void web_fail(struct web_call *c, int r);
@@ -44,7 +44,7 @@ int web_path(struct web_call *c, const char *name, const char **ret);
 
 /* Looks up a file or directory. Errors: -ENOENT for any other type. */
 int web_stat(struct web_call *c, const char *path, struct curvine_attr *ret);
-void web_put_text(struct web_call *c, const char *s); /* as JSON */
+void web_put_text(struct web_call *c, const char *s); /* appends s as a JSON string */
 
 /* webhdfs_names.c */
 int web_get_status(struct web_call *c);

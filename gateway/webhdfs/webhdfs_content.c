@@ -111,7 +111,8 @@ static int copy_to_end(struct web_call *c, const char *path)
     return (int)min(r, (int64_t)0);
 }
 
-/* The joined file replaces the target whole, unless that was written meanwhile. Then the sources are removed. */
+/* Serves CONCAT. The joined file replaces the target whole, unless the target was written in between. Then the sources
+ * are removed. */
 int web_concat(struct web_call *c)
 {
     struct fields sources = {0};
@@ -122,7 +123,7 @@ int web_concat(struct web_call *c)
         const char *path = "";
         if ((r = web_path(c, name, &path)) == 0 && (!*name || equals(path, c->path) || fields_get(&sources, path)))
             r = web_throw(c, 400, JAVA_ARGUMENT, "sources must name other files, each once");
-        if (r == 0) /* checked now: later the target has the sources' bytes, and a retry would append them again */
+        if (r == 0) /* check this now: later the target has the sources' bytes, and a retry would append them again */
             r = tree_check_removal(c->cv, NULL, path, CURVINE_NO_SYMLINKS, &(struct curvine_attr){0});
         fields_add(&sources, &c->x->arena, path, name);
     }
@@ -172,7 +173,8 @@ static int put_location(uint64_t offset, uint64_t n, const char *const *hosts, u
     return 0;
 }
 
-/* Hadoop expects every byte to be in some block, even for a file that the master stores. */
+/* Lists the hosts of a file's blocks. Hadoop expects every byte to be in some block, even for a file that the master
+ * stores. */
 int web_locations(struct web_call *c)
 {
     struct curvine_attr attr;

@@ -72,7 +72,7 @@ struct web_listing {
     bool any;
 };
 
-/* Returns whether more entries follow. */
+/* Appends one page of a listing. Returns whether more entries follow. */
 static int put_page(struct web_call *c, struct web_listing *l)
 {
     struct client_listing d cleanup(client_listing_fini) = {.cv = c->cv, .inode = l->inode, .page_max = PAGE + 1};
@@ -107,7 +107,8 @@ static int put_first_page(struct web_call *c, struct web_listing *l)
     return 0;
 }
 
-/* After an error the JSON stays open, so that no client treats the listing as complete. */
+/* Generates the next part of a listing. After an error the JSON stays open, so that no client treats the listing as
+ * complete. */
 static bool produce_listing(struct exchange *x)
 {
     struct web_call *c = x->call;
@@ -129,7 +130,7 @@ int web_list(struct web_call *c)
     return web_respond(c, 200);
 }
 
-/* remainingEntries is 0 or 1, because clients only check whether any entries remain. */
+/* Serves LISTSTATUS_BATCH. remainingEntries is 0 or 1, because clients only check whether any entries remain. */
 int web_list_batch(struct web_call *c)
 {
     struct web_listing l = {0};
