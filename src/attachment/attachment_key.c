@@ -14,7 +14,7 @@
 struct key_rules {
     const char *scheme; /* the start of the URI */
     uint32_t length_max;
-    const char *forbidden;  /* NULL: any bytes are allowed, also those that are not UTF-8 */
+    const char *forbidden;  /* characters that a key must not have. NULL: any bytes are allowed, also invalid UTF-8 */
     bool counts_characters; /* length_max counts characters, not bytes */
 };
 
@@ -62,7 +62,7 @@ static uint32_t length_of(const struct key_rules *rules, struct text t)
     return length;
 }
 
-/* The URI's path follows its third '/'. */
+/* Returns the length of the key together with the URI's path, which follows the URI's third '/'. */
 static uint32_t whole_length(const struct key_rules *rules, struct text uri, struct text key)
 {
     for (unsigned slashes = 0; uri.n && slashes < 3; uri.n--)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and applies the owner and mode parameters of an attachment (attachment_owner.h). */
 #include "attachment/attachment_owner.h"
 
 #include <errno.h>

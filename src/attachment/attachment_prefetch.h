@@ -7,7 +7,7 @@
 #define ATTACHMENT_PREFETCH "prefetch"
 #define PREFETCH_REST_BYTES (16u << 20) /* the rest of a smaller file is not prefetched */
 
-/* Both functions accept any parameter. */
+/* This function and the next accept any parameter, and return false for all but "prefetch". */
 static inline bool attachment_prefetch_is_off(struct text name, struct text value)
 {
     return text_equal(name, TEXT(ATTACHMENT_PREFETCH)) && text_equal(value, TEXT("no"));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the attachment parameters replicas and copy (attachment_replicas.h). */
 #include "attachment/attachment_replicas.h"
 
 #include <errno.h>

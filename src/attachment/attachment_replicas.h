@@ -5,7 +5,7 @@
 #include "base/text.h"
 
 struct attachment_replicas {
-    uint8_t count; /* 0: the cluster's default */
+    uint8_t count; /* replicas of a block; 0: the cluster's default */
     bool later;    /* writers make one replica, and repair adds the others */
 };
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the attachment parameter max_staleness (attachment_staleness.h). */
 #include "attachment/attachment_staleness.h"
 
 #include <errno.h>

@@ -106,7 +106,8 @@ static const char *skip_any(const char *at, const char *end, const char *set)
     return at;
 }
 
-/* A staging name ends with the time of the attachment in hex and an inode (writeback_item_staging()). */
+/* Returns whether the text ends like a staging name. A staging name ends with the time of the attachment in hex and
+ * an inode (writeback_item_staging()). */
 static bool ends_staging_name(const char *at, const char *end)
 {
     const char *dash = skip_any(at, end, "0123456789abcdef");

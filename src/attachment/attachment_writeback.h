@@ -7,8 +7,8 @@
 struct attachment_writeback {
     uint64_t max_dirty_bytes, max_dirty_age_ms, fence_ms;
     bool last_wins, fsync_bucket, no_attributes;
-    struct text markers; /* borrows the parameter's value */
-    uint64_t part_bytes; /* 0: the default. The store checks this parameter */
+    struct text markers; /* the patterns of marker files; borrows the parameter's value */
+    uint64_t part_bytes; /* the part size of uploads, which the store's code validates; 0: the default */
 };
 #define ATTACHMENT_WRITEBACK_DEFAULTS ((struct attachment_writeback){1ull << 40, 10 * 60 * 1000, 30 * 1000})
 
@@ -33,4 +33,4 @@ bool attachment_key_is_marker(const struct attachment_writeback *m, struct text 
 /* Returns whether a component of this key is a name that write-back gives to a staging key or to the directory of its
  * segments. */
 bool attachment_key_is_staging(struct text key);
-bool attachment_is_bucket(struct text uri); /* neither a file system nor a web server */
+bool attachment_is_bucket(struct text uri); /* whether the store is neither a file system nor a web server */

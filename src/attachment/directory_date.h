@@ -22,7 +22,7 @@
 #define DATE_DIGEST_NS    1000u
 
 struct directory_date {
-    uint64_t newest_ns; /* 0: the directory has no object */
+    uint64_t newest_ns; /* the upload time of the newest object; 0: the directory has no object */
     uint32_t digest, names, directories;
     bool is_known;
     bool is_large; /* the listing has more than one page, and newest_ns covers only the first */
@@ -48,7 +48,7 @@ static inline int64_t directory_date_ns(const struct directory_date *d)
 /* A directory whose date a request waits for. */
 struct undated_directory {
     uint64_t inode;
-    struct text prefix; /* its key: "" or with a trailing '/' */
+    struct text prefix; /* the directory's key: "" or with a trailing '/' */
 };
 
 /* Appends to a packed list of struct undated_directory. Errors: -ENOMEM. */
@@ -71,7 +71,7 @@ static inline bool undated_next(struct text *list, struct undated_directory *ret
     return true;
 }
 
-/* The date that the bucket's listing has given for such a directory. */
+/* The date that the bucket's listing has given for a struct undated_directory. */
 struct dated_directory {
     uint64_t inode;
     struct directory_date date;

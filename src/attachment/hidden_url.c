@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Replaces the names in a URL with short hashes (hidden_url.h). */
 #include "attachment/hidden_url.h"
 
 #include <ctype.h>

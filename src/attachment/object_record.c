@@ -11,7 +11,7 @@
 #define SUM_TEXT_MAX 64u
 #define CHECKSUM     "x-amz-checksum-"
 
-/* The indexes are stored, so new names go at the end. */
+/* The storage classes of S3. The indexes are stored, so new names go at the end. */
 static const char *const classes[] = {
     "STANDARD",   "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER",
     "GLACIER_IR", "DEEP_ARCHIVE",       "OUTPOSTS",    "SNOW",       "EXPRESS_ONEZONE"};
@@ -141,7 +141,8 @@ bool object_record_part_sums(struct text record, uint64_t parts, struct object_p
     return false;
 }
 
-/* Anybody who may write a file may set its record, so a value must not inject a second line. */
+/* Returns whether the text is printable. Anybody who may write a file may set its record, so a value must not inject
+ * a second line. */
 static bool is_printable(struct text t)
 {
     for (uint32_t n = 0; n < t.n; n++)
@@ -200,7 +201,7 @@ int object_record_inherit(struct text record, bool with_encoding, struct buf *ou
     split_off(&record, '\n');
     int r = min(buf_printf(out, "\n" FIELD_INHERITED ":1\n"), 0);
     for (struct text name, value; r == 0 && next_field(&record, &name, &value);) {
-        const bool of_old_content = text_equal(name, TEXT("x-amz-meta-md5chksum")) || /* rclone's */
+        const bool of_old_content = text_equal(name, TEXT("x-amz-meta-md5chksum")) || /* rclone writes this header */
                                     (!with_encoding && text_equal(name, TEXT("content-encoding")));
         if (text_equal(name, TEXT(FIELD_TAGS)) || (object_header_is_kept(name) && !of_old_content))
             r = add_line(out, name, ":", value);

@@ -15,7 +15,7 @@
 
 #define FACTS_MARK " @"
 #define FIELD_TAGS ".tags"
-/* the copy that creates the object takes the tags that its source has at that time. */
+/* With this field, the copy that creates the object takes the tags that its source has at that time. */
 #define FIELD_COPIES_TAGS ".copies-tags"
 #define FIELD_XATTRS      "x-amz-meta-xattr"
 #define FIELD_OLD_XATTRS  ".old-xattrs" /* FIELD_XATTRS lacks a change of the file's extended attributes */
@@ -23,14 +23,14 @@
 #define FIELD_CHECKSUM    ".checksum"
 #define FIELD_PARTS       ".parts"      /* "8388608*12,100*1": the sizes of the parts */
 #define FIELD_PART_SUMS   ".part-sums"  /* for equal parts: their checksums, each followed by a comma */
-#define FIELD_LOCAL_SUMS  ".local-sums" /* the same, but not sent to a bucket */
+#define FIELD_LOCAL_SUMS  ".local-sums" /* like FIELD_PART_SUMS, but never sent to a bucket */
 
 #define OBJECT_PUT_MAX (5ull << 30) /* bytes that one request may carry */
 
 /* Returns whether this header is stored with an object. The name is in lower case. */
 bool object_header_is_kept(struct text name);
 
-/* Storage classes as the numbers in ufs_flags of an inode row. 0: STANDARD, or one that S3 does not have. */
+/* Converts a storage class to its number in ufs_flags of an inode row. 0: STANDARD, or one that S3 does not have. */
 uint32_t object_class_number(const char *name);
 const char *object_class_name(uint32_t number);
 uint32_t object_record_class(struct text record);
@@ -48,7 +48,7 @@ struct object_part_sums {
 };
 /* Returns false if the record has no checksums for this number of parts. */
 bool object_record_part_sums(struct text record, uint64_t parts, struct object_part_sums *ret);
-/* `number` counts from 1. */
+/* Returns the checksum of one part. `number` counts from 1. */
 static inline struct text object_part_sum(const struct object_part_sums *s, uint32_t number)
 {
     return (struct text){s->values + (size_t)(number - 1) * s->stride, s->stride - 1};

@@ -25,5 +25,6 @@ struct special_name {
 
 extern const struct special_name special_names[];
 
-/* `key` is a name or a path. Markers also have a scope, so attachment_key_is_marker() matches those instead. */
+/* Returns whether the key matches a pattern of this kind. `key` is a name or a path. Markers also have a scope, so
+ * attachment_key_is_marker() matches those instead. */
 bool special_name_is(enum special_name_kind kind, struct text key);

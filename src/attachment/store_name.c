@@ -15,7 +15,7 @@ static const char *const spellings[][2] = {
     {"abfss", "az"}, {"azure", "az"}, {"wasb", "az"}, {"wasbs", "az"}, {"webhdfs", "hdfs"}, {"swebhdfs", "hdfs"},
 };
 
-/* The first row of a scheme is its default. */
+/* The public clouds that we recognize by their host names. The first row of a scheme is its default. */
 static const struct cloud {
     const char *scheme, *domain;
     /* The prefix of the service's label in a host. NULL: the first label is an account, which has a separate bucket
@@ -96,10 +96,10 @@ static bool differ(struct text a, struct text b)
 /* ---- addresses ---- */
 
 struct address {
-    struct text host, port, path; /* the usual ports are empty */
+    struct text host, port, path; /* `port` is empty for the usual ports */
 };
 
-/* [SCHEME://]HOST[:PORT][/PATH][?QUERY], or the ARN of an access point */
+/* Parses [SCHEME://]HOST[:PORT][/PATH][?QUERY], or the ARN of an access point. */
 static struct address address_of(struct text url)
 {
     url = trimmed(before(url, '?'));
@@ -142,8 +142,8 @@ bool store_aliases_are_valid(struct text value)
 
 /* ---- services ---- */
 
-/* A realm is a part of a cloud with a separate namespace: a partition of Amazon, a domain of Azure, a jurisdiction of
- * R2. */
+/* The service that holds a store. A realm is a part of a cloud with a separate namespace: a partition of Amazon, a
+ * domain of Azure, a jurisdiction of R2. */
 struct service {
     struct text endpoint;
     const struct cloud *cloud;  /* NULL: an unknown cloud, or the endpoint selects the bucket */
@@ -185,7 +185,8 @@ static bool find_service(const struct cloud *c, struct text bucket, struct text 
     return !front.n || same_word(front, bucket) || begins(front, "bucket.vpce-");
 }
 
-/* Amazon's domain also contains its customers' servers, and services whose names are not bucket names. */
+/* Returns whether a host belongs to S3. Amazon's domain also contains its customers' servers, and services whose
+ * names are not bucket names. */
 static bool is_of_s3(struct text host)
 {
     const struct text word = before(before(host, '.'), '-');
@@ -216,8 +217,8 @@ static void place_in_azure(const struct store_name *s, struct service *v)
         v->account = before(v->account, '-');
 }
 
-/* For OSS, a job's URL takes precedence over its settings. ABFS requires a host, so the host of a public cloud does not
- * count as an endpoint. */
+/* Returns the endpoint of a store. For OSS, a job's URL takes precedence over its settings. ABFS requires a host, so
+ * the host of a public cloud does not count as an endpoint. */
 static struct text endpoint_of(const struct store_name *s)
 {
     const bool in_url = is(s->family, "oss") ? s->any_service : !s->endpoint.n && !cloud_at(address_of(s->host).host);
@@ -259,7 +260,7 @@ bool store_name_parse(struct text url, struct store_name *ret)
     for (size_t i = 0; i < array_size(spellings); i++)
         if (is(s.scheme, spellings[i][0]))
             s.family = text_of(spellings[i][1]);
-    if (is(s.family, "oss")) { /* BUCKET.ENDPOINT: its buckets have no dots */
+    if (is(s.family, "oss")) { /* the host is BUCKET.ENDPOINT, and bucket names of OSS have no dots */
         s.bucket = split(&host, '.');
         s.host = host;
     }
@@ -331,13 +332,15 @@ bool store_name_is_within(const struct store_name *s, const struct store_name *t
 
 /* ---- comparing ---- */
 
-/* A list of aliases is taken to be complete, so an address that is not in it belongs to another store. */
+/* Compares two stores by the parameter `aliases`. A list of aliases is taken to be complete, so an address that is
+ * not in it belongs to another store. */
 static enum store_match match_by_aliases(const struct store_name *a, const struct store_name *b)
 {
     return a->aliases.n || b->aliases.n ? STORE_OTHER : STORE_UNSURE;
 }
 
-/* A NameNode has other ports for RPC, HTTP and HTTPS. */
+/* Compares the hosts of two stores without their ports, because a NameNode has different ports for RPC, HTTP and
+ * HTTPS. */
 static enum store_match compare_hosts(const struct store_name *a, const struct store_name *b)
 {
     const bool other_protocol = !same_word(a->scheme, b->scheme) || is(a->scheme, "hdfs");
@@ -353,7 +356,8 @@ static enum store_match compare_hosts(const struct store_name *a, const struct s
     return match;
 }
 
-/* Two clusters may give their nameservices the same name. A job's endpoint lists the NameNodes that the job means. */
+/* Returns whether a job means other NameNodes than those of s. Two clusters may give their nameservices the same
+ * name. A job's endpoint lists the NameNodes that the job means. */
 static bool names_other_namenodes(const struct store_name *job, const struct store_name *s)
 {
     for (struct text hosts = job->endpoint; hosts.n;) {
@@ -376,7 +380,7 @@ static bool have_same_provider(const struct service *x, const struct service *y)
     return x->cloud && is_of(y->cloud, x->cloud->scheme);
 }
 
-/* All endpoints of a realm show the same buckets. */
+/* Returns whether two services have the same buckets. All endpoints of a realm show the same buckets. */
 static bool show_same_buckets(const struct service *x, const struct service *y)
 {
     const bool same_account = x->account.n && same_word(x->account, y->account);

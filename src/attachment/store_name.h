@@ -7,19 +7,19 @@
 
 struct store_name {
     struct text scheme, family; /* scheme: as written; family: the same for all spellings, such as s3 for s3a */
-    struct text bucket;         /* or the container, or the hosts */
-    struct text key;            /* without trailing slashes */
-    struct text account;        /* of Azure or R2; empty: not known */
+    struct text bucket;         /* the bucket, the container, or the list of hosts */
+    struct text key;            /* the path in the bucket, without trailing slashes */
+    struct text account;        /* the account at Azure or R2; empty: not known */
     struct text endpoint;       /* empty: the scheme's default cloud */
-    struct text host;           /* of the service, in a URL of Azure or OSS */
-    struct text domain;         /* of Azure, from a connection string. The endpoint takes precedence */
-    struct text region;         /* of Amazon, whose partitions have separate bucket namespaces */
+    struct text host;           /* the service's host, if a URL of Azure or OSS names it */
+    struct text domain;         /* Azure's domain, from a connection string. The endpoint takes precedence */
+    struct text region;         /* Amazon's region, because its partitions have separate bucket namespaces */
     bool is_masked;             /* there is a connection string that we cannot read */
     struct text aliases, namenodes;
     bool any_service; /* an empty endpoint or account matches any, as in a job that names none */
 };
 
-/* Returns false if the text is not a URL. */
+/* Splits a URL into *ret. Returns false if the text is not a URL. */
 bool store_name_parse(struct text url, struct store_name *ret);
 /* Applies a parameter of ufs/ufs_params.def. The order does not matter. */
 void store_name_set(struct store_name *s, struct text name, struct text value);
@@ -30,7 +30,7 @@ bool store_name_of(struct text url, const struct wire_list *params, struct store
 
 enum store_match {
     STORE_OTHER,
-    STORE_UNSURE, /* one name at two addresses, which may lead to one service */
+    STORE_UNSURE, /* one bucket name at two addresses, which may lead to one service */
     STORE_SAME,
 };
 enum store_match store_compare(const struct store_name *a, const struct store_name *b);

@@ -33,7 +33,8 @@ static uint64_t cost_of_reads(const struct store_prices *prices, union store_usa
     return store_cost(prices, &u);
 }
 
-/* Bytes that no client miss has caused come from loads, prefetching or listings. */
+/* Returns the share of the usage that `part` is charged for. Bytes that no client miss has caused come from loads,
+ * prefetching or listings. */
 static double share_of(const union store_usage *usage, const struct rec_served *all, const struct rec_served *part)
 {
     const double fetched = (double)max(max(usage->downloaded, all->fetched_bytes), (uint64_t)1);

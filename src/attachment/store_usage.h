@@ -26,20 +26,20 @@ union store_usage {
     struct {
         uint64_t requests[UFS_VERBS][OUTCOMES];
         uint64_t downloaded, uploaded; /* bytes */
-        uint64_t waited_us;            /* the times of all requests together */
+        uint64_t waited_us;            /* the sum of the durations of all requests */
     };
 };
 
-/* status 0: there was no response. */
+/* Classifies an HTTP status. Status 0 means that there was no response. */
 enum store_outcome store_outcome_of(int http_status);
 void store_usage_add(union store_usage *to, const union store_usage *u);
 /* Returns a count of requests. UFS_VERBS and OUTCOMES mean all. */
 uint64_t store_usage_requests(const union store_usage *u, enum ufs_verb verb, enum store_outcome outcome);
-/* The form in messages and records: the words, little-endian. Missing words are 0. */
+/* Encodes the usage for messages and records, as little-endian words. A reader takes missing words as 0. */
 struct text store_usage_pack(const union store_usage *u, uint8_t out[USAGE_BYTES]);
 union store_usage store_usage_unpack(struct text packed);
 
-/* Months are numbers such as 202612, in UTC. */
+/* The usage of a store by month. Months are numbers such as 202612, in UTC. */
 struct store_months {
     uint32_t month;
     union store_usage usage, previous;
@@ -53,12 +53,12 @@ void store_months_roll_over(struct store_months *m, uint32_t month);
 #define MONEY_UNIT 1000000
 enum { PRICE_DOWNLOAD = UFS_VERBS, PRICE_UPLOAD, PRICES };
 struct store_prices {
-    uint64_t of[PRICES]; /* per 1,000 requests of a verb, or per GiB */
-    uint64_t budget;     /* per month */
+    uint64_t of[PRICES]; /* the price of 1,000 requests of a verb, or of a GiB */
+    uint64_t budget;     /* the spending limit of a month */
     bool given;
 };
 
 /* Applies the parameter prices or budget, and ignores all others. Errors: -EINVAL. */
 int store_prices_set(struct store_prices *p, struct text name, struct text value);
-/* Stores charge nothing for their own failures. */
+/* Returns the cost of the usage. Stores charge nothing for their own failures. */
 uint64_t store_cost(const struct store_prices *p, const union store_usage *u);

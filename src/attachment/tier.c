@@ -64,7 +64,7 @@ static bool parse_share(const char *word, uint8_t *ret)
     return word[0] >= '1' && word[0] <= '9' && percent <= 100 && strcmp(end, "%") == 0;
 }
 
-/* Requires a unit, because a bare number would delete files sooner than anybody meant. */
+/* Parses a time to live. The unit is required, because a bare number would delete files sooner than anybody meant. */
 static bool parse_ttl(const char *word, uint64_t *ret_ms)
 {
     return word[strspn(word, "0123456789")] && parse_duration_ms(word, ret_ms) == 0 && *ret_ms >= TTL_MIN_MS &&

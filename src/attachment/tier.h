@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 
-/* Ordered from the fastest. The numbers are stored in a data directory's identity. */
+/* The kinds of cache media, from the fastest. The numbers are stored in a data directory's identity. */
 enum tier { TIER_MEM, TIER_SSD, TIER_HDD, TIERS };
 
 /* In a set of tiers, bit t stands for tier t. */
@@ -16,7 +16,7 @@ enum tier { TIER_MEM, TIER_SSD, TIER_HDD, TIERS };
 #define TIER_NAMES     "MEM, SSD or HDD"
 #define TIER_SET_TEXT  16
 
-const char *tier_name(enum tier tier); /* "SSD" */
+const char *tier_name(enum tier tier); /* returns a name such as "SSD" */
 
 /* Parses a name such as "SSD", ignoring case. Errors: -EINVAL. */
 int tier_parse(struct text name, enum tier *ret);
@@ -37,10 +37,10 @@ const char *tier_set_format(unsigned set, char out[TIER_SET_TEXT]);
 
 /* All zero: no parameter is set. */
 struct attachment_cache {
-    uint8_t tiers;         /* a set */
-    uint8_t share_percent; /* of each volume */
+    uint8_t tiers;         /* the set of allowed tiers, one bit each */
+    uint8_t share_percent; /* the part of each volume that the attachment may fill */
     uint64_t ttl_ms;
-    uint64_t evict_bytes; /* only of scratch space */
+    uint64_t evict_bytes; /* the parameter evict, which only scratch space has */
 };
 
 /* Returns 1 if `name` is one of the four parameters, and then sets its field. An empty value selects the default.

@@ -30,7 +30,7 @@ enum access_mode access_mode_of(struct text name)
     return ACCESS_UNSET;
 }
 
-/* Take the first line off a text, without the space around it. */
+/* Removes the first line from *rest, and returns it without surrounding blanks. */
 static struct text next_line(struct text *rest)
 {
     const char *end = memchr(rest->p, '\n', rest->n);

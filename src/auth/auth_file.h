@@ -10,7 +10,7 @@
 
 #include "auth/auth_key.h"
 
-#define AUTH_CLUSTER_FILE "cluster.key" /* beside curvine.yaml */
+#define AUTH_CLUSTER_FILE "cluster.key" /* the file lies beside curvine.yaml */
 #define AUTH_CLIENT_FILE  "client.key"
 #define AUTH_FILE_KEYS    4
 #define AUTH_FILE_MAX     4096 /* bytes */
@@ -23,18 +23,18 @@ struct auth_file {
 
 void auth_file_wipe(struct auth_file *f);
 
-/* Errors: -CV_KEY_BAD it has no key, too many, or a line of another kind. */
+/* Parses the text of a key file. Errors: -CV_KEY_BAD the text has no key, too many, or a line of another kind. */
 int auth_file_parse(struct text text, struct auth_file *ret);
-/* Errors: those above; errno. */
+/* Reads and parses a key file. Errors: those of auth_file_parse(); errno. */
 int auth_file_read(const char *path, struct auth_file *ret);
 
 /* Writes the file atomically and durably, with mode 0600, or 0640 if group is not -1. Errors: -EEXIST unless `replaces`
  * is set; errno. */
 int auth_file_write(const char *path, const struct auth_file *f, gid_t group, bool replaces);
-/* The same for any text. */
+/* Like auth_file_write(), but writes any text. */
 int auth_file_write_text(const char *path, struct text text, gid_t group, bool replaces);
 
-/* "open", "closed", "tls" */
+/* Returns "open", "closed" or "tls". */
 const char *access_mode_name(enum access_mode mode);
-/* Returns ACCESS_UNSET for any other name. */
+/* Parses the name of an access mode. Returns ACCESS_UNSET for an unknown name. */
 enum access_mode access_mode_of(struct text name);

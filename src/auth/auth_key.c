@@ -165,7 +165,8 @@ bool auth_key_check(const struct auth_key *k, const char *purpose, struct text m
 
 /* ---- encryption ---- */
 
-/* FIPS modules have the two parts of AES-SIV, CMAC and CTR, but not the whole. So it is put together here, as RFC 5297 says. */
+/* Computes an AES-CMAC. FIPS modules have the two parts of AES-SIV, CMAC and CTR, but not the whole. So this file
+ * combines them, as RFC 5297 says. */
 
 static bool cmac(const uint8_t key[AUTH_PROOF_SIZE], const void *p, size_t n, uint8_t ret[SIV_TAG_SIZE])
 {
@@ -185,7 +186,7 @@ static void xor_block(uint8_t to[SIV_TAG_SIZE], const uint8_t with[SIV_TAG_SIZE]
         to[i] ^= with[i];
 }
 
-/* S2V of the name and the clear text (section 2.4). */
+/* Computes the tag: S2V of the name and the clear text (RFC 5297, section 2.4). */
 static int siv_tag(const struct auth_key *k, struct text name, const void *clear, size_t n, uint8_t ret[SIV_TAG_SIZE])
 {
     static const uint8_t zeros[SIV_TAG_SIZE];
@@ -210,7 +211,7 @@ static int siv_tag(const struct auth_key *k, struct text name, const void *clear
     return good ? 0 : -ENOTSUP;
 }
 
-/* Encrypts or decrypts (section 2.5). */
+/* Encrypts or decrypts n bytes (RFC 5297, section 2.5). */
 static int siv_crypt(const struct auth_key *k, const uint8_t tag[SIV_TAG_SIZE], const void *from, int n, uint8_t *to)
 {
     uint8_t key[AUTH_PROOF_SIZE], counter[SIV_TAG_SIZE];
@@ -227,7 +228,7 @@ static int siv_crypt(const struct auth_key *k, const uint8_t tag[SIV_TAG_SIZE], 
     return good ? 0 : -ENOTSUP;
 }
 
-/* raw: the tag and n more bytes. */
+/* Decrypts and verifies `raw`, which holds the tag and n more bytes. */
 static int siv_open(const struct auth_key *k, struct text name, const uint8_t *raw, int n, uint8_t *clear)
 {
     uint8_t right[SIV_TAG_SIZE];

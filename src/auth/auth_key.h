@@ -18,7 +18,7 @@
 #define AUTH_ID_SIZE     32
 #define AUTH_SECRET_SIZE 32
 #define AUTH_PROOF_SIZE  32
-#define AUTH_KEY_TEXT    (AUTH_ID_SIZE + 1 + 2 * AUTH_SECRET_SIZE + 1) /* with the final zero */
+#define AUTH_KEY_TEXT    (AUTH_ID_SIZE + 1 + 2 * AUTH_SECRET_SIZE + 1) /* bytes of ID:SECRET, with the final zero */
 #define AUTH_NAME_MAX    128
 
 struct auth_key {
@@ -26,22 +26,22 @@ struct auth_key {
     uint8_t secret[AUTH_SECRET_SIZE];
 };
 
-/* For cleanup(). */
+/* Erases the key from memory. Usable with cleanup(). */
 void auth_key_wipe(struct auth_key *k);
 
-/* Call it before any other use of OpenSSL. It disables OpenSSL's exit handler, because a program may end while our
- * threads use OpenSSL. */
+/* Initializes OpenSSL, and must precede any other use of it. Disables OpenSSL's exit handler, because a program may
+ * end while our threads use OpenSSL. */
 void auth_openssl_init(void);
 void auth_random(void *p, size_t n);
 
 bool auth_id_is_valid(struct text id);
-/* These take valid ids. */
+/* The three functions below require a valid id. */
 struct text auth_id_issuer(struct text id);
 bool auth_id_is_cluster(struct text id);
 uint64_t auth_id_holder(struct text id);
 
 uint64_t auth_name_holder(struct text name);
-/* A new id for the key of this name. */
+/* Generates a new id for the key of this name. */
 void auth_id_new(struct text issuer, struct text name, char ret[AUTH_ID_SIZE + 1]);
 
 void auth_key_new_cluster(struct auth_key *ret);
@@ -52,9 +52,9 @@ void auth_key_derive(const struct auth_key *cluster, struct text id, struct auth
 int auth_key_parse(struct text text, struct auth_key *ret);
 char *auth_key_format(const struct auth_key *k, char out[AUTH_KEY_TEXT]);
 
-/* HMAC-SHA-256 of a message, under a key that serves this purpose alone. */
+/* Computes the HMAC-SHA-256 of a message, under a key that serves this purpose alone. */
 void auth_key_prove(const struct auth_key *k, const char *purpose, struct text message, uint8_t ret[AUTH_PROOF_SIZE]);
-/* Verifies such a proof in constant time. */
+/* Verifies a proof of auth_key_prove() in constant time. */
 bool auth_key_check(const struct auth_key *k, const char *purpose, struct text message, struct text proof);
 
 /* Encrypted text is "sealed:ISSUER:BASE64", by AES-256-SIV (RFC 5297). Equal texts encrypt alike, so they can be
@@ -66,5 +66,5 @@ int auth_key_decrypt(const struct auth_key *k, struct text name, struct text enc
 /* Returns the issuer of the key that encrypted the text, or an empty text if it is not encrypted. */
 struct text auth_encrypted_issuer(struct text text);
 
-/* For cleanup() of a buffer with secrets. */
+/* Erases a buffer that holds secrets. Usable with cleanup(). */
 void auth_buf_wipe(struct buf *b);

@@ -6,8 +6,8 @@
 #include "wire/message.h"
 
 enum auth_proof {
-    AUTH_BY_NOTHING, /* by TCP in an open cluster: the peer may do everything */
-    AUTH_BY_KERNEL,  /* on a unix socket, without a key */
+    AUTH_BY_NOTHING, /* the peer came by TCP in an open cluster, and may do everything */
+    AUTH_BY_KERNEL,  /* the peer came on a unix socket, without a key */
     AUTH_BY_CLUSTER_KEY,
     AUTH_BY_CLIENT_KEY,
 };
@@ -15,14 +15,14 @@ enum auth_proof {
 struct auth_principal {
     enum auth_proof proof;
     enum auth_role role;
-    uint64_t holder; /* wire/access.h */
+    uint64_t holder; /* the holder of the peer's key (wire/access.h) */
     char key[AUTH_ID_SIZE + 1], name[AUTH_NAME_MAX + 1];
-    uint64_t subtree; /* a directory; 0: the whole namespace */
+    uint64_t subtree; /* the inode of the directory to which the key is confined; 0: the whole namespace */
     enum auth_squash squash;
-    uint32_t uid, gid; /* AUTH_BY_KERNEL: the peer's; otherwise the ids of squashed users */
+    uint32_t uid, gid; /* with AUTH_BY_KERNEL the peer's ids, otherwise the ids of squashed users */
     bool encrypted;
     bool knows_keys; /* the peer's program supports this handshake */
-    bool loopback;   /* by TCP, from this host */
+    bool loopback;   /* the peer has connected by TCP from this host */
 };
 
 /* Returns whether the peer is a user of this host who is neither root nor the daemon's user. Such a peer acts only as
@@ -36,7 +36,8 @@ static inline bool auth_is_plain_user(const struct auth_principal *p)
  * -CV_KEY_EXPIRED. */
 int auth_principal_settle(struct auth_principal *p, const struct rec_key *record, uint64_t wall_ns);
 
-/* "read-only", "read-write", "admin", "gateway". AUTH_NOBODY: the name is none of them. */
+/* Convert between a role and its name: "read-only", "read-write", "admin", "gateway". An unknown name gives
+ * AUTH_NOBODY. */
 const char *auth_role_name(enum auth_role role);
 enum auth_role auth_role_of(const char *name);
 

@@ -23,21 +23,21 @@
 
 struct source {
     char *path; /* NULL: the keys were given as text */
-    int error;  /* of the last attempt to read it */
+    int error;  /* the result of the last attempt to read the key file */
     struct auth_file *file;
 };
 
 struct auth_ring {
-    bool named; /* the user has named its only source */
+    bool named; /* the user has named a key or key file, which is then the only source */
     bool daemon;
-    char *access_path; /* of a daemon; only for the thread of auth_ring_obey() */
+    char *access_path; /* a daemon's AUTH_ACCESS_FILE; only the thread of auth_ring_obey() uses it */
     _Atomic enum access_mode mode;
-    enum access_mode stored; /* the mode in access_path; likewise */
+    enum access_mode stored; /* the mode in access_path; only the thread of auth_ring_obey() uses it */
     int store_error;
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* guards the fields below */
     bool mode_is_set;     /* the mode no longer follows the key files */
     struct source sources[SOURCES_MAX];
-    struct auth_file *files; /* of the sources, in a mapping that core dumps omit */
+    struct auth_file *files; /* the keys of each source, in a mapping that core dumps omit */
     unsigned count;
     uint64_t generation, read_ms;
     struct auth_tls tls;
@@ -185,7 +185,8 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     return 0;
 }
 
-/* Checks for the file only now, because a home directory may hang later. */
+/* Adds the user's client.key as a source, if it exists. That is checked only now, because a home directory may hang
+ * later. */
 static int add_home(struct auth_ring *r)
 {
     const char *configs = unless_empty(getenv("XDG_CONFIG_HOME")), *home = unless_empty(getenv("HOME"));
@@ -353,7 +354,7 @@ void auth_ring_obey(struct auth_ring *r, enum access_mode mode)
 
 /* ---- keys ---- */
 
-/* Copy the first key that fits. */
+/* Copies the first key whose id satisfies fits(). */
 static bool find_key(struct auth_ring *r, bool (*fits)(struct text id, struct text wanted), struct text wanted,
                      struct auth_key *ret)
 {
@@ -382,7 +383,7 @@ static bool is_of(struct text id, struct text issuers)
     return false;
 }
 
-/* Empty: any issuer. */
+/* Returns whether the id is that of a cluster key of this issuer. An empty issuer matches any. */
 static bool is_cluster_key(struct text id, struct text issuer)
 {
     return auth_id_is_cluster(id) && (!issuer.n || is_of(id, issuer));

@@ -25,30 +25,31 @@ struct auth_ring; /* opaque */
 struct ssl_st;
 
 struct auth_ring_options {
-    const struct config *config; /* with the section cluster; NULL: all defaults */
-    const char *config_path;     /* NULL: where the installed one would be */
+    const struct config *config; /* supplies the section "cluster"; NULL: all defaults */
+    const char *config_path;     /* the configuration file; NULL: the path of the installed one */
     const char *key, *key_file;  /* a client's options; may be NULL */
-    const char *local_dir;       /* of a cluster of cv local up, whose key is tried too; may be NULL */
-    const char *data_dir;        /* of a daemon; NULL: this is a client */
+    const char *local_dir;       /* the directory of a `cv local up` cluster, whose key is tried too; may be NULL */
+    const char *data_dir;        /* the daemon's data directory; NULL: this program is a client */
 };
 
-/* Errors, logged: -CV_KEY_BAD a key that was named, or a daemon's, cannot be read; -CV_TLS_FAILED; -ENOMEM. */
+/* Creates a ring and reads its files. Errors, logged: -CV_KEY_BAD a key that was named, or a daemon's, cannot be
+ * read; -CV_TLS_FAILED; -ENOMEM. */
 int auth_ring_new(const struct auth_ring_options *o, struct auth_ring **ret);
 struct auth_ring *auth_ring_free(struct auth_ring *r);
 DEFINE_CLEANUP(struct auth_ring *, auth_ring_free)
 
-/* The ring of all connections that are given none: a daemon's, or that of cv. Open it before the first connection. It
- * is never freed. */
+/* Opens the default ring of a daemon or of cv, for all connections that are given none. Call this before the first
+ * connection. It is never freed. */
 int auth_process_open(const struct auth_ring_options *o);
 struct auth_ring *auth_process_ring(void);
 
 /* Writes the path of this configuration's cluster key, which need not exist. Errors: -ENAMETOOLONG. */
 int auth_cluster_key_path(const struct config *config, const char *config_path, char *out, size_t size);
 
-/* Read the files again, unless that was done within age_ms. Returns a number that changes when the keys do. */
+/* Rereads the ring's files, unless that was done within age_ms. Returns a number that changes when the keys do. */
 uint64_t auth_ring_refresh(struct auth_ring *r, uint32_t age_ms);
 
-enum access_mode auth_ring_mode(const struct auth_ring *r); /* never ACCESS_UNSET */
+enum access_mode auth_ring_mode(const struct auth_ring *r); /* never returns ACCESS_UNSET */
 /* Sets the mode that a master has found in its namespace, before it serves. Any thread; the next auth_ring_obey()
  * stores it. */
 void auth_ring_adopt(struct auth_ring *r, enum access_mode mode);
@@ -62,21 +63,22 @@ void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
 void auth_ring_move(struct auth_ring *r, const char *data_dir);
 
 bool auth_ring_has_key(struct auth_ring *r);
-/* The file from which a daemon has its cluster key; NULL: it has none. */
+/* Returns the file from which a daemon has its cluster key, or NULL. */
 const char *auth_ring_cluster_file(struct auth_ring *r);
 /* Chooses the key for a server with these issuers. A key that was named is chosen in any case. Returns false if there
  * is none. */
 bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret);
-/* The issuers of its cluster keys, one after the other; the first issues new keys. The result borrows from out. */
+/* Returns the concatenated issuers of the ring's cluster keys. The first one issues new keys. The result borrows
+ * from `out`. */
 struct text auth_ring_issuers(struct auth_ring *r, char out[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE]);
 /* Finds the key with this id: one that the ring has, or that one of its cluster keys has issued. */
 bool auth_ring_find(struct auth_ring *r, struct text id, struct auth_key *ret);
 
-/* auth_key_encrypt() and auth_key_decrypt() with the cluster key. Errors: theirs; -CV_NO_CLUSTER_KEY. */
+/* Like auth_key_encrypt() and auth_key_decrypt(), with the ring's cluster key. Errors: theirs; -CV_NO_CLUSTER_KEY. */
 int auth_ring_encrypt(struct auth_ring *r, struct text name, struct text clear, struct buf *out);
 int auth_ring_decrypt(struct auth_ring *r, struct text name, struct text encrypted, struct buf *out);
 
-/* As auth_tls_session(). */
+/* Creates a TLS session with the ring's certificates, like auth_tls_session(). */
 struct ssl_st *auth_ring_tls(struct auth_ring *r, const char *host);
 /* Returns whether the ring has a certificate authority, and so accepts only servers with a certificate from it. */
 bool auth_ring_needs_tls(const struct auth_ring *r);

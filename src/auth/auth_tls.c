@@ -19,7 +19,7 @@
 #include "base/old_glibc.h"
 
 #define DAY_S    (24l * 3600)
-#define WARN_NS  (30 * DAY_S * NS_PER_S) /* before the end; or the last quarter of a shorter life */
+#define WARN_NS  (30 * DAY_S * NS_PER_S) /* warn this long before expiry, or in the last quarter of a shorter life */
 #define OWN_DAYS 3650
 #define QUIET_MS 10000
 #define CIPHERS  "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
@@ -91,7 +91,8 @@ static bool use_own_certificate(SSL_CTX *c)
     return good;
 }
 
-/* OpenSSL reports the end of a PEM file as an error, so the error's reason must distinguish it from damage. */
+/* Returns whether a PEM file was read to its end. OpenSSL reports the end of a PEM file as an error, so the error's
+ * reason must distinguish it from damage. */
 static bool has_read_all(void)
 {
     if (ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE)
@@ -124,7 +125,7 @@ static bool use_authorities(SSL_CTX *c, BIO *pem)
     return good && any && has_read_all();
 }
 
-/* After a failure of OpenSSL, `why` is unchanged. */
+/* Reads a PEM file and passes it to use(). After a failure of OpenSSL, `why` is unchanged. */
 static bool use_file(SSL_CTX *c, const char *path, bool (*use)(SSL_CTX *c, BIO *pem), char why[ARMOR_WHY_SIZE])
 {
     struct buf text cleanup(auth_buf_wipe) = {0};
@@ -190,7 +191,7 @@ static void use_server(struct auth_tls *t, SSL_CTX *c)
     const X509 *x = SSL_CTX_get0_certificate(c);
     if (t->server)
         log_info("new connections get the new certificate in '%s'", t->certificate);
-    SSL_CTX_free(t->server); /* its sessions hold references */
+    SSL_CTX_free(t->server); /* open sessions keep the old context alive */
     t->server = c;
     t->ends_ns = ns_of(X509_get0_notAfter(x));
     t->warn_ns = auth_tls_warn_ns(ns_of(X509_get0_notBefore(x)), t->ends_ns);

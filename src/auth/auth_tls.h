@@ -13,17 +13,18 @@ struct ssl_st;
 struct ssl_ctx_st;
 
 struct auth_tls {
-    char *certificate, *private_key, *authority;   /* files in PEM; NULL: none */
-    struct ssl_ctx_st *server, *client;            /* made at the first use */
-    uint64_t stamp;                                /* a hash of the files' status at the last attempt to read them */
-    uint64_t warn_ns, ends_ns;                     /* since 1970, of the certificate from a file */
-    uint64_t authority_warn_ns, authority_ends_ns; /* of the certificate in that file that ends last */
+    char *certificate, *private_key, *authority; /* paths of PEM files; NULL: none */
+    struct ssl_ctx_st *server, *client;          /* each context is created at its first use */
+    uint64_t stamp;                              /* a hash of the files' status at the last attempt to read them */
+    uint64_t warn_ns, ends_ns; /* when to warn of the certificate file, and when it expires; since 1970 */
+    /* The warning and expiry times of the authority's longest-lived certificate. */
+    uint64_t authority_warn_ns, authority_ends_ns;
 };
 
 void auth_tls_fini(struct auth_tls *t);
 
-/* Read the files if they have changed. After an error, which is logged once, the previous certificates stay in use.
- * Errors: -CV_TLS_FAILED. */
+/* Reads the certificate files if they have changed. After an error, which is logged once, the previous certificates
+ * stay in use. Errors: -CV_TLS_FAILED. */
 int auth_tls_load(struct auth_tls *t);
 
 /* Creates a client's session if `host` is given, else a server's. Returns NULL after a failure, which it logs. */
@@ -37,5 +38,5 @@ const char *auth_tls_why(void);
 
 /* Logs the failure of a session. `why` must be a static text. The same reason is logged at most once in ten seconds. */
 void auth_tls_note_failure(const char *peer, const char *why);
-/* The last such reason in this process; NULL: there was none. */
+/* Returns the last reason that auth_tls_note_failure() got in this process, or NULL. */
 const char *auth_tls_last_failure(void);

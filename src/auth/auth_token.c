@@ -18,7 +18,7 @@ static struct text identifier_of(const char *id, uint64_t ends_s, char out[IDENT
     return (struct text){out, IDENTIFIER_SIZE};
 }
 
-/* Hadoop writes a length up to 127 as one byte. */
+/* Appends a field after its length. Hadoop writes a length up to 127 as one byte. */
 static uint8_t *put_field(uint8_t *p, struct text t)
 {
     assert(t.n <= AUTH_TOKEN_SERVICE_MAX);
@@ -69,7 +69,7 @@ static bool parse_hex(const char *digits, struct auth_token *ret)
            take_fields(bytes, bytes + IDENTIFIER_SIZE, ret);
 }
 
-/* Kind and service are for Hadoop alone. */
+/* The token's kind and service are ignored, because only Hadoop needs them. */
 bool auth_token_parse(const char *text, struct auth_token *ret)
 {
     if (strncmp(text, HUB_PREFIX, strlen(HUB_PREFIX)) == 0)

@@ -11,15 +11,16 @@
 #include "auth/auth_key.h"
 
 #define AUTH_TOKEN_SERVICE_MAX 127u
-#define AUTH_TOKEN_TEXT        320 /* with the final zero */
+#define AUTH_TOKEN_TEXT        320 /* bytes of a token's text, with the final zero */
 
 struct auth_token {
     char id[AUTH_ID_SIZE + 1];
-    uint64_t ends_s; /* since 1970 */
+    uint64_t ends_s; /* the token's expiry, since 1970 */
     uint8_t proof[AUTH_PROOF_SIZE];
 };
 
-/* service: "address:port" of the gateway, by which Hadoop chooses the token; tls: for swebhdfs://. */
+/* Creates a token for a key. service: "address:port" of the gateway, by which Hadoop chooses the token; tls: for
+ * swebhdfs://. */
 char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *service, bool tls,
                       char out[AUTH_TOKEN_TEXT]);
 char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, char out[AUTH_TOKEN_TEXT]);

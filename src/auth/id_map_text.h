@@ -4,7 +4,8 @@
 
 #include "wire/id_map.h"
 
-/* Add the ranges "CLIENT:CLUSTER:COUNT[,...]". Errors: -EINVAL; -EEXIST two overlap; -E2BIG too many; -ENOMEM. */
+/* Adds to the map the ranges "CLIENT:CLUSTER:COUNT[,...]". Errors: -EINVAL; -EEXIST two overlap; -E2BIG too many;
+ * -ENOMEM. */
 int id_map_parse(struct buf *map, enum id_kind kind, const char *text);
-/* Append the ranges of one kind in that form. Errors: -ENOMEM. */
+/* Appends the ranges of one kind as "CLIENT:CLUSTER:COUNT[,...]". Errors: -ENOMEM. */
 int id_map_format(struct text map, enum id_kind kind, struct buf *out);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Splits and validates network addresses (address.h). */
 #include "base/address.h"
 
 #include <arpa/inet.h>
@@ -50,7 +51,7 @@ bool address_is_host(const char *host)
         return true;
     if (strchr(host, ':')) {
         char number[ADDRESS_HOST_MAX];
-        size_t n = strcspn(host, "%"); /* "fe80::1%eth0" */
+        size_t n = strcspn(host, "%"); /* an IPv6 address may name an interface: "fe80::1%eth0" */
         if (n >= sizeof(number))
             return false;
         memcpy(number, host, n);

@@ -68,7 +68,7 @@ size_t armor_tidy(void *text, size_t n)
 /* ---- other formats ---- */
 
 struct format {
-    const char *name, *before, *after; /* the converting command has the file's name between these two */
+    const char *name, *before, *after; /* `before` + the file's name + `after` is the command that converts the file */
 };
 
 static struct format binary_format(const uint8_t *p, size_t n)
@@ -78,7 +78,7 @@ static struct format binary_format(const uint8_t *p, size_t n)
                                "-destkeystore new.p12 && openssl pkcs12 -nodes -in new.p12 -out new.pem"};
     if (n < 16 || p[0] != DER_SEQUENCE || p[1] > 0x84)
         return (struct format){0};
-    const uint8_t *first = p + 2 + (p[1] & 0x80 ? p[1] & 0x7f : 0); /* the first member of the sequence */
+    const uint8_t *first = p + 2 + (p[1] & 0x80 ? p[1] & 0x7f : 0); /* the first member of the DER sequence */
     if (begins(first, 3, TEXT("\x02\x01\x03")))
         return (struct format){"PKCS #12", "openssl pkcs12 -nodes -in", "-out new.pem"};
     if (first[0] == 0x06)

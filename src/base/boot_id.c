@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the kernel's id of the current boot (boot_id.h). */
 #include "base/boot_id.h"
 
 #include <errno.h>

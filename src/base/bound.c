@@ -68,7 +68,7 @@ int bounds_lower(const char *text)
     return r;
 }
 
-/* With a misspelt bound a test would test nothing, so the program refuses to start. */
+/* Applies CV_TEST_BOUNDS. With a misspelt bound a test would test nothing, so the program refuses to start. */
 __attribute__((constructor)) static void lower_by_environment(void)
 {
     const char *text = secure_getenv("CV_TEST_BOUNDS");

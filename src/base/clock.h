@@ -21,7 +21,7 @@ static inline struct timespec ns_to_timespec(uint64_t ns)
     return (struct timespec){.tv_sec = seconds, .tv_nsec = (long)rest};
 }
 
-/* A time outside this range is clamped to it. */
+/* Converts a time to ns since 1970. A time outside the years 1677 to 2262 is clamped to that range. */
 static inline uint64_t ns_of_timespec(int64_t seconds, uint32_t ns)
 {
     int64_t r;
@@ -52,7 +52,7 @@ static inline uint64_t clock_wall_ns(void)
     return clock_read(CLOCK_REALTIME);
 }
 
-/* CPU time of the calling thread. */
+/* Returns the CPU time of the calling thread. */
 static inline uint64_t clock_thread_cpu_ns(void)
 {
     return clock_read(CLOCK_THREAD_CPUTIME_ID);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Estimates how much of a file a reader has read (coverage.h). */
 #include "base/coverage.h"
 
 #include "base/cleanup.h"

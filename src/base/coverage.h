@@ -11,8 +11,8 @@
 
 struct coverage {
     _Atomic uint64_t cells[COVERAGE_CELLS / 64];
-    _Atomic uint64_t first, bytes; /* the longest stretch without a gap */
-    _Atomic uint64_t total;        /* bytes of all cells that count */
+    _Atomic uint64_t first, bytes; /* the longest range that was read without a gap */
+    _Atomic uint64_t total;        /* bytes of all cells that count as read */
     _Atomic bool closed_gap;       /* a read has ended where an earlier one began */
 };
 

@@ -19,7 +19,7 @@ static const char *program_name, *test_log;
 static struct {
     int number;
     const char *said;
-    struct sigaction before; /* the default, or a sanitizer's */
+    struct sigaction before; /* the previous handler: the default, or a sanitizer's */
 } signals[] = {
     {SIGSEGV, " crashed: SIGSEGV\n"}, {SIGBUS, " crashed: SIGBUS\n"}, {SIGABRT, " crashed: SIGABRT\n"},
     {SIGILL, " crashed: SIGILL\n"},   {SIGFPE, " crashed: SIGFPE\n"}, {SIGTRAP, " crashed: SIGTRAP\n"},
@@ -60,7 +60,8 @@ void crash_report(const siginfo_t *info)
     backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), STDERR_FILENO);
 }
 
-/* After the return, a fault happens again, so the earlier handler and the core dump get the place of the fault. */
+/* Reports the crash. After the return, a fault happens again, so the earlier handler and the core dump get the place
+ * of the fault. */
 static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)sigaction(number, &signals[index_of(number)].before, NULL);
@@ -89,6 +90,6 @@ void crash_dump_no_memory(void)
     if (fd < 0)
         return;
     ssize_t n = write(fd, "0", 1);
-    (void)n; /* a failure is harmless: the units allow no core dumps at all */
+    (void)n; /* a failure is harmless: our systemd units allow no core dumps at all */
     close(fd);
 }

@@ -6,12 +6,13 @@
 
 #include <signal.h>
 
-/* Call this once, before any thread starts. `program` must have static storage. */
+/* Installs the signal handlers. Call this once, before any thread starts. `program` must have static storage. */
 void crash_report_init(const char *program);
 
-/* For a handler that catches one of these signals itself and finds that it is a crash. Safe in a signal handler. */
+/* Reports a crash. For a handler that catches one of these signals itself and finds that it is a crash. Safe in a
+ * signal handler. */
 void crash_report(const siginfo_t *info);
 
-/* For a process that holds secrets: its core dumps get registers but no memory. CURVINE_CORE_DUMPS=full in the
- * environment keeps them whole. */
+/* Leaves the memory out of core dumps, for a process that holds secrets. The registers stay. CURVINE_CORE_DUMPS=full
+ * in the environment keeps them whole. */
 void crash_dump_no_memory(void);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Divides the limit of open files among their uses, and counts each use (descriptors.h). */
 #include "base/descriptors.h"
 
 #include <stdatomic.h>
@@ -8,7 +9,8 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 
-/* Percent of the limit. The library has no cache files, stores or listeners: those shares are for tests and tools that link such modules. */
+/* Each use's share of the limit of open files, in percent. The library has no cache files, stores or listeners:
+ * those shares are for tests and tools that link such modules. */
 static const uint8_t shares[][DESCRIPTORS_USES] = {
     /* clang-format off */
     /*                          cache  passed  store     store  workers  accepted
@@ -24,8 +26,8 @@ static const uint8_t shares[][DESCRIPTORS_USES] = {
 };
 
 static enum descriptor_program this_program;
-static rlim_t original_limit;       /* 0: it was not raised */
-static _Atomic uint32_t soft_limit; /* 0: not read yet */
+static rlim_t original_limit;       /* 0: the limit of open files was not raised */
+static _Atomic uint32_t soft_limit; /* 0: the limit of open files was not read yet */
 static _Atomic int64_t counts[DESCRIPTORS_USES];
 
 /* ---- the limit ---- */

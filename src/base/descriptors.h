@@ -12,9 +12,9 @@
 #include <stdint.h>
 
 enum descriptor_use {
-    DESCRIPTORS_CACHE_FILES, /* of a worker. Beyond the share, it closes the least recently used */
+    DESCRIPTORS_CACHE_FILES, /* a worker's cache files. Beyond the share, it closes the least recently used */
     DESCRIPTORS_PASSED_FILES, /* cache files that a local worker has passed. Beyond the share, a client reads by message */
-    DESCRIPTORS_STORE_REQUESTS, /* further requests wait */
+    DESCRIPTORS_STORE_REQUESTS, /* running requests to stores. Beyond the share, requests wait */
     DESCRIPTORS_STORE_IDLE,     /* connections to stores that wait for a request */
     DESCRIPTORS_WORKERS,        /* connections to workers: see rpc_client_options.pooled */
     DESCRIPTORS_ACCEPTED, /* connections of clients. Masters and workers refuse further ones, and the gateway lets them wait */
@@ -22,7 +22,7 @@ enum descriptor_use {
 };
 
 enum descriptor_program {
-    DESCRIPTORS_OF_LIBRARY, /* until descriptors_raise_limit() */
+    DESCRIPTORS_OF_LIBRARY, /* the default, until a program calls descriptors_raise_limit() */
     DESCRIPTORS_OF_CV,
     DESCRIPTORS_OF_MOUNT,
     DESCRIPTORS_OF_GATEWAY,
@@ -38,7 +38,7 @@ void descriptors_raise_limit(enum descriptor_program program);
 /* Returns the soft limit before it was raised. Child programs get it back, because select() fails with descriptors from
  * 1,024 on. */
 uint64_t descriptors_original_limit(void);
-void descriptors_restore_limit(void); /* between fork() and exec() */
+void descriptors_restore_limit(void); /* restores the original limit; call it between fork() and exec() */
 
 /* Returns the share, at least 1, of the limit that descriptors_refresh() last read. */
 uint32_t descriptors_share(enum descriptor_use use);
@@ -47,8 +47,9 @@ uint32_t descriptors_share(enum descriptor_use use);
 void descriptors_refresh(void);
 
 void descriptors_add(enum descriptor_use use, int count);
-int64_t descriptors_left(enum descriptor_use use); /* of the share; negative if the share is exceeded */
-void descriptors_reset_counts(void);               /* in a forked child, whose parent's handles are of no use */
+/* Returns the unused part of the share; negative if it is exceeded. */
+int64_t descriptors_left(enum descriptor_use use);
+void descriptors_reset_counts(void); /* call it in a forked child, which cannot use its parent's handles */
 
 /* Returns how long a connection may stay idle if its pool has space for `space` more: a minute, a second if the pool is
  * full, and 0 if it is overfull. So busy connections replace idle ones, without a list that all loops would have to

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Classifies the errors of file operations: a failed disk, or a passing shortage (disk_error.h). */
 #include "base/disk_error.h"
 
 #include <errno.h>
@@ -6,12 +7,12 @@
 #include "base/cleanup.h"
 
 static const int of_device[] = {
-    EIO,       ENODATA, EILSEQ,    EREMOTEIO, /* the medium or the controller (blk_status_to_errno() of Linux) */
-    ETIMEDOUT, ENOLINK, EBADE,                /* the transport to the device */
-    ENXIO,     ENODEV,  ENOMEDIUM,            /* the device is gone */
-    EUCLEAN,   EBADMSG,                       /* the file system has found its structures damaged */
-    EROFS,                                    /* the file system has made itself read-only after such an error */
-    ENOTCONN,  ESTALE,                        /* a FUSE or network file system has lost its server or its files */
+    /* The medium or the controller has failed (blk_status_to_errno() of Linux). */
+    EIO,      ENODATA, EILSEQ,    EREMOTEIO, ETIMEDOUT, ENOLINK, EBADE, /* the transport to the device has failed */
+    ENXIO,    ENODEV,  ENOMEDIUM,                                       /* the device is gone */
+    EUCLEAN,  EBADMSG, /* the file system has found its structures damaged */
+    EROFS,             /* the file system has made itself read-only after an error */
+    ENOTCONN, ESTALE,  /* a FUSE or network file system has lost its server or its files */
 };
 
 bool disk_error_condemns(int r)

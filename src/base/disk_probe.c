@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The test write that detects a hanging or failed disk (disk_probe.h). */
 #include "base/disk_probe.h"
 
 #include <errno.h>

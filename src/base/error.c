@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Maps error codes to their names, messages and errno values (error.h). */
 #include "base/error.h"
 
 #include <stdio.h>

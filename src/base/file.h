@@ -17,7 +17,7 @@ struct file_content {
     size_t n;
     mode_t mode;
     bool ignore_umask;
-    const gid_t *group; /* NULL: the default */
+    const gid_t *group; /* the file's group; NULL: the default */
     bool shared_dir;    /* others create files in the directory, so the temporary name is random instead of NAME.new */
     bool exclusive;     /* fail with -EEXIST if the file exists */
 };

@@ -12,14 +12,14 @@
 #include "base/cleanup.h"
 
 #define FDS_MAX       (1 << 17)
-#define VIEWS_MAX     16384 /* a quarter of the default of vm.max_map_count */
+#define VIEWS_MAX     16384 /* views of a process: a quarter of the default of vm.max_map_count */
 #define QUESTIONS_MIN 16    /* queries before a file gets a view, or a larger one */
 #define BYTES_MIN     (64ull << 20)
 
 struct view {
     char *p;
     uint64_t bytes;
-    struct view *older; /* another thread may still use it */
+    struct view *older; /* the view that this one has replaced, which another thread may still use */
 };
 
 static struct descriptor {
@@ -36,7 +36,8 @@ static struct descriptor *descriptor_of(int fd)
     return fd >= 0 && fd < FDS_MAX ? &descriptors[fd] : NULL;
 }
 
-/* Views may take an eighth of the address space. The address of a stack variable approximates its size. */
+/* Returns the limit for all views: an eighth of the address space. The address of a stack variable approximates the
+ * size of that space. */
 static uint64_t bytes_max(void)
 {
     struct rlimit limit;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* CRC32C and XXH64, as wrappers of ISA-L and xxHash (hash.h). */
 #include "base/hash.h"
 
 #include <isa-l/crc.h>
@@ -9,7 +10,7 @@ uint32_t crc32c(uint32_t so_far, const void *p, size_t n)
 {
     const uint8_t *at = p;
     uint32_t crc = ~so_far;
-    while (n) { /* ISA-L takes an int */
+    while (n) { /* ISA-L takes the length as an int, so a long buffer goes in pieces */
         size_t piece = n < (1u << 30) ? n : (1u << 30);
         crc = crc32_iscsi((unsigned char *)(uintptr_t)at, (int)piece, crc);
         at += piece;

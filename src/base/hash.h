@@ -6,13 +6,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* CRC32C (Castagnoli) of n bytes, continuing from an earlier result; start with 0. */
+/* Returns the CRC32C (Castagnoli) of n bytes, continuing from an earlier result; start with 0. */
 uint32_t crc32c(uint32_t so_far, const void *p, size_t n);
 
 /* Computes the CRC32C while it copies, in steps that stay in the processor's cache. */
 uint32_t crc32c_copy(uint32_t crc, void *to, const void *from, size_t n);
 
-/* XXH64 of n bytes with a seed. */
+/* Returns the XXH64 of n bytes with a seed. */
 uint64_t hash_bytes(uint64_t seed, const void *p, size_t n);
 
 /* Spreads the bits of an integer (the finaliser of splitmix64). */

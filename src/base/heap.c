@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Limits the arenas of malloc, and returns free memory to the kernel (heap.h). */
 #include "base/heap.h"
 
 #include <malloc.h>

@@ -8,9 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define HEAP_TRIM_MS 10000 /* between two trims, at least */
+#define HEAP_TRIM_MS 10000 /* the least time between two trims of the heap */
 
-void heap_limit_arenas(void); /* before the second thread starts */
+void heap_limit_arenas(void); /* call it before the second thread starts */
 /* Makes free() leave so many bytes at the top of an arena. Otherwise short-lived buffers would get new pages each time. */
 void heap_keep_free(size_t bytes);
 void heap_trim_if_due(uint64_t *due_ns);

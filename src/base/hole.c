@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects that a read of a cached file has returned zeros from a hole (hole.h). */
 #include <string.h>
 #include <unistd.h>
 
@@ -6,7 +7,7 @@
 #include "base/hole.h"
 
 #define PAGE   4096u /* the smallest page size */
-#define SAMPLE 32u   /* bytes */
+#define SAMPLE 32u   /* bytes that are checked for zeros at each place */
 
 static bool is_zero(const uint8_t *p, uint32_t n)
 {
@@ -14,7 +15,8 @@ static bool is_zero(const uint8_t *p, uint32_t n)
     return p[0] == 0 && memcmp(p, zeros, min(n, SAMPLE)) == 0;
 }
 
-/* With larger pages, the zeros after a truncation count as data up to the end of their page. */
+/* Queries the file system for a hole at this offset. With larger pages, the zeros after a truncation count as data
+ * up to the end of their page. */
 static bool is_hole(int fd, uint64_t offset)
 {
     const off_t at = (off_t)offset, page = getpagesize(), next = (at + page - 1) / page * page;

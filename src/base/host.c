@@ -72,8 +72,8 @@ static void apply_group(const char *dir, struct host *h)
         h->memory_bytes = min(h->memory_bytes, number_in(dir, limits[i], 0) ?: UINT64_MAX);
 }
 
-/* A container without a cgroup namespace gets the host's path, but has its group mounted at the top. Walking up the
- * path finds it there. */
+/* Applies the limits of a cgroup and of its ancestors. A container without a cgroup namespace gets the host's path,
+ * but has its group mounted at the top. Walking up the path finds it there. */
 static void apply_hierarchy(const char *root, const char *controllers, char *group, struct host *h)
 {
     for (char *end = group + strlen(group); end; end = strrchr(group, '/')) {

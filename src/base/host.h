@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#define HOST_THREADS_MAX 64u /* of any one kind */
+#define HOST_THREADS_MAX 64u /* the most threads of any one kind */
 
 struct host {
     uint32_t cores;
@@ -18,7 +18,7 @@ struct host {
 struct host_defaults {
     struct host host;
     uint32_t malloc_arenas;
-    uint32_t client_data_loops; /* at most: they start on demand */
+    uint32_t client_data_loops; /* an upper limit: the loops start on demand */
     uint64_t client_memory_bytes, client_catalog_bytes;
     uint32_t fuse_threads, fuse_requests;
     uint64_t fuse_nodes; /* closed files whose pages the kernel may keep */
@@ -27,10 +27,10 @@ struct host_defaults {
     uint32_t gateway_threads;
     uint64_t gateway_buffer_bytes;
     uint32_t worker_net_loops;
-    uint32_t worker_store_loops, worker_file_threads; /* at most: they start on demand */
+    uint32_t worker_store_loops, worker_file_threads; /* upper limits: loops and threads start on demand */
     uint32_t worker_fetches;
-    uint64_t worker_state_bytes;  /* of all directories */
-    uint64_t worker_rights_bytes; /* of one connection, at most */
+    uint64_t worker_state_bytes;  /* memory for the state of the blocks in all data directories of a worker */
+    uint64_t worker_rights_bytes; /* the most memory for the cached access rights of one connection to a worker */
 };
 
 /* Lowers *h to the limits of this process's cgroup and its ancestors, of version 1 or 2. `root` is "", or the directory

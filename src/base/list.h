@@ -78,6 +78,6 @@ static inline void list_append_all(struct list *dst, struct list *src)
 
 #define list_for_each(e, head) for (struct list *e = (head)->next; e != (head); e = e->next)
 
-/* The element may be removed (or freed) in the body. */
+/* Iterates over a list. The body may remove or free the current element. */
 #define list_for_each_safe(e, head)                                                                                    \
     for (struct list *e = (head)->next, *e##_next = e->next; e != (head); e = e##_next, e##_next = e->next)

@@ -23,7 +23,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 
-static _Atomic int current_level = LOG_LEVEL_INFO; /* any thread, atomic */
+static _Atomic int current_level = LOG_LEVEL_INFO; /* any thread may change the level */
 static const char *program_name = "cv";
 static void (*_Atomic current_tap)(enum log_level level, int r, const char *text, size_t n);
 static void (*_Atomic current_sink)(enum log_level level, const char *line);
@@ -65,8 +65,8 @@ void log_set_sink(void (*sink)(enum log_level level, const char *line))
 
 enum style { STYLE_UNKNOWN = -1, STYLE_PLAIN, STYLE_TERMINAL, STYLE_JOURNALD };
 
-/* JOURNAL_STREAM names the stream by device and inode. These are compared, because a child whose stderr is a file
- * inherits the variable too. */
+/* Returns whether stderr goes to journald. JOURNAL_STREAM names the stream by device and inode. These are compared,
+ * because a child whose stderr is a file inherits the variable too. */
 static bool stderr_is_journal(void)
 {
     const char *stream = getenv("JOURNAL_STREAM");
@@ -76,7 +76,7 @@ static bool stderr_is_journal(void)
            st.st_dev == device && st.st_ino == inode;
 }
 
-/* The style is determined only once, because the stderr of a daemon does not change. */
+/* Returns the style of log lines, which is determined only once, because the stderr of a daemon does not change. */
 static enum style line_style(void)
 {
     static _Atomic int style = STYLE_UNKNOWN;
@@ -100,7 +100,7 @@ static bool send_to_journal(enum log_level level, int r, const char *line, size_
         s = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
         int none = -1;
         if (s >= 0 && !atomic_compare_exchange_strong(&fd, &none, s)) {
-            close(s); /* another thread was faster */
+            close(s); /* another thread has opened the socket first */
             s = none;
         }
     }

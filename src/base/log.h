@@ -15,16 +15,17 @@
 
 enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBUG };
 
-void log_set_level(enum log_level level); /* any thread */
-enum log_level log_get_level(void);       /* any thread */
+void log_set_level(enum log_level level); /* any thread may call this */
+enum log_level log_get_level(void);       /* any thread may call this */
 
 /* Sets the name shown in each line, usually the program's. The string is not copied. */
 void log_set_name(const char *name);
 
-/* From now on tap gets each warning and error too, on the thread that logs it. */
+/* Installs a callback. From now on tap() also gets each warning and error too, on the thread that logs it. */
 void log_set_tap(void (*tap)(enum log_level level, int r, const char *text, size_t n));
 
-/* From now on sink gets each line in place of stderr, without time and name. NULL restores stderr. */
+/* Redirects the log. From now on sink() gets each line in place of stderr, without time and name. NULL restores
+ * stderr. */
 void log_set_sink(void (*sink)(enum log_level level, const char *line));
 
 /* Logs at a level. r is an error code whose text is appended, or 0 for none. Returns r. */

@@ -4,16 +4,14 @@
 
 #include <string.h>
 
-/* What follows "cv://" or "curvine://". NULL: text has neither scheme. */
+/* Returns the text after "cv://" or "curvine://", or NULL if `text` has neither scheme. */
 static inline const char *namespace_url_rest(const char *text)
 {
     return strncmp(text, "cv://", 5) == 0 ? text + 5 : strncmp(text, "curvine://", 10) == 0 ? text + 10 : NULL;
 }
 
-/*
- * "/x" for ":/x", "cv:///x" and "cv://default/x". Any other text, and NULL, is returned unchanged. So "/:/x" reaches
- * a directory with the name ":".
- */
+/* Returns "/x" for ":/x", "cv:///x" and "cv://default/x". Any other text, and NULL, is returned unchanged. So "/:/x"
+ * reaches a directory with the name ":". */
 static inline const char *namespace_path(const char *text)
 {
     if (!text || text[0] == '/')

@@ -7,9 +7,9 @@
 
 #include "base/text.h"
 
-#define OBJECT_HEADERS_MAX       125 /* of a client */
-#define OBJECT_HEADERS_ADDED     4   /* by us: content type, checksum, tags and their directive */
-#define OBJECT_HEADER_NAME_BYTES 250 /* a name must be shorter */
+#define OBJECT_HEADERS_MAX       125 /* headers that a client may give */
+#define OBJECT_HEADERS_ADDED     4   /* headers that we add: content type, checksum, tags and their directive */
+#define OBJECT_HEADER_NAME_BYTES 250 /* a header's name must be shorter than this */
 
 static inline bool object_header_is_valid(struct text name, struct text value)
 {

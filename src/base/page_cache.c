@@ -43,7 +43,8 @@ bool page_cache_may_query(uid_t owner)
     return geteuid() == owner || (owner != UID_UNMAPPED && acts_as_any_owner());
 }
 
-/* The fast check, since Linux 6.5. Its "no" is not reliable, because it finds nothing through an overlay file system. */
+/* Checks the range with cachestat(2), the fast way since Linux 6.5. Its "no" is not reliable, because it finds
+ * nothing through an overlay file system. */
 static bool cachestat_has(int fd, uint64_t offset, size_t n)
 {
 #ifdef SYS_cachestat
@@ -57,7 +58,7 @@ static bool cachestat_has(int fd, uint64_t offset, size_t n)
             cachestat_works = true;
         return counts[0] == (offset + n - 1) / page - offset / page + 1;
     }
-    /* Those two concern only this file; a filter may give any other error. */
+    /* EOPNOTSUPP and EBADF concern only this file. A seccomp filter may give any other error. */
     if (errno != EOPNOTSUPP && errno != EBADF) {
         refused = true;
         cachestat_works = false;

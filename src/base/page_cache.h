@@ -14,7 +14,8 @@
  * page_cache_query_under_filter(). */
 bool page_cache_may_query(uid_t owner);
 
-/* For our programs, whose units allow the calls or make them fail with EPERM. Call this before threads start. */
+/* Permits the queries under a seccomp filter. This is for our programs, whose systemd units allow the calls or make
+ * them fail with EPERM. Call this before threads start. */
 void page_cache_query_under_filter(void);
 
 /* Returns whether all pages of the range are in the page cache. Bytes after the end of the file count as cached. Also

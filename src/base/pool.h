@@ -11,10 +11,10 @@
 struct pool {
     size_t object_size;    /* rounded up to pointer alignment */
     uint32_t slab_objects; /* objects per slab */
-    uint64_t limit, used;  /* objects; limit 0 is none */
+    uint64_t limit, used;  /* counts of objects; limit 0: unlimited */
     void *free_list;       /* linked through the first word of each free object */
     void *slabs;           /* linked through the first word of each slab; sanitizer builds: objects in use */
-    char *fresh;           /* never used objects of the newest slab */
+    char *fresh;           /* the next object of the newest slab that was never used */
     uint32_t fresh_left;
     uint64_t slab_count;
 };
@@ -28,7 +28,7 @@ void pool_fini(struct pool *p);
 /* Returns an object with undefined content, or NULL if memory runs out or the limit is reached. */
 void *pool_alloc(struct pool *p);
 
-/* NULL is fine. */
+/* Returns an object to the pool. `object` may be NULL. */
 void pool_release(struct pool *p, void *object);
 
 /* Returns the bytes that the pool has allocated from malloc. */

@@ -8,7 +8,7 @@
 #define ESCAPE_BYTES 4u
 #define SHELL_PLAIN  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=,"
 
-/* Unicode's categories Cc, Zl and Zp, and its property Bidi_Control. */
+/* Returns whether a character is in Unicode's categories Cc, Zl or Zp, or has the property Bidi_Control. */
 static bool is_control(uint32_t c)
 {
     return c < 0x20 || (c >= 0x7f && c < 0xa0) || c == 0x61c || c == 0x200e || c == 0x200f ||

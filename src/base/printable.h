@@ -13,7 +13,7 @@ size_t printable_copy(struct text text, char *out, size_t size);
 
 /* Formats and escapes. Only the format itself can end a line. The caller frees the result; NULL: no memory. */
 char *printable_format(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
-/* fprintf() by the same rules. */
+/* Like fprintf(), but escapes the arguments as printable_format() does. */
 void print_text(FILE *to, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #define SHELL_WORD_SIZE 4608
@@ -21,6 +21,6 @@ void print_text(FILE *to, const char *format, ...) __attribute__((format(printf,
 /* Returns one printable word for a printed command, quoted if a shell needs that. A word that does not fit becomes
  * TOO_LONG. */
 const char *shell_word(struct text word, char out[SHELL_WORD_SIZE]);
-/* These are valid until the end of the enclosing block. */
+/* The result of these macros is valid until the end of the enclosing block. */
 #define SHELL_TEXT(text) shell_word(text, (char[SHELL_WORD_SIZE]){0})
 #define SHELL(string)    SHELL_TEXT(text_of(string))

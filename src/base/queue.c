@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A bounded queue with many producers and one consumer (queue.h). */
 #include "base/queue.h"
 
 #include <assert.h>

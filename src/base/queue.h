@@ -15,7 +15,7 @@ struct queue {
     pthread_cond_t filled;
     struct list elements;
     uint32_t count, limit;
-    bool sleeping; /* the consumer waits on filled */
+    bool sleeping; /* the consumer waits on the condition `filled` */
     bool closed;   /* pushes are refused; queue_take_all() returns the remaining elements, then false */
 };
 
@@ -25,13 +25,13 @@ void queue_init(struct queue *q, uint32_t limit);
 /* The queue must be empty. */
 void queue_fini(struct queue *q);
 
-/* Any thread may push. Errors: -CV_BUSY the queue is full; -CV_STOPPING it is closed. After an error the caller keeps
- * the element. */
+/* Appends an element, from any thread. Errors: -CV_BUSY the queue is full; -CV_STOPPING it is closed. After an error
+ * the caller keeps the element. */
 int queue_push(struct queue *q, struct list *element);
 
 /* For the consumer: moves all elements to `out`. Waits up to timeout_ns (UINT64_MAX: forever) for the first. Returns
  * false when the queue is closed and empty. */
 bool queue_take_all(struct queue *q, struct list *out, uint64_t timeout_ns);
 
-/* Any thread may close the queue. */
+/* Closes the queue, from any thread. */
 void queue_close(struct queue *q);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Random numbers from the kernel (random.h). */
 #include "base/random.h"
 
 #include <errno.h>

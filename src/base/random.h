@@ -22,7 +22,8 @@ static inline uint64_t prng_next(struct prng *p)
     return z ^ (z >> 31);
 }
 
-/* Uniform in [0, n); n > 0. The bias of the multiply method is below 2^-32 for the small n used here. */
+/* Returns a uniform number in [0, n); n > 0. The bias of the multiply method is below 2^-32 for the small n used
+ * here. */
 static inline uint32_t prng_below(struct prng *p, uint32_t n)
 {
     return (uint32_t)(((prng_next(p) >> 32) * n) >> 32);

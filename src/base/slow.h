@@ -19,7 +19,7 @@ enum hop {
 extern const char *const hop_names[HOP_COUNT];
 
 struct hops {
-    uint64_t last_ns; /* set it to the start of the request */
+    uint64_t last_ns; /* the time of the last hops_note(); the caller first sets it to the start of the request */
     uint64_t ns[HOP_COUNT];
 };
 
@@ -27,20 +27,20 @@ struct hops {
 static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 {
     if (now_ns <= h->last_ns)
-        return; /* a loop's time is that of the start of its iteration */
+        return; /* the caller's time can be old, because an event loop reads the clock once an iteration */
     h->ns[hop] += now_ns - h->last_ns;
     h->last_ns = now_ns;
 }
 
 #define SLOW_ABOUT_SIZE 192
-#define SLOW_PER_SECOND 10 /* further operations are only counted */
+#define SLOW_PER_SECOND 10 /* slow operations that are logged in a second; further ones are only counted */
 
 #define SLOW_PROGRAM_SIZE 32
 
 /* The caller and the target of an operation. Zero and empty mean "unknown". */
 struct slow_subject {
     uint64_t inode;
-    char name[256]; /* below that inode */
+    char name[256]; /* the target's name below `inode` */
     char program[SLOW_PROGRAM_SIZE];
     uint64_t user; /* the uid + 1 */
     uint64_t worker;
@@ -49,14 +49,14 @@ struct slow_subject {
 
 struct slow_op {
     uint64_t wall_ns, skipped;
-    const char *op; /* static */
+    const char *op; /* the operation's name, a static string */
     int error;
     struct hops hops;
     struct slow_subject subject;
     char about[SLOW_ABOUT_SIZE];
 };
 
-void slow_set_limit(uint64_t ms); /* 0: nothing is slow */
+void slow_set_limit(uint64_t ms); /* sets the threshold; 0: no operation counts as slow */
 bool slow_is(uint64_t took_ns);
 
 /* Logs an operation that has just ended. The time since its last note counts as HOP_self. `format` describes the

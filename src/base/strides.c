@@ -5,7 +5,7 @@
 #include "base/cleanup.h"
 
 #define SLACK_BYTES (256u << 10) /* a smaller gap is no jump, and jumps that differ by less are equal */
-#define JUMPS_LEAST 4u           /* a pattern has to explain so many jumps */
+#define JUMPS_LEAST 4u           /* the fewest jumps that a pattern must explain */
 
 static uint64_t start_of(const struct strides *s, uint64_t range)
 {
@@ -54,7 +54,7 @@ bool strides_add(struct strides *s, uint64_t offset, uint64_t end)
     return jumps && s->period;
 }
 
-/* The last range may still grow, so the model is the period before it. */
+/* The last range may still grow, so the prediction repeats the period before that range. */
 bool strides_predict(const struct strides *s, uint32_t n, uint64_t *ret_start, uint64_t *ret_end)
 {
     const uint64_t period = s->period, last = s->count - 1;

@@ -12,7 +12,7 @@
 #define STRIDES_RANGES 32u
 
 struct strides {
-    _Atomic uint64_t starts[STRIDES_RANGES], ends[STRIDES_RANGES]; /* a ring */
+    _Atomic uint64_t starts[STRIDES_RANGES], ends[STRIDES_RANGES]; /* a ring buffer of the latest ranges */
     _Atomic uint64_t count;                                        /* ranges since the last jump back */
     _Atomic uint64_t earned; /* bytes that were read; those that a pattern has predicted count twice */
     _Atomic uint32_t period; /* the number of ranges after which the jumps repeat; 0: they do not */

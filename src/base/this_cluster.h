@@ -8,13 +8,14 @@
 
 #include "base/uuid.h"
 
-#define CLUSTER_HEADER      "x-curvine-cluster" /* of such a request, and of a gateway's response to it */
-#define CLUSTER_LOOP_STATUS 508                 /* Loop Detected */
+/* Names the cluster in a request to a store, and in a gateway's response. */
+#define CLUSTER_HEADER      "x-curvine-cluster"
+#define CLUSTER_LOOP_STATUS 508 /* HTTP's status Loop Detected */
 #define CLUSTER_USER_AGENT  "curvine"
 #define CLUSTER_IOCTL       _IOR(0xcf, 0x76, struct uuid)
 
 void this_cluster_set(struct uuid id);
-struct uuid this_cluster(void); /* none before it is set */
+struct uuid this_cluster(void); /* returns the zero UUID until the id is set */
 
 /* Returns whether this path leads into a mount of this cluster. The end of the path need not exist. */
 bool this_cluster_has_path(const char *path);

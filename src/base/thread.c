@@ -98,7 +98,7 @@ bool thread_sleep(struct thread *t, uint64_t until_ns)
     return wait_until(t, until_ns, false);
 }
 
-/* The C library cannot wait by the clock of clock_ns(). */
+/* Converts a deadline to CLOCK_MONOTONIC, because the C library cannot wait by the clock of clock_ns(). */
 static struct timespec monotonic(uint64_t until_ns)
 {
     uint64_t left_ns = until_ns - min(clock_ns(), until_ns);

@@ -13,7 +13,7 @@
 /* A background thread that works, rests, and ends on request. A zeroed struct is a thread that has not started. It
  * needs no _fini. */
 struct thread {
-    size_t stack_bytes; /* set before the start; 0: the default */
+    size_t stack_bytes; /* the size of the stack, set before the start; 0: the default */
     pthread_t id;
     bool running; /* started and not yet joined; only its owner reads this */
     _Atomic bool stopping;
@@ -38,7 +38,8 @@ bool thread_sleep(struct thread *t, uint64_t until_ns);
 /* Starts a thread that waits for something else, such as a queue or a socket. If ret is NULL, the thread is detached. */
 int thread_spawn(const char *name, size_t stack_bytes, void *(*run)(void *arg), void *arg, pthread_t *ret);
 
-/* These return false if the time ran out. The first may also wake spuriously, as pthread_cond_wait() may. */
+/* The timed waits below return false if the time ran out. thread_cond_wait() may also wake spuriously, as
+ * pthread_cond_wait() may. */
 bool thread_cond_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until_ns);
 bool thread_sem_wait(sem_t *sem, uint64_t until_ns);
 bool thread_mutex_lock(pthread_mutex_t *lock, uint64_t until_ns);

@@ -46,7 +46,8 @@ static void summon(struct thread_pool *p)
     }
 }
 
-/* Returns NULL if the thread should exit. The last thread stays, so a task never depends on starting a new one. */
+/* Waits for a task. Returns NULL if the thread should exit. The last thread stays, so a task never depends on
+ * starting a new one. */
 static struct thread_task *next_task(struct thread_pool *p, struct idler *self)
 {
     for (bool woken = true; !p->queued && !p->ending && (woken || p->threads == 1);) {

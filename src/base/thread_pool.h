@@ -25,14 +25,14 @@ struct thread_pool {
 
     pthread_mutex_t mutex; /* protects the fields below */
     pthread_cond_t not_full, ended;
-    struct list tasks, idle; /* the thread that became idle last is first */
+    struct list tasks, idle; /* in `idle`, the thread that became idle last comes first */
     unsigned queued, threads;
     bool summoned; /* a thread was woken or started, and has not checked for a task yet */
     bool ending, has_exited;
-    pthread_t exited; /* the next thread that exits joins this one */
+    pthread_t exited; /* the last thread that has exited; the next thread that exits joins it */
 };
 
-/* stack_bytes 0: the default. Errors: -EAGAIN, -ENOMEM no thread. */
+/* Initializes a pool. stack_bytes 0: the default. Errors: -EAGAIN, -ENOMEM no thread can start. */
 int thread_pool_init(struct thread_pool *p, const char *name, unsigned threads_max, size_t stack_bytes);
 /* Waits for all tasks, including those that they add. */
 void thread_pool_fini(struct thread_pool *p);

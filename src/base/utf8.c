@@ -7,7 +7,7 @@
 
 #include "base/cleanup.h"
 
-/* RFC 3629: no overlong forms, no surrogates. */
+/* Follows RFC 3629, which allows no overlong forms and no surrogates. */
 size_t utf8_length(const unsigned char *p)
 {
     if (p[0] < 0x80)
@@ -48,7 +48,8 @@ static uint32_t unit(const uint8_t *p, bool big)
     return big ? (uint32_t)p[0] << 8 | p[1] : (uint32_t)p[1] << 8 | p[0];
 }
 
-/* Invalid UTF-16 becomes a byte that is invalid in UTF-8, so that utf8_read() reports it with its line. */
+/* Converts UTF-16 to UTF-8. Invalid UTF-16 becomes a byte that is invalid in UTF-8, so that utf8_read() reports it
+ * with its line. */
 static int from_utf16(const uint8_t *p, size_t n, bool big, struct buf *ret)
 {
     int r = 0;

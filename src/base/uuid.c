@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Generates, parses and formats UUIDs (uuid.h). */
 #include "base/uuid.h"
 
 #include <errno.h>

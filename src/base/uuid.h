@@ -12,7 +12,7 @@
 #include "base/text.h"
 
 #define UUID_SIZE   16
-#define UUID_STRING 37 /* with the final zero */
+#define UUID_STRING 37 /* bytes of the text form, with the final zero */
 
 struct uuid {
     uint8_t b[UUID_SIZE];

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/text.h"
 
-#define XATTR_LIST_COUNT 60u /* attributes */
+#define XATTR_LIST_COUNT 60u /* the most attributes in a list */
 #define XATTR_LIST_HEAD  3u
 
 /* Takes the first attribute off the list. */
@@ -21,7 +21,7 @@ static inline bool xattr_list_next(struct text *list, struct text *ret_name, str
     return true;
 }
 
-/* Errors: -EEXIST; -E2BIG; -ENOMEM. */
+/* Appends an attribute to the list. Errors: -EEXIST; -E2BIG; -ENOMEM. */
 static inline int xattr_list_add(struct buf *list, struct text name, struct text value)
 {
     uint8_t head[XATTR_LIST_HEAD] = {(uint8_t)name.n};

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The option tables of the sections "cluster" and "log" (common_options.h). */
 #include "conf/common_options.h"
 
 #include <stdio.h>

@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "conf/options.h"
 
-/* These have the numbers of enum loop_backend, which conf cannot include. bin/sections.h asserts that, so a cast
- * converts between them. */
+/* The values of the option that selects the I/O backend. They have the numbers of enum loop_backend, which conf
+ * cannot include. bin/sections.h asserts that, so a cast converts between them. */
 enum io_choice { IO_AUTO, IO_URING, IO_EPOLL };
 
 #define OPTIONS_DEF "conf/cluster_options.def"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The configuration of one process: its values, their origins, its errors, and where its files are (config.h). */
 #include "conf/config.h"
 
 #include <assert.h>
@@ -18,7 +19,7 @@ static uint32_t section_index(const struct config *c, const struct option_sectio
 {
     uint32_t i = 0;
     while (c->sections[i] != s) {
-        assert(c->sections[i]); /* not a section of this configuration */
+        assert(c->sections[i]); /* the section must belong to this configuration */
         i++;
     }
     return i;
@@ -110,7 +111,7 @@ const char *config_odd(const char *s)
     return said;
 }
 
-/* "unknown section, did you mean 'worker'?" */
+/* Writes a message such as "unknown section, did you mean 'worker'?" to `why`. */
 static int suggest(const char *what, const char *word, char *why)
 {
     if (word)
@@ -173,7 +174,7 @@ int config_assign(struct config *c, struct option_ref ref, const char *where, co
         return -ENOMEM;
     char shown[OPTION_WRITTEN_MAX + 8] = "this list";
     const char *bad = value;
-    for (uint32_t i = 0; !bad && i < n; i++) /* of a list: the item, when it is one */
+    for (uint32_t i = 0; !bad && i < n; i++) /* find the first invalid item of a list */
         bad = option_fits(ref.option, items[i]) ? NULL : items[i];
     if (bad)
         snprintf(shown, sizeof(shown), "'%.*s'", OPTION_WRITTEN_MAX, bad);
@@ -195,7 +196,7 @@ int config_set(struct config *c, const char *assignment)
     return config_assign(c, ref, "--set", equals + 1, NULL, 0);
 }
 
-/* Where the first option that a sentence names was set; NULL: all of them are at their defaults. */
+/* Returns the origin of the first non-default option that the sentence names, or NULL if all are at their defaults. */
 static const char *origin_of(const struct config *c, uint32_t section, const char *sentence)
 {
     const struct option_section *s = c->sections[section];
@@ -257,7 +258,7 @@ const char *config_installed_path(void)
     char program[PATH_MAX - 32];
     ssize_t n = readlink("/proc/self/exe", program, sizeof(program) - 1);
     program[max(n, (ssize_t)0)] = 0;
-    for (int i = 0; i < 2 && strrchr(program, '/'); i++) /* PREFIX/bin/cv */
+    for (int i = 0; i < 2 && strrchr(program, '/'); i++) /* strip two components: the program is PREFIX/bin/cv */
         *strrchr(program, '/') = 0;
     snprintf(beside, sizeof(beside), "%s/etc/curvine/curvine.yaml", program);
     return access(beside, F_OK) == 0 ? beside : "/etc/curvine/curvine.yaml";
@@ -306,7 +307,7 @@ const char *config_client_path(char *out, size_t size)
         snprintf(out, size, "%s", path);
     else if (config_local_dir(NULL, local, sizeof(local)) == 0 && config_local_is_set_up(local))
         snprintf(out, size, "%s/curvine.yaml", local);
-    else if (rust_path && *rust_path) /* comes last, because this host may run the Rust Curvine too */
+    else if (rust_path && *rust_path) /* the Rust Curvine's file comes last, because this host may run both */
         snprintf(out, size, "%s", rust_path);
     else
         return NULL;

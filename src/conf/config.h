@@ -18,7 +18,7 @@
 #include "base/cleanup.h"
 #include "conf/options.h"
 
-/* A larger file is refused. */
+/* A larger configuration file is refused. */
 #define CONFIG_FILE_MAX (1u << 20)
 /* At most so many problems are reported. The rest are only counted. */
 #define CONFIG_ERRORS_MAX 50
@@ -43,7 +43,7 @@ int config_load(struct config *c, const char *path);
  * CV_TEST_DEFAULTS names is loaded before both, so that tests can shorten timers. Errors: as config_load(). */
 int config_load_all(struct config *c, const char *path);
 
-/* Returns the path of the host file that belongs to `path` (as above). Errors: -ENAMETOOLONG. */
+/* Returns the path of the host file that config_load_all() reads for `path`. Errors: -ENAMETOOLONG. */
 int config_host_path(const char *path, char *out, size_t size);
 
 /* Like config_load(), from memory. `name` is used in messages. */
@@ -101,7 +101,8 @@ int config_with(const struct config *c, struct text key, struct text value, stru
 int config_find_dynamic(const struct option_section *const *sections, struct text key, struct option_ref *ret,
                         char *why);
 
-/* Gives the dynamic options of c the values that they have in `from`. Other threads may read their fields meanwhile. */
+/* Gives the dynamic options of c the values that they have in `from`. Other threads may read those fields during the
+ * call. */
 void config_adopt(struct config *c, const struct config *from);
 
 /* Returns the file of the installed programs: the one below this program's install prefix (make install PREFIX=...) if
@@ -113,7 +114,7 @@ const char *config_default_path(void);
 
 /* Returns the absolute directory of a local cluster: `given` (may be NULL), or else $CURVINE_LOCAL, or else ~/.curvine.
  * Errors: -ENOENT there is no home directory; -ENAMETOOLONG. */
-#define CONFIG_LOCAL_DIR_MAX 80 /* so that socket names fit in 107 bytes */
+#define CONFIG_LOCAL_DIR_MAX 80 /* a short path, so that socket names fit in 107 bytes */
 int config_local_dir(const char *given, char *out, size_t size);
 
 /* Returns whether cv local up has set up this directory. */

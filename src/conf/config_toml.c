@@ -10,7 +10,7 @@
 #include "base/cleanup.h"
 #include "conf/config_internal.h"
 
-#define KEY_SIZE  256 /* a longer key is truncated: it is none of ours */
+#define KEY_SIZE  256 /* a longer TOML key is truncated, because we read no such key */
 #define DEPTH_MAX 32
 #define HOSTS_MAX 16 /* one more than cluster.masters takes, so that option refuses a longer list */
 #define BARE      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
@@ -41,7 +41,8 @@ static bool skip(struct scanner *s, char c)
     return found;
 }
 
-/* A string without its quotes, or else a run of the characters in `bare`. Escapes stay, as an address has none. */
+/* Reads a string without its quotes, or else a sequence of the characters in `bare`. Escapes stay, as an address has
+ * none. */
 static bool read_word(struct scanner *s, const char *bare, struct text *ret)
 {
     const char quote = *s->p;
@@ -77,7 +78,7 @@ static bool read_key(struct scanner *s, char key[KEY_SIZE])
 
 static bool read_pair(struct scanner *s, const char *table, unsigned depth);
 
-/* The items of an array count as repeated values of its key. */
+/* Reads one TOML value. The items of an array count as repeated values of its key. */
 static bool read_value(struct scanner *s, const char *key, unsigned depth)
 {
     const char end = skip(s, '[') ? ']' : skip(s, '{') ? '}' : '\0';
@@ -94,7 +95,7 @@ static bool read_value(struct scanner *s, const char *key, unsigned depth)
     if (!read_word(s, BARE "+.:", &word))
         return false;
     if (word.n == strlen("2027-01-31") && word.p[4] == '-' && s->p[0] == ' ' && isdigit((unsigned char)s->p[1]))
-        s->p += strspn(s->p, "0123456789 :.+-Zz"); /* the time after a date */
+        s->p += strspn(s->p, "0123456789 :.+-Zz"); /* skip the time that may follow a date */
     for (enum field f = 0; f < FIELDS; f++)
         if (strcmp(key, field_keys[f]) == 0 && s->count[f] < HOSTS_MAX)
             s->values[f][s->count[f]++] = word;
@@ -143,7 +144,7 @@ int config_load_toml(struct config *c, const char *name, const char *text)
     if (s.count[CLIENT_HOST] != s.count[CLIENT_PORT])
         return config_refuse(c, "%s: client.master_addrs: each address needs a hostname and a port", name);
 
-    /* That project's client uses the same order. */
+    /* The Rust Curvine's client prefers the lists of hosts in the same order. */
     const enum field hosts = s.count[CLIENT_HOST] ? CLIENT_HOST : s.count[JOURNAL_HOST] ? JOURNAL_HOST : MASTER_HOST;
     struct buf masters cleanup(buf_fini) = {0};
     for (uint32_t i = 0; i == 0 || i < s.count[hosts]; i++) {

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * curvine.yaml by libyaml's events: one document, a mapping of sections, each a mapping of keys to scalars or lists
- * of scalars. What is not of that shape is refused with its line and stepped over, so that one reading finds all
- * mistakes; only YAML that does not parse ends the reading.
- */
+/* Parses curvine.yaml with libyaml's events: one document, a mapping of sections, each a mapping of keys to scalars
+ * or lists of scalars. Any other shape is reported with its line and skipped, so that one pass finds all mistakes.
+ * Only a syntax error ends the pass. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -23,10 +21,10 @@
 
 struct reader {
     struct config *c;
-    const char *name; /* of the file */
-    const char *text; /* all of it */
+    const char *name; /* the name of the file */
+    const char *text; /* the whole content of the file */
     yaml_parser_t parser;
-    yaml_event_t event; /* current; owned */
+    yaml_event_t event; /* the current event, which the reader must free */
     bool ended;         /* the parser failed: no more events */
     int result;         /* the first error */
 };
@@ -45,7 +43,7 @@ static void note(struct reader *r, int error)
 #define refuse(r, line, format, ...)                                                                                   \
     note((r), config_refuse((r)->c, "%s:%u: " format, (r)->name, (line), ##__VA_ARGS__))
 
-/* Is it indented by a tab? Empty lines and comments may be. */
+/* Returns whether the line is indented by a tab. Empty lines and comments may have tabs. */
 static bool has_tab(const char *line)
 {
     size_t blanks = strspn(line, " \t");
@@ -57,7 +55,8 @@ static bool has_odd(const char *line)
     return *config_odd(line) && line[strspn(line, " ")] != '#';
 }
 
-/* The last line up to this one that is so, copied to out; 0: none. libyaml notices when it is confused, not where that began. */
+/* Finds the last line up to line `last` that satisfies is_so(), and copies it to `out`. Returns its number, or 0.
+ * libyaml reports where it fails, not where the mistake began. */
 static uint32_t find_back(const struct reader *r, uint32_t last, bool (*is_so)(const char *line), char *out,
                           size_t size)
 {
@@ -75,13 +74,13 @@ static uint32_t find_back(const struct reader *r, uint32_t last, bool (*is_so)(c
     return found;
 }
 
-/* libyaml has given up: say where and why in an administrator's words. */
+/* Reports a syntax error of libyaml with its line, in an administrator's words. */
 static void refuse_syntax(struct reader *r)
 {
     const yaml_parser_t *y = &r->parser;
     uint32_t line = (uint32_t)y->problem_mark.line + 1, begin = (uint32_t)y->context_mark.line + 1, other;
     char text[256];
-    if (y->error == YAML_READER_ERROR) { /* it has read ahead: its mark is of what it understood before */
+    if (y->error == YAML_READER_ERROR) { /* libyaml has read ahead, so its position lies before the error */
         line = 1;
         for (const char *p = r->text; p < r->text + y->problem_offset; p++)
             line += *p == '\n';
@@ -97,7 +96,7 @@ static void refuse_syntax(struct reader *r)
                y->problem ? y->problem : "unreadable");
 }
 
-/* Move to the next event. False at the end of what can be read. */
+/* Moves to the next event. Returns false at the end of the input, or after a syntax error. */
 static bool next(struct reader *r)
 {
     if (r->ended)
@@ -112,7 +111,7 @@ static bool next(struct reader *r)
             refuse_syntax(r);
         return false;
     }
-    if (r->event.type == YAML_NO_EVENT) { /* after the end, or libyaml gave an event in spite of an error */
+    if (r->event.type == YAML_NO_EVENT) { /* the input has ended, or libyaml gave an event in spite of an error */
         r->ended = true;
         if (r->parser.error)
             note(r, -ENOMEM);
@@ -121,7 +120,7 @@ static bool next(struct reader *r)
     return true;
 }
 
-/* Step over the value the current event begins, to its last event. */
+/* Skips the value that the current event begins, up to its last event. */
 static void skip(struct reader *r)
 {
     uint64_t depth = 0;
@@ -140,14 +139,14 @@ static void skip(struct reader *r)
     } while (depth && next(r));
 }
 
-/* The text of a scalar event, NULL when it holds a zero byte. */
+/* Returns the text of a scalar event, or NULL if it holds a zero byte. */
 static const char *scalar(const struct reader *r)
 {
     const char *s = (const char *)r->event.data.scalar.value;
     return memchr(s, 0, r->event.data.scalar.length) ? NULL : s;
 }
 
-/* "key:" with nothing behind it. */
+/* Returns whether the scalar is null, as for "key:" without a value. */
 static bool scalar_is_null(const struct reader *r)
 {
     const char *s = (const char *)r->event.data.scalar.value;
@@ -168,7 +167,7 @@ static void free_items_p(char ***items)
         free_items(*items);
 }
 
-/* At the start of a sequence: read it into the option (NULL: only step over it). */
+/* Reads the sequence that begins at the current event into the option. With a NULL option, only skips the sequence. */
 static void read_list(struct reader *r, struct option_ref ref, const char *where)
 {
     uint32_t line = line_of(r), n = 0;
@@ -200,7 +199,7 @@ static void read_list(struct reader *r, struct option_ref ref, const char *where
         note(r, config_assign(r->c, ref, where, NULL, items, n));
 }
 
-/* At the value of a known key. */
+/* Reads the value of a known key into its option. */
 static void read_value(struct reader *r, struct option_ref ref, uint32_t line)
 {
     char where[512];
@@ -223,7 +222,7 @@ static void read_value(struct reader *r, struct option_ref ref, uint32_t line)
     }
 }
 
-/* At the start of a section's mapping: read to its end. */
+/* Reads a section's mapping, from its first event to its last. */
 static void read_section(struct reader *r, struct config_section *filled, const struct option_section *s)
 {
     while (next(r) && r->event.type != YAML_MAPPING_END_EVENT) {
@@ -257,7 +256,7 @@ static void read_section(struct reader *r, struct config_section *filled, const 
     }
 }
 
-/* At the start of the top mapping: read to its end. */
+/* Reads the top mapping, from its first event to its last. */
 static void read_sections(struct reader *r)
 {
     while (next(r) && r->event.type != YAML_MAPPING_END_EVENT) {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The main thread sleeps in poll() on two descriptors: a signalfd, and an eventfd by which other threads end it. Only
- * there, in the pages (daemon_http.c) and for changes of options (daemon_change.c) are the program's functions called.
- */
+/* The start, the main loop and the stop of a daemon (daemon.h). The main thread sleeps in poll() on a signalfd, and
+ * on an eventfd by which other threads stop it. The program's functions are called only in that loop, for the HTTP
+ * pages (daemon_http.c) and for changes of options (daemon_change.c). */
 #include "conf/daemon.h"
 
 #include <errno.h>
@@ -25,7 +24,7 @@
 #include "conf/man.h"
 #include "conf/options_doc.h"
 
-#define CERTIFICATE_MS 1000 /* between looks at the files of the HTTP port */
+#define CERTIFICATE_MS 1000 /* how often the certificate files of the HTTP port are checked */
 
 struct daemon *daemon_free(struct daemon *d)
 {
@@ -45,7 +44,7 @@ struct daemon *daemon_free(struct daemon *d)
     return NULL;
 }
 
-/* All messages of a configuration, one log line each. */
+/* Logs each problem of a configuration on a separate line. */
 static void log_problems(struct config *c)
 {
     char *all cleanup(freep) = strdup(config_errors(c));
@@ -54,7 +53,7 @@ static void log_problems(struct config *c)
             log_line(LOG_LEVEL_ERROR, 0, "configuration: %s", line);
 }
 
-/* Defaults, file, --set, checks. Reports what is wrong. */
+/* Builds the configuration from the defaults, the files and --set, and validates it. Logs all problems. */
 static int read_config(const struct daemon *d, struct config **ret)
 {
     struct config *c cleanup(config_free_p) = NULL;
@@ -132,7 +131,7 @@ static void print_man(const struct daemon_program *p)
         fwrite(out.p, 1, out.n, stdout);
 }
 
-/* How many arguments the usual option at argv[i] takes up; 0: it is none. */
+/* Returns how many arguments the --config or --set at argv[i] takes up, or 0 for any other argument. */
 static int usual_option(int argc, char **argv, int i)
 {
     static const char *const names[] = {"-c", "-s", "--config", "--set"};
@@ -148,7 +147,7 @@ static int usual_option(int argc, char **argv, int i)
 
 void daemon_options_first(int argc, char **argv)
 {
-    int end = 1; /* of the options in front */
+    int end = 1; /* the index after the options that are in front already */
     for (int i = 1, n; i < argc && strcmp(argv[i], "--") != 0; i += n ? n : 1) {
         n = usual_option(argc, argv, i);
         for (int k = 0; k < n; k++, end++) {
@@ -161,7 +160,7 @@ void daemon_options_first(int argc, char **argv)
 
 enum { OPTION_CHECK_CONFIG = 256, OPTION_MAN };
 
-/* Returns false when there is nothing to run: *ret_status says how it ended. */
+/* Parses the command line. Returns false if there is nothing to run, and then *ret_status is the exit status. */
 static bool parse_command_line(struct daemon *d, int argc, char **argv, bool *ret_check, int *ret_status)
 {
     static const struct option names[] = {
@@ -183,7 +182,7 @@ static bool parse_command_line(struct daemon *d, int argc, char **argv, bool *re
         case 'h': print_help(d->program); return false;
         case OPTION_MAN: print_man(d->program); return false;
         case 'V': printf("%s " CV_VERSION "\n", d->program->name); return false;
-        default: /* getopt has said what it does not know */
+        default: /* getopt has already reported the unknown option */
             fprintf(stderr, "Try '%s --help'.\n", d->program->name);
             *ret_status = DAEMON_USAGE;
             return false;
@@ -198,7 +197,8 @@ static bool parse_command_line(struct daemon *d, int argc, char **argv, bool *re
     return true;
 }
 
-/* A named file must be there; the one at the usual place need not. */
+/* Returns the default configuration file. A file that the user has named must exist, but the installed one may be
+ * missing. */
 static const char *usual_config(void)
 {
     const char *path = config_default_path();
@@ -260,7 +260,7 @@ int daemon_new(const struct daemon_program *program, int argc, char **argv, stru
         log_error(r, "start");
         return DAEMON_FAILED;
     }
-    if (!d->arguments[0]) /* it is going to run */
+    if (!d->arguments[0]) /* without a command, the daemon is going to run */
         log_info("%s " CV_VERSION ", configuration: %s", program->name, d->path ? d->path : "none, all defaults");
     *ret = take(d);
     return DAEMON_OK;
@@ -286,7 +286,7 @@ int daemon_format_arguments(int count, char **arguments, const char **ret_cluste
     static const struct option names[] = {
         {"cluster", required_argument, NULL, 'C'}, {"dir", required_argument, NULL, 'd'}, {0}};
     *ret_cluster = NULL;
-    optind = 0; /* begin anew: daemon_new() has used it */
+    optind = 0; /* restart getopt, which daemon_new() has used */
     for (int c; (c = getopt_long(count, arguments, "d:", names, NULL)) != -1;) {
         if (c == '?')
             return -EINVAL;
@@ -323,7 +323,7 @@ static void reload(struct daemon *d)
     sd_notify(0, "READY=1");
 }
 
-/* Serve the signals that are there. Returns true when it is time to stop. */
+/* Handles the pending signals. Returns true if the daemon must stop. */
 static bool take_signals(struct daemon *d)
 {
     struct signalfd_siginfo info;
@@ -346,7 +346,7 @@ static void set_phase(struct daemon *d, enum daemon_phase phase)
     pthread_mutex_unlock(&d->lock);
 }
 
-/* Ping the service manager's watchdog as long as the program says it is well. */
+/* Pings the service manager's watchdog as long as the program reports that it is healthy. */
 static void feed_watchdog(struct daemon *d)
 {
     int r = d->program->healthy ? d->program->healthy(d->arg) : 0;
@@ -356,7 +356,7 @@ static void feed_watchdog(struct daemon *d)
         log_error(r, "not healthy, systemd will restart this program");
 }
 
-/* A second signal must be able to end a drain that hangs. */
+/* Lets the stop signals kill the process again, so that a second signal can end a drain that hangs. */
 static void let_signals_kill(void)
 {
     sigset_t set;
@@ -401,7 +401,7 @@ int daemon_run(struct daemon *d)
 void daemon_stop(struct daemon *d)
 {
     uint64_t one = 1;
-    ssize_t written = write(d->stop_fd, &one, sizeof(one)); /* it can only be full, and then it is set */
+    ssize_t written = write(d->stop_fd, &one, sizeof(one)); /* the write fails only if the eventfd is set already */
     (void)written;
 }
 

@@ -13,7 +13,7 @@
  *             return DAEMON_FAILED;
  *         if (daemon_http(d, o->http_listen, o->http_port) < 0)
  *             return DAEMON_FAILED;
- *         status = daemon_run(d);                                  says READY; returns when it is time to stop
+ *         status = daemon_run(d);                                  reports READY; returns when it is time to stop
  *         ...stop the parts...
  *         return status;
  *     }
@@ -45,7 +45,8 @@ struct daemon_program {
     const struct option_section *const *sections; /* all of curvine.yaml */
     const struct option_section *const *own;      /* the sections that this daemon reads, NULL-terminated; for --help */
     const char *arguments; /* the arguments after the options, for --help: "PATH MOUNTPOINT"; NULL: none are allowed */
-    const char *(*commands)(void); /* the commands among these, as lines for --help and the manual page; NULL: none */
+    /* Returns the daemon's commands, as lines for --help and the manual page; may be NULL. */
+    const char *(*commands)(void);
 
     /* The functions below may be NULL. They are called only while daemon_run() runs, so they may use the parts that are
      * started before it and stopped after it. `arg` is the value of daemon_set_arg(). */
@@ -54,7 +55,7 @@ struct daemon_program {
     void (*reload)(void *arg, const struct config *config);
     /* A list option that the program can apply while it runs. After each reload of the files, take_list() gets the list
      * and its origin. It returns 0, or logs why the old list stays. */
-    const char *dynamic_list; /* "worker.dirs" */
+    const char *dynamic_list; /* the option's name, such as "worker.dirs" */
     int (*take_list)(void *arg, const struct option_list *list, const char *origin);
     /* Called by the watchdog and by /healthz, on either thread. Returns 0, or a negative code when only a restart helps. */
     int (*healthy)(void *arg);
@@ -68,7 +69,7 @@ struct daemon_program {
  * mistake, which is reported), *ret stays NULL and the exit status is returned. */
 int daemon_new(const struct daemon_program *program, int argc, char **argv, struct daemon **ret);
 
-/* Stops the HTTP port. */
+/* Stops the HTTP port, and frees the daemon. */
 struct daemon *daemon_free(struct daemon *d);
 DEFINE_CLEANUP(struct daemon *, daemon_free)
 
@@ -88,7 +89,7 @@ int daemon_format_arguments(int count, char **arguments, const char **ret_cluste
 
 /* Returns the configuration in effect, valid until daemon_free(). Only the fields of dynamic options ever change. */
 const struct config *daemon_config(const struct daemon *d);
-const char *daemon_config_path(const struct daemon *d); /* NULL: it has no file */
+const char *daemon_config_path(const struct daemon *d); /* returns NULL if there is no configuration file */
 
 /* An overlay overrides the files with the cluster's settings (settings/check_in.h). */
 struct daemon_overlay {
@@ -107,11 +108,11 @@ struct metrics *daemon_metrics(const struct daemon *d);
  * errors. */
 int daemon_http(struct daemon *d, const char *listen, uint32_t port);
 
-/* Returns 0 if there is no HTTP port. */
+/* Returns the number of the HTTP port, or 0 if there is none. */
 uint16_t daemon_http_port(const struct daemon *d);
 
 /* Notifies the service manager that the daemon is ready. Then waits for a signal to stop (DAEMON_OK) or for
- * daemon_fail() (DAEMON_FAILED), and meanwhile serves SIGHUP and the watchdog. */
+ * daemon_fail() (DAEMON_FAILED), and while it waits serves SIGHUP and the watchdog. */
 int daemon_run(struct daemon *d);
 
 /* Makes daemon_run() return DAEMON_FAILED. Any thread calls this after it has logged the failure of an essential part. */

@@ -9,7 +9,7 @@ struct change {
     const struct config *running, *fresh;
     bool reload; /* the files were reloaded; otherwise the overlay has changed */
     uint32_t dynamic, waiting;
-    const struct option_def *list; /* daemon_program.dynamic_list */
+    const struct option_def *list; /* the option that daemon_program.dynamic_list names */
 };
 
 static void report_change(void *arg, struct option_ref ref)
@@ -62,7 +62,7 @@ static void apply_dynamic_list(struct daemon *d, const struct config *fresh, str
     pthread_mutex_unlock(&d->lock);
 }
 
-/* The caller holds change_lock. */
+/* Applies the files and the overlay to the running daemon. The caller holds change_lock. */
 static void put_into_effect(struct daemon *d, bool reload)
 {
     struct config *fresh;

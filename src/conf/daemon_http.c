@@ -32,7 +32,7 @@ static int write_probe_result(struct buf *out, int r, const char *well, const ch
     return w < 0 ? w : r == 0 ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
 }
 
-/* Liveness. A daemon that is starting or draining counts as healthy, because a restart would help neither. */
+/* The liveness probe. A daemon that is starting or draining counts as healthy, because a restart would help neither. */
 static int page_healthz(void *arg, struct buf *out)
 {
     struct daemon *d = arg;
@@ -42,7 +42,7 @@ static int page_healthz(void *arg, struct buf *out)
     return write_probe_result(out, r, "ok", "");
 }
 
-/* Readiness: whether the daemon is serving. */
+/* The readiness probe, which reports whether the daemon is serving. */
 static int page_readyz(void *arg, struct buf *out)
 {
     struct daemon *d = arg;

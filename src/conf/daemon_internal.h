@@ -13,12 +13,12 @@ enum daemon_phase { DAEMON_STARTING, DAEMON_RUNNING, DAEMON_STOPPING };
 
 struct daemon {
     const struct daemon_program *program;
-    void *arg;         /* of the program's functions */
-    const char *path;  /* of the configuration file; NULL: none, all defaults */
-    const char **sets; /* --set; the strings are argv's */
+    void *arg;         /* the argument for the program's callbacks */
+    const char *path;  /* the configuration file; NULL: none, all defaults */
+    const char **sets; /* the values of --set, which point into argv */
     uint32_t n_sets;
-    char **arguments;      /* in argv */
-    struct config *config; /* in effect: the values from the start, except for the dynamic options */
+    char **arguments;      /* the arguments after the options; points into argv */
+    struct config *config; /* the configuration in effect: the values from the start, except for the dynamic options */
     struct metrics *metrics;
     struct http *http;
     bool https;
@@ -32,10 +32,10 @@ struct daemon {
 
     pthread_mutex_t lock;    /* protects the fields below; held while a page calls a function of the program */
     enum daemon_phase phase; /* the program's functions may be called only in DAEMON_RUNNING */
-    struct config *latest;   /* as of the last change, NULL before the first */
+    struct config *latest;   /* the configuration as of the last change; NULL before the first */
 };
 
 /* --- daemon_change.c */
 void daemon_set_up_log(const struct daemon *d);
-/* Call this after the files were reloaded. Takes ownership of `fresh`. */
+/* Applies the configuration that was just reloaded from the files. Takes ownership of `fresh`. */
 void daemon_reloaded(struct daemon *d, struct config *fresh);

@@ -37,7 +37,7 @@ static int find_data_dir(const struct config *c, const char *key, struct data_di
     const char *dir =
         ref.option->type == OPTION_LIST ? data_dir_first((const void *)value) : *(char *const *)(const void *)value;
     const char *origin = config_origin(c, ref), *installed = config_installed_path();
-    size_t folder = (size_t)(strrchr(installed, '/') + 1 - installed); /* host.yaml is there, too */
+    size_t folder = (size_t)(strrchr(installed, '/') + 1 - installed); /* host.yaml lies in the same folder */
     d->host = strcmp(origin, "default") == 0 || strncmp(origin, installed, folder) == 0;
     return snprintf(d->path, sizeof(d->path), "%s", data_dir_path(dir)) < (int)sizeof(d->path) ? 0 : -ENAMETOOLONG;
 }

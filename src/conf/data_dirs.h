@@ -17,7 +17,7 @@ struct data_dir {
     const char *section; /* "journal" */
     const char *program; /* "cv-journal" */
     char path[4096];
-    bool host; /* belongs to the installed programs: a default, or named in /etc/curvine */
+    bool host; /* the directory belongs to the installed programs: a default, or named in /etc/curvine */
 };
 
 #define DATA_DIRS 3

@@ -51,7 +51,8 @@ int dir_lock(const char *dir, int *ret_fd, pid_t *ret_holder)
     return 0;
 }
 
-/* Daemons of version 0.1 have only the flock. The kernel lists it: "7: FLOCK  ADVISORY  WRITE 1234 08:01:5678 0 EOF". */
+/* Returns whether /proc/locks lists this lock. Daemons of version 0.1 have only the flock. The kernel lists it: "7:
+ * FLOCK ADVISORY WRITE 1234 08:01:5678 0 EOF". */
 static bool is_listed(int fd, pid_t pid)
 {
     char line[256];

@@ -13,7 +13,7 @@ int dir_lock(const char *dir, int *ret_fd, pid_t *ret_holder);
 /* Publishes the holder's pid, for a caller that took the flock of DIR/lock itself. Errors: errno. */
 int dir_lock_sign(int fd);
 
-/* Finds the holder of the lock. This neither takes the lock nor writes, so it does not disturb a daemon that starts
- * meanwhile. Returns 1 and the holder's pid (0 if the file has none), or 0 if nobody holds the lock. Errors: -EACCES
+/* Finds the holder of the lock. This neither takes the lock nor writes, so it does not disturb a daemon that is
+ * starting. Returns 1 and the holder's pid (0 if the file has none), or 0 if nobody holds the lock. Errors: -EACCES
  * and other errno of open. */
 int dir_lock_holder(const char *dir, pid_t *ret_holder);

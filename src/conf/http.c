@@ -29,7 +29,7 @@ static enum MHD_Result respond(struct MHD_Connection *connection, unsigned statu
     struct MHD_Response *response = MHD_create_response_from_buffer(body->n, body->p, MHD_RESPMEM_MUST_FREE);
     if (!response)
         return MHD_NO;       /* drops the connection; the body is freed by our caller */
-    *body = (struct buf){0}; /* the response owns the bytes now */
+    *body = (struct buf){0}; /* the response owns the body now */
     MHD_add_response_header(response, "Content-Type", type);
     MHD_add_response_header(response, "Cache-Control", "no-store");
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
@@ -85,7 +85,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return respond(connection, strcmp(url, "/") == 0 ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND, TEXT_TYPE, &body);
 }
 
-/* libmicrohttpd could bind the socket itself, but would not report why that failed. */
+/* We bind the socket here. libmicrohttpd could bind the socket itself, but would not report why that failed. */
 int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port)
 {
     char service[8];
@@ -127,7 +127,8 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
         http_credentials_release(*credentials);
 }
 
-/* libmicrohttpd owns the socket even if its start fails, because some versions close it then. */
+/* Starts libmicrohttpd on a new socket. libmicrohttpd owns the socket even if its start fails, because some versions
+ * close it then. */
 static int open_port(struct http *h, const char *address, uint16_t port)
 {
     struct MHD_OptionItem tls[] = {

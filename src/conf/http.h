@@ -24,7 +24,7 @@ struct http_page {
 
 struct http;
 
-/* Files in PEM; they may be the same. */
+/* The paths of the certificate and the private key, in PEM. Both may be the same file. */
 struct http_tls {
     const char *certificate, *private_key;
 };
@@ -36,10 +36,10 @@ struct http_tls {
 int http_start(const char *listen, uint16_t port, const struct http_tls *tls, const struct http_page *pages, uint32_t n,
                struct http **ret);
 
-/* If the TLS files have changed and are valid, new connections get the new certificate. NULL is fine. */
+/* If the TLS files have changed and are valid, new connections get the new certificate. h may be NULL. */
 void http_refresh(struct http *h);
 
-/* Waits for the requests in progress. */
+/* Stops and frees the server, after the requests in progress have ended. */
 struct http *http_stop(struct http *h);
 DEFINE_CLEANUP(struct http *, http_stop)
 

@@ -16,7 +16,7 @@
 
 #define FAILURE "http: use the certificate '%s' with the key '%s'"
 
-/* The content of the files. */
+/* The content of the certificate file and the key file. */
 struct pem {
     struct buf certificate, private_key;
     char why[ARMOR_WHY_SIZE]; /* why the files cannot be read */
@@ -32,7 +32,7 @@ struct http_certificate {
     struct http_tls files;
     struct pem tried; /* the last content that was read, valid or not */
     pthread_mutex_t lock;
-    struct http_credentials *current; /* protected by the lock */
+    struct http_credentials *current; /* the credentials for new connections; protected by the lock */
 };
 
 /* ---- files ---- */
@@ -77,7 +77,8 @@ static uint64_t ns_of(time_t seconds)
     return ns_of_timespec(max(seconds, (time_t)1), 0);
 }
 
-/* Returns a code of GnuTLS, which also checks that the key belongs to the certificate. */
+/* Parses the certificate and the key. Returns a code of GnuTLS, which also checks that the key belongs to the
+ * certificate. */
 static int parse(const struct pem *pem, struct http_credentials *out)
 {
     const gnutls_datum_t chain = {pem->certificate.p, (unsigned)pem->certificate.n};
@@ -145,8 +146,8 @@ void http_certificate_life(struct http_certificate *c, uint64_t *ret_begins_ns, 
 
 /* ---- connections ---- */
 
-/* libmicrohttpd does not start without a certificate or such a callback. No handshake calls it, because each connection
- * gets other credentials. */
+/* A certificate callback that is never used. libmicrohttpd does not start without a certificate or such a callback.
+ * No handshake calls it, because each connection gets other credentials. */
 static int no_certificate(gnutls_session_t session, const gnutls_datum_t *authorities, int authority_count,
                           const gnutls_pk_algorithm_t *algorithms, int algorithm_count, gnutls_pcert_st **ret_chain,
                           unsigned *ret_length, gnutls_privkey_t *ret_key)
@@ -168,7 +169,7 @@ struct http_credentials *http_certificate_serve(struct http_certificate *c, stru
     credentials->refs++;
     pthread_mutex_unlock(&c->lock);
     gnutls_session_t session = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
-    /* On failure, the handshake fails. */
+    /* If this call fails, the TLS handshake fails. */
     (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials->tls);
     return credentials;
 }

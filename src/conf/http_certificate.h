@@ -10,9 +10,9 @@
 struct http_certificate;
 struct http_credentials; /* one version of the files */
 
-/* The names of the files are borrowed. Errors: -ENOMEM; -CV_TLS_FAILED, which is logged. */
+/* Loads the certificate. The names of the files are borrowed. Errors: -ENOMEM; -CV_TLS_FAILED, which is logged. */
 int http_certificate_new(const struct http_tls *files, struct http_certificate **ret);
-/* Call this after the server has stopped. NULL is fine. */
+/* Frees the certificate, which may be NULL. Call this after the server has stopped. */
 struct http_certificate *http_certificate_free(struct http_certificate *c);
 
 /* Loads the files if they have changed and are valid. An error in them is logged once. NULL is fine. */
@@ -23,7 +23,7 @@ void http_certificate_life(struct http_certificate *c, uint64_t *ret_begins_ns, 
 /* Returns the option that replaces a certificate at the start of the server. For NULL, it returns the end of the list
  * of options. */
 struct MHD_OptionItem http_certificate_option(const struct http_certificate *c);
-/* Call this at MHD_CONNECTION_NOTIFY_STARTED. Release the result when the connection has closed. Both functions accept
- * NULL. */
+/* Gives a new connection the current certificate. Call this at MHD_CONNECTION_NOTIFY_STARTED. Release the result
+ * when the connection has closed. Both functions accept NULL. */
 struct http_credentials *http_certificate_serve(struct http_certificate *c, struct MHD_Connection *connection);
 void http_credentials_release(struct http_credentials *credentials);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Quotes and escapes strings for JSON (json.h). */
 #include "conf/json.h"
 
 int json_write_text(struct buf *out, const char *s)

@@ -87,7 +87,7 @@ int man_term(struct buf *out, const char *name, const char *text)
 
 int man_terms(struct buf *out, const char *lines)
 {
-    size_t column = 0;  /* of the second column in the previous term; 0: there was none */
+    size_t column = 0;  /* where the text of the previous term began; 0: there was none */
     bool prose = false; /* the previous line belongs to a paragraph, which continues */
     for (int r; *lines; lines += strcspn(lines, "\n"), lines += *lines == '\n') {
         size_t n = strcspn(lines, "\n"), indent = strspn(lines, " "), gap = indent;

@@ -18,7 +18,7 @@ struct block {
 
 struct set_state {
     const struct metric_set *set;
-    struct block *blocks; /* of running threads */
+    struct block *blocks; /* the counter blocks of running threads */
     uint64_t *gone;       /* the sums of ended threads, block_size bytes */
     void (*fill)(void *arg, void *gauges);
     void *fill_arg;
@@ -193,7 +193,8 @@ static void free_families(const struct metric_set *set, void *gauges)
             free(((struct gauge_family *)((char *)gauges + set->rows[i].offset))->items);
 }
 
-/* Skips empty histograms, because each heartbeat sums the blocks of all loops, and most of their histograms are empty. */
+/* Adds one metric of a block to the sums. Skips empty histograms, because each heartbeat sums the blocks of all
+ * loops, and most of their histograms are empty. */
 static void add_row(uint64_t *sums, const struct counter *block, const struct metric *row)
 {
     size_t at = row->offset / sizeof(*sums);
@@ -206,7 +207,7 @@ static void add_row(uint64_t *sums, const struct counter *block, const struct me
     }
 }
 
-/* The caller holds the lock. */
+/* Returns the sums of all blocks of a set. The caller holds the lock. */
 static uint64_t *sum_blocks(const struct set_state *s)
 {
     uint64_t *sums = malloc(s->set->block_size + 1);

@@ -35,7 +35,7 @@
 #include "base/cleanup.h"
 #include "base/text.h"
 
-/* Written by one thread, read by any. */
+/* A counter that one thread writes and any thread may read. */
 struct counter {
     _Atomic uint64_t value;
 };
@@ -46,7 +46,7 @@ static inline void counter_add(struct counter *c, uint64_t n)
     atomic_store_explicit(&c->value, value + n, memory_order_relaxed);
 }
 
-/* For the rare counter that several threads write. */
+/* Adds atomically, for the rare counter that several threads write. */
 static inline void counter_add_shared(struct counter *c, uint64_t n)
 {
     atomic_fetch_add_explicit(&c->value, n, memory_order_relaxed);
@@ -95,13 +95,14 @@ uint64_t histogram_count(const struct histogram *h);
 /* A labelled gauge while it is being filled. */
 struct gauge_family {
     struct gauge_item {
-        char label[96]; /* truncated if longer */
+        char label[96]; /* a longer label is truncated */
         int64_t value;
     } * items;
     uint32_t n, capacity;
 };
 
-/* Further items are left out, so that a scrape stays bounded however large the cluster is. */
+/* The most items of a labelled gauge. Further items are left out, so that a scrape stays bounded however large the
+ * cluster is. */
 #define GAUGE_FAMILY_MAX 4096
 
 void gauge_family_add(struct gauge_family *f, const char *label, int64_t value);
@@ -111,11 +112,11 @@ enum metric_kind { METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_GAUGE, METRIC_GAUGE_
 struct metric {
     const char *name, *help;
     enum metric_kind kind;
-    bool total;                /* read like a gauge, exported as a counter */
-    uint32_t offset;           /* in the block, or in the struct of gauges */
-    uint32_t count;            /* of an array; otherwise 1 */
-    const char *label;         /* of an array or family; otherwise NULL */
-    const char *const *labels; /* of an array: count names; NULL: numbers */
+    bool total;                /* the metric is read like a gauge, but exported as a counter */
+    uint32_t offset;           /* the metric's place in a thread's block, or in the struct of gauges */
+    uint32_t count;            /* the elements of an array metric; otherwise 1 */
+    const char *label;         /* the label's name for an array or family; otherwise NULL */
+    const char *const *labels; /* the label's values for an array; NULL: the indexes */
 };
 
 struct metric_set {

@@ -14,7 +14,7 @@
 
 /* Times are counted in ns and exported in seconds, as Prometheus wants base units. */
 struct unit {
-    int name_length; /* of the row's name without the suffix */
+    int name_length; /* the length of the row's name without the unit's suffix */
     const char *suffix;
     bool seconds;
 };
@@ -61,7 +61,8 @@ static int text_line(struct buf *out, const struct metric_set *set, const struct
     return r < 0 ? r : buf_append(out, " ", 1);
 }
 
-/* Cumulative buckets at powers of two: 1 us to 69 s for times, 1 to 2^40 in steps of four for all else. */
+/* Writes a histogram as Prometheus text, with cumulative buckets at powers of two: 1 us to 69 s for times, 1 to 2^40
+ * in steps of four for all else. */
 static int text_histogram(struct buf *out, const struct metric_set *set, const struct metric *row,
                           const struct histogram *h, const char *label)
 {
@@ -133,7 +134,7 @@ static int text_family(struct buf *out, const struct metric_set *set, const stru
     return r;
 }
 
-/* Returns NULL if the row's name already follows the conventions. */
+/* Returns a metric's name from metric_names.def, or NULL if the row's name already follows the conventions. */
 static const char *conventional_name(const struct metric_set *set, const struct metric *row)
 {
     static const struct {

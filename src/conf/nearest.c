@@ -34,7 +34,8 @@ static bool continues_alike(struct text a, const char *a_start, struct text b, c
            memcmp(a.p + m, b.p + n, a.n - m) == 0;
 }
 
-/* Opposites are near by their letters, but a user who follows the suggestion would do the reverse of what they wanted. */
+/* Returns whether two words are opposites. Opposites are near by their letters, but a user who follows the
+ * suggestion would do the reverse of what they wanted. */
 static bool are_opposites(struct text a, struct text b)
 {
     static const char *const starts[][2] = {

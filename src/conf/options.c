@@ -16,7 +16,7 @@
 #include "conf/json.h"
 
 static const struct {
-    const char *name, *example; /* as used in documentation and messages */
+    const char *name, *example; /* the type's name and an example, for documentation and messages */
 } types[] = {
     [OPTION_BOOL] = {"bool", "true or false"},
     [OPTION_U32] = {"number", "a number"},
@@ -162,7 +162,7 @@ static int parse_space(const char *s, uint64_t *ret)
     return percent <= 50 ? 0 : -EINVAL;
 }
 
-/* Does not check the range. */
+/* Parses a value of a numeric option, without checking its range. */
 static int parse_number(const struct option_def *o, const char *s, uint64_t *ret)
 {
     switch (o->type) {
@@ -180,7 +180,7 @@ static void bounds(const struct option_def *o, uint64_t *ret_low, uint64_t *ret_
 {
     *ret_low = 0;
     *ret_high = o->type == OPTION_U32 ? UINT32_MAX : UINT64_MAX;
-    bool count = !is_number(o); /* of bytes or items */
+    bool count = !is_number(o); /* the bounds of a text or list count its bytes or items */
     if (*o->low) {
         int r = count ? parse_u64(o->low, ret_low) : parse_number(o, o->low, ret_low);
         assert(r == 0);
@@ -199,8 +199,9 @@ static bool in_bounds(const struct option_def *o, uint64_t value)
     return (value >= low && value <= high) || (o->form == OPTION_SPACE && value & OPTION_PERCENT);
 }
 
-/* A text must be one line that YAML can hold in quotes: UTF-8 without control characters (including those from U+0080),
- * Unicode line breaks and byte order marks. So every value that is written out can be read back. */
+/* Returns whether s is one printable line. A text must be one line that YAML can hold in quotes: UTF-8 without
+ * control characters (including those from U+0080), Unicode line breaks and byte order marks. So every value that is
+ * written out can be read back. */
 static bool one_line(const char *s)
 {
     for (const unsigned char *p = (const unsigned char *)s; *p;) {

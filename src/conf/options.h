@@ -57,10 +57,10 @@ static inline uint64_t option_space_bytes(uint64_t space, uint64_t total_bytes)
 /* The form that a text, or each item of a list, must have. */
 enum option_form {
     OPTION_ANY,
-    OPTION_HOST,    /* stored without the brackets of "[::1]" */
-    OPTION_ADDRESS, /* base/address.h */
+    OPTION_HOST,    /* a host, which is stored without the brackets of "[::1]" */
+    OPTION_ADDRESS, /* an address in the syntax of base/address.h */
     OPTION_PATH,
-    OPTION_SPACE, /* for a size that may be a percentage */
+    OPTION_SPACE, /* a size that may also be a percentage */
 };
 
 struct option_list {
@@ -72,17 +72,17 @@ struct option_def {
     const char *name, *help;
     enum option_type type;
     enum option_form form;
-    bool dynamic;             /* a reload or cv config set changes it; otherwise a change needs a restart */
-    uint32_t offset;          /* of the field in the section's struct */
+    bool dynamic;             /* a reload or cv config set changes the option; otherwise a change needs a restart */
+    uint32_t offset;          /* the place of the option's field in the section's struct */
     const char *initial;      /* the default, as in the table */
-    const char *low, *high;   /* as in the table */
-    const char *choices;      /* enum: "(ACK_QUORUM, ACK_LOCAL)" */
-    const int *choice_values; /* enum: the value of each */
+    const char *low, *high;   /* the bounds of the value, as written in the table */
+    const char *choices;      /* an enum's constants: "(ACK_QUORUM, ACK_LOCAL)" */
+    const int *choice_values; /* the value of each of an enum's constants */
 };
 
 struct option_section {
     const char *name;    /* key of the section in the file */
-    const char *summary; /* one line */
+    const char *summary; /* a one-line description of the section */
     const struct option_def *options;
     uint32_t n;
     uint32_t size; /* bytes of the struct */
@@ -138,6 +138,6 @@ struct option_ref {
     const struct option_def *option;
 };
 
-/* These return NULL if the name is unknown. */
+/* Find a section or an option by its name. Both return NULL if the name is unknown. */
 const struct option_section *option_find_section(const struct option_section *const *sections, struct text name);
 const struct option_def *option_find(const struct option_section *section, struct text name);

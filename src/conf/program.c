@@ -16,7 +16,7 @@
 
 #include "base/cleanup.h"
 
-#define CONFIG_VARIABLE "CURVINE_CONFIG" /* config_default_path() */
+#define CONFIG_VARIABLE "CURVINE_CONFIG" /* the environment variable that config_default_path() reads */
 
 enum { NOT_FOUND = 127 };
 
@@ -44,7 +44,7 @@ static void use_empty_config(void)
         setenv(CONFIG_VARIABLE, path, 1);
 }
 
-/* Runs in the child. */
+/* Switches to the user who owns `dir`, if this process is root. Runs in the child. */
 static int become_owner(const char *dir)
 {
     struct stat st;

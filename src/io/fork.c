@@ -13,7 +13,7 @@
 #include "base/log.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards marked and capacity */
-static bool *marked;                                     /* by descriptor */
+static bool *marked;                                     /* indexed by descriptor: whether a forked child closes it */
 static size_t capacity;
 static uint32_t generation; /* changes only while the process has one thread */
 

@@ -8,13 +8,15 @@
 
 #include <stdint.h>
 
-/* fork() waits for this lock, so a child never finds it taken. Hold it from making a descriptor until it is marked. */
+/* Takes the lock of the marked descriptors. fork() waits for this lock, so a child never finds it taken. Hold it
+ * from making a descriptor until it is marked. */
 void fork_lock(void);
 void fork_unlock(void);
 
-/* Under the lock. Errors: -ENOMEM. */
+/* Marks a descriptor to be closed in a forked child. The caller holds fork_lock(). Errors: -ENOMEM. */
 int fork_mark(int fd);
 void fork_unmark(int fd); /* close fd before the lock is released */
 
-/* Grows by one in each child. An object that noted another number belongs to an ancestor. Counts from the first fork_lock() on. */
+/* Returns a number that grows by one in each child. An object that noted another number belongs to an ancestor.
+ * Counts from the first fork_lock() on. */
 uint32_t fork_generation(void);

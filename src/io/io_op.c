@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 
-#define COUNT_MAX 0x7ffff000u /* what the kernel moves at most in one call */
+#define COUNT_MAX 0x7ffff000u /* the most bytes that the kernel moves in one call */
 
 void io_submit(struct loop *loop, struct io_op *op, enum io_kind kind, int fd, void (*done)(struct io_op *, int))
 {

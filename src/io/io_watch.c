@@ -21,7 +21,7 @@ static void watch_done(struct io_op *op, int result)
         w->stopped(w);
         return;
     }
-    if (result < 0 && result != -ECANCELED) { /* not pollable, or the loop stops: reported once */
+    if (result < 0 && result != -ECANCELED) { /* the descriptor is not pollable, or the loop stops: report that once */
         w->ready(w, POLLERR);
         return;
     }
@@ -47,7 +47,7 @@ void io_watch_change(struct io_watch *w, uint32_t events)
         return;
     w->events = events;
     if (io_op_busy(&w->op))
-        io_cancel(&w->op); /* watch_done arms it with the new events */
+        io_cancel(&w->op); /* watch_done() resubmits the poll with the new events */
     else
         watch_arm(w);
 }

@@ -22,14 +22,14 @@
 #include "io/fork.h"
 #include "io/loop_internal.h"
 
-#define SUSPEND_CHECK_NS NS_PER_S /* with timers running, a sleep is never longer: see loop.h on suspend */
+#define SUSPEND_CHECK_NS NS_PER_S /* the longest sleep while timers run: see loop.h on suspend */
 
 #define NOBODY      ((pthread_t)0)
-#define HELP_ROUNDS 8 /* of jobs that post further ones */
+#define HELP_ROUNDS 8 /* the most rounds of jobs that a helper runs, since jobs post further ones */
 
 static _Thread_local struct {
     bool begun;
-    struct loop *loop; /* that this thread has posted to since */
+    struct loop *loop; /* the loop to which this thread has posted since loop_help_begin() */
     bool may_defer;
     unsigned deferred_count;
     struct loop_job *deferred[4];
@@ -66,7 +66,7 @@ static int backend_new(enum loop_backend wanted, uint32_t entries, struct loop *
     return loop_epoll_new(entries, ret);
 }
 
-/* Under fork_lock(), like the next. */
+/* Frees the backend. The caller holds fork_lock(), as for the next function. */
 static void backend_free(struct loop *loop)
 {
     if (loop->hidden) {
@@ -270,7 +270,7 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg)
     pthread_mutex_init(&c.lock, NULL);
     pthread_cond_init(&c.finished, NULL);
     loop_post(loop, &c.job);
-    wake(loop); /* a helper's post has woken nobody */
+    wake(loop); /* a post after loop_help_begin() wakes nobody */
     pthread_mutex_lock(&c.lock);
     while (!c.done)
         pthread_cond_wait(&c.finished, &c.lock);
@@ -305,7 +305,7 @@ void loop_hook_cancel(struct loop *loop, struct loop_hook *hook)
     hook->queued = false;
 }
 
-/* A marker ends this round, so hooks that are queued meanwhile run in the next iteration. */
+/* Runs the queued hooks. A marker ends the round, so a hook that another one queues runs in the next iteration. */
 static void run_hooks(struct loop *loop)
 {
     if (!loop->hooks)
@@ -351,7 +351,7 @@ static void run_ready(struct loop *loop)
     }
 }
 
-/* Refuses new ops, and cancels those in flight. Cancelling only queues, so the list does not change meanwhile. */
+/* Refuses new ops, and cancels those in flight. Cancelling only queues, so the list does not change during the walk. */
 static void begin_stop(struct loop *loop)
 {
     loop->stopping = true;
@@ -393,7 +393,7 @@ static int iterate(struct loop *loop)
     run_jobs(loop);
     loop_timers_fire(loop);
     run_hooks(loop);
-    run_ready(loop); /* ops that finished at once; this saves an iteration */
+    run_ready(loop); /* complete the ops that finished at once, which saves an iteration */
     return 0;
 }
 
@@ -433,7 +433,8 @@ static bool stand_in(struct loop *loop)
     }
     atomic_fetch_add_explicit(&loop->health.helped_ns, clock_ns() - loop->now, memory_order_relaxed);
     atomic_store(&loop->owner, owner);
-    loop->helped = false; /* before the last check for jobs, since other helpers leave theirs to us until now */
+    /* Clear the flag before the last check for jobs: until now, other helpers left theirs to us. */
+    loop->helped = false;
     return loop->left_over || has_work(loop) || loop_timer_next(loop) < loop->wakes_at_ns;
 }
 

@@ -43,21 +43,21 @@ struct loop; /* opaque: src/io/loop_internal.h */
 /* ---- the loop -------------------------------------------------------------------------------------------------- */
 
 enum loop_backend {
-    LOOP_AUTO,  /* io_uring if the kernel lets us, else epoll and a log line saying why. CV_LOOP=uring|epoll decides */
-    LOOP_URING, /* io_uring or an error */
+    LOOP_AUTO,  /* io_uring if the kernel allows it, or else epoll, with a log line. CV_LOOP=uring|epoll overrides */
+    LOOP_URING, /* only io_uring: loop_new() fails without it */
     LOOP_EPOLL,
 };
 
 struct loop_options {
-    const char *name;          /* for logs and the thread's name (15 bytes show); not copied; NULL: "loop" */
-    enum loop_backend backend; /* all zero is good: LOOP_AUTO and defaults */
+    const char *name;          /* the name in logs and of the thread (15 bytes show); not copied; NULL: "loop" */
+    enum loop_backend backend; /* zeroed options select LOOP_AUTO and the defaults */
     uint32_t queue_entries;    /* submissions in an iteration before an extra system call; 0: 1024 */
-    uint32_t file_threads;     /* at most, started when first needed; 0: 4 */
+    uint32_t file_threads;     /* the most threads for blocking calls, started on demand; 0: 4 */
     bool hidden_from_forks;    /* a forked child closes the loop's descriptors and those of loop_socket(): fork.h */
 };
 
-/* Make a loop; options may be NULL. Free with loop_free() once loop_run returned (or it never ran).
- * Errors: -ENOMEM; -EMFILE; LOOP_URING only: -EPERM or -ENOSYS io_uring is forbidden or missing. */
+/* Creates a loop; options may be NULL. Free with loop_free() once loop_run returned (or it never ran). Errors:
+ * -ENOMEM; -EMFILE; LOOP_URING only: -EPERM or -ENOSYS io_uring is forbidden or missing. */
 int loop_new(const struct loop_options *options, struct loop **ret);
 struct loop *loop_free(struct loop *loop);
 DEFINE_CLEANUP(struct loop *, loop_free)
@@ -70,14 +70,14 @@ int loop_run(struct loop *loop);
 int loop_start(struct loop *loop);
 int loop_join(struct loop *loop);
 
-/* Any thread, any number of times: end loop_run (see "Stopping" above). */
+/* Makes loop_run() end (see "Stopping" above). Any thread may call this, any number of times. */
 void loop_stop(struct loop *loop);
 
-/* Any thread: "uring" or "epoll"; LOOP_URING or LOOP_EPOLL, never LOOP_AUTO. */
+/* Return the backend in use: "uring" or "epoll"; LOOP_URING or LOOP_EPOLL, never LOOP_AUTO. Any thread. */
 const char *loop_backend_name(const struct loop *loop);
 enum loop_backend loop_get_backend(const struct loop *loop);
 
-/* Read "auto", "uring" or "epoll" (configuration, CV_LOOP). Errors: -EINVAL. */
+/* Parses "auto", "uring" or "epoll" (configuration, CV_LOOP). Errors: -EINVAL. */
 int loop_backend_parse(const char *name, enum loop_backend *ret);
 
 /* Returns whether the caller is the loop's thread. Any thread. */
@@ -87,7 +87,7 @@ bool loop_is_here(const struct loop *loop);
 /* Returns clock_ns() as of this iteration, which is free and good enough for deadlines. */
 uint64_t loop_now(const struct loop *loop);
 
-/* Counted by the loop; read from it, or from any thread as approximate values. */
+/* The counters of a loop. They are exact on the loop's thread, and approximate on any other. */
 struct loop_stats {
     uint64_t iterations;
     uint64_t sleeps;   /* iterations that found nothing to do and slept */
@@ -104,11 +104,11 @@ void loop_get_stats(const struct loop *loop, struct loop_stats *ret);
 
 /* ---- jobs: into the loop from any thread ----------------------------------------------------------------------- */
 
-/* The caller embeds it in the state that crosses threads, and zeroes it before the first post. Posting passes it to the
- * loop. */
+/* A function call that is posted to a loop. The caller embeds the job in the state that crosses threads, and zeroes
+ * it before the first post. Posting passes it to the loop. */
 struct loop_job {
     struct loop_job *next;
-    void (*run)(struct loop_job *job); /* on the loop; may free or post the job again */
+    void (*run)(struct loop_job *job); /* runs on the loop; may free the job or post it again */
 };
 
 /* Posts a job from any thread. One from the loop's own thread runs in the next iteration. The jobs of one thread run in
@@ -116,8 +116,8 @@ struct loop_job {
  * returned still run, even while the loop stops. Posting later is a mistake. */
 void loop_post(struct loop *loop, struct loop_job *job);
 
-/* Any thread but the loop's: run fn(arg) on the loop, wait for it, return what it returned. For starting, stopping and
- * tests. On a loop that does not run yet, from the thread that made it, fn simply runs here. */
+/* Runs fn(arg) on the loop, waits, and returns its result. Any thread but the loop's may call this: for starting,
+ * stopping and tests. If the loop does not run yet and its creator calls, fn runs directly. */
 int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg);
 
 /* A thread that would only wait for its jobs can run them itself, and so save two wake-ups. From loop_help_begin() on, its posts
@@ -126,8 +126,8 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg);
 void loop_help_begin(void);
 void loop_help(void);
 
-/* Call it on a loop. Returns true if this thread is only a helper of the loop. It then runs the job itself after it has
- * left the loop. */
+/* Defers a job if this thread only stands in for the loop (loop_help()), and then returns true. The thread runs the
+ * job after it has left the loop. Call this on a loop. */
 bool loop_help_defer(struct loop_job *job);
 
 /* ---- hooks: they run once at the end of an iteration ---- */
@@ -153,12 +153,14 @@ void loop_hook_cancel(struct loop *loop, struct loop_hook *hook);
 
 /* ---- timers ---------------------------------------------------------------------------------------------------- */
 
-/* A pairing heap (Fredman et al. 1986), intrusive: starting cannot fail and costs a few instructions, so does stopping
- * a timer that would have been late anyway (the deadline nobody missed). Fires in order of time, then of starting. */
+/* A timer, as a node of an intrusive pairing heap (Fredman et al. 1986). Starting a timer cannot fail and costs a
+ * few instructions, and so does stopping a deadline that nobody has missed. Timers fire in the order of their times,
+ * then of their starts. */
 struct loop_timer {
     struct loop_timer *child, *next, *prev; /* prev: left sibling, or parent of the first child; NULL: not running */
     uint64_t at_ns, sequence;
-    void (*fire)(struct loop_timer *timer); /* on the loop; the timer is not running then, and may be started again */
+    /* Runs on the loop; the timer has stopped by then, and may be started again. */
+    void (*fire)(struct loop_timer *timer);
 };
 
 static inline void loop_timer_init(struct loop_timer *timer, void (*fire)(struct loop_timer *timer))
@@ -179,13 +181,13 @@ static inline bool loop_timer_running(const struct loop_timer *timer)
 
 /* ---- ops ------------------------------------------------------------------------------------------------------- */
 
-/* Must be zeroed, or finished, before submission. The fields are the loop's. */
+/* One asynchronous I/O operation. It must be zeroed, or finished, before submission. Only the loop uses its fields. */
 struct io_op {
     void (*done)(struct io_op *op, int result); /* may free or submit op again */
     struct loop *loop;
-    struct list all; /* every op in flight on this loop */
+    struct list all; /* links the op into the loop's list of all ops in flight */
     union {
-        struct list link; /* where it waits: see the implementations */
+        struct list link; /* links the op into the backend's list in which it waits */
         struct loop_job job;
         struct io_task task;
     };
@@ -198,7 +200,7 @@ struct io_op {
             void *p; /* buffer, iovec, msghdr, address or argument */
             uint64_t n, offset;
         };
-        struct msghdr message; /* io_sendmsg */
+        struct msghdr message; /* the message header that io_sendmsg uses */
         struct {
             int (*work)(void *arg);
             void *work_arg;
@@ -210,7 +212,7 @@ struct io_op {
     };
 };
 
-/* In flight: submitted and its done function not called yet. */
+/* Returns whether the op is in flight: submitted, and its done function not called yet. */
 static inline bool io_op_busy(const struct io_op *op)
 {
     return op->state != 0;
@@ -229,7 +231,8 @@ void io_connect(struct loop *loop, struct io_op *op, int fd, const struct sockad
 void io_recv(struct loop *loop, struct io_op *op, int fd, void *p, size_t n, void (*done)(struct io_op *, int));
 void io_send(struct loop *loop, struct io_op *op, int fd, const void *p, size_t n, void (*done)(struct io_op *, int));
 
-/* With ancillary data (descriptors, see net.h). flags as for sendmsg(2); MSG_NOSIGNAL and MSG_CMSG_CLOEXEC are added. */
+/* Receive and send with ancillary data (descriptors, see net.h). flags as for sendmsg(2); MSG_NOSIGNAL and
+ * MSG_CMSG_CLOEXEC are added. */
 void io_recvmsg(struct loop *loop, struct io_op *op, int fd, struct msghdr *message, int flags,
                 void (*done)(struct io_op *, int));
 void io_sendmsg(struct loop *loop, struct io_op *op, int fd, const struct msghdr *message, int flags,
@@ -240,24 +243,25 @@ void io_sendmsg(struct loop *loop, struct io_op *op, int fd, const struct msghdr
 void io_sendfile(struct loop *loop, struct io_op *op, int socket_fd, int file_fd, uint64_t offset, uint64_t n,
                  void (*done)(struct io_op *, int));
 
-/* Once: wait until fd is ready for any of events (POLLIN, POLLOUT; errors and hang-up always count).
- * Result: the ready events. */
+/* Waits once until fd is ready for any of events (POLLIN, POLLOUT; errors and hang-up always count). Result: the
+ * ready events. */
 void io_poll(struct loop *loop, struct io_op *op, int fd, uint32_t events, void (*done)(struct io_op *, int));
 
-/* Read a file at an offset. The count may be short at the end of the file and on errors. */
+/* Reads a file at an offset. The count may be short at the end of the file and on errors. */
 void io_read(struct loop *loop, struct io_op *op, int fd, void *p, size_t n, uint64_t offset,
              void (*done)(struct io_op *, int));
 
-/* Run work(arg) on a file thread; result: what it returned. For calls that may block and have no op of their own
- * (open, rename, statfs, getaddrinfo, database reads). Cancelling prevents it only while it has not begun. */
+/* Runs work(arg) on a file thread. The op's result is what work() returns. This is for calls that may block and have
+ * no dedicated op (open, rename, statfs, getaddrinfo, database reads). A cancellation prevents the call only if it
+ * has not begun. */
 void io_work(struct loop *loop, struct io_op *op, int (*work)(void *arg), void *arg, void (*done)(struct io_op *, int));
 
 /* ---- sockets and foreign descriptors --------------------------------------------------------------------------- */
 
-/* Close a socket (or anything an op used). No op on it may be in flight. fd -1 is fine; returns -1. */
+/* Closes a socket, or any descriptor that an op has used. No op on it may be in flight. fd may be -1. Returns -1. */
 int loop_close(struct loop *loop, int fd);
 
-/* net_socket() for this loop. */
+/* Like net_socket(), for a socket that this loop will use. */
 struct net_address;
 int loop_socket(struct loop *loop, const struct net_address *address, int *ret);
 
@@ -279,6 +283,6 @@ void io_watch_start(struct loop *loop, struct io_watch *watch, int fd, uint32_t 
 /* Changes the watched events. May be called from ready(). */
 void io_watch_change(struct io_watch *watch, uint32_t events);
 
-/* ready() is not called any more. The memory is the caller's again when stopped(watch) has run, which is once, on the
- * loop, in a later step. */
+/* Stops the watch. ready() is not called any more. The memory is the caller's again when stopped(watch) has run,
+ * which is once, on the loop, in a later step. */
 void io_watch_stop(struct io_watch *watch, void (*stopped)(struct io_watch *watch));

@@ -28,10 +28,10 @@
 #define CHUNK      64 /* descriptors per allocation of the table, which never moves: lists point into it */
 
 struct fd_state {
-    struct list waiting; /* ops parked here, by link */
+    struct list waiting; /* the ops that wait for this descriptor, by io_op.link */
     uint32_t generation;
     bool known, registered;
-    bool foreign;            /* registered for a poll only */
+    bool foreign;            /* the descriptor is a library's, and registered only for a poll */
     bool readable, writable; /* false: the last try drained or filled the socket, so wait for an event */
     bool ended; /* epoll has reported the end of the stream, which follows the data without another event */
 };
@@ -39,7 +39,7 @@ struct fd_state {
 struct loop_epoll {
     struct loop loop;
     int epoll_fd;
-    bool no_pwait2; /* a kernel before 5.11, or a filter, which may give any error */
+    bool no_pwait2; /* epoll_pwait2 is unusable: a kernel before 5.11, or a seccomp filter, which may give any error */
     struct fd_state **chunks;
     uint32_t chunk_count;
     int event_count;
@@ -84,7 +84,7 @@ static int fd_get(struct loop_epoll *e, int fd, struct fd_state **ret)
     return 0;
 }
 
-/* Add the descriptor, or arm it again. Both make the kernel report the readiness that it has now. */
+/* Adds the descriptor to epoll, or rearms it. Both make the kernel report its current readiness. */
 static int fd_arm(struct loop_epoll *e, int fd, const struct fd_state *f, int operation)
 {
     struct epoll_event event = {.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET,
@@ -130,7 +130,7 @@ static bool op_reads(const struct io_op *op)
     return op->kind == IO_ACCEPT || op->kind == IO_RECV || op->kind == IO_RECVMSG;
 }
 
-/* Wait for the descriptor. */
+/* Queues the op until its descriptor is ready. */
 static void park(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
 {
     int r = fd_register(e, op->fd, f, op->kind == IO_POLL);
@@ -142,7 +142,7 @@ static void park(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
     list_push_back(&f->waiting, &op->link);
 }
 
-/* The op leaves the descriptor's queue. */
+/* Removes the op from its descriptor's queue. */
 static void unpark(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
 {
     list_remove(&op->link);
@@ -150,8 +150,8 @@ static void unpark(struct loop_epoll *e, struct io_op *op, struct fd_state *f)
         fd_unregister(e, op->fd, f);
 }
 
-/* op->arg says whether the connect has begun. A unix listener with a full queue returns EAGAIN at once, which is then
- * the result. */
+/* Tries a connect without blocking. op->arg says whether the connect has begun. A unix listener with a full queue
+ * returns EAGAIN at once, which is then the result. */
 static int try_connect(struct io_op *op)
 {
     if (!op->arg) {
@@ -178,7 +178,7 @@ static int try_poll(const struct io_op *op)
     return r < 0 ? -errno : r == 0 ? -EAGAIN : p.revents & POLLNVAL ? -EBADF : p.revents;
 }
 
-/* Make the op's call without blocking. -EAGAIN: not ready. */
+/* Makes the op's system call without blocking. Returns -EAGAIN if the descriptor is not ready. */
 static int try_call(struct io_op *op)
 {
     ssize_t r = -1;
@@ -338,7 +338,7 @@ static void epoll_reap(struct loop *loop)
     for (int i = 0; i < e->event_count; i++) {
         uint64_t data = e->events[i].data.u64;
         if (data == LOOP_WAKE_MARK)
-            continue; /* edge-triggered and never read: each write is one event */
+            continue; /* the wake eventfd is edge-triggered and never read: each write is one event */
         int fd = (int)(uint32_t)data;
         struct fd_state *f = fd_find(e, fd);
         if (f->registered && f->generation == data >> 32)

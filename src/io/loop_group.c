@@ -10,7 +10,7 @@
 #include "io/loop_internal.h"
 
 #define POLL_NS  (50 * NS_PER_MS)
-#define RETRY_NS (10 * NS_PER_S) /* after a loop could not start */
+#define RETRY_NS (10 * NS_PER_S) /* the pause after a loop has failed to start */
 
 struct loop_group {
     struct loop *owner;
@@ -20,8 +20,8 @@ struct loop_group {
     struct {
         struct loop *loop;
         _Atomic uint32_t transfers;
-        uint64_t taken;                       /* loop_group.takes at its last transfer */
-        uint64_t busy_ns, cpu_ns, iterations; /* at checked_ns */
+        uint64_t taken;                       /* the value of loop_group.takes when this loop got its last transfer */
+        uint64_t busy_ns, cpu_ns, iterations; /* the loop's counters as of checked_ns */
     } members[LOOP_GROUP_MAX];
 };
 

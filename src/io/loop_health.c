@@ -31,7 +31,7 @@ void loop_health_begin(struct loop *loop)
 void loop_health_end(struct loop *loop)
 {
     fork_lock();
-    if (loop->health.link.next) /* not if loop_run() runs it */
+    if (loop->health.link.next) /* a loop that loop_run() runs directly is not on the list */
         list_remove(&loop->health.link);
     fork_unlock();
 }

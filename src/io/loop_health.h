@@ -11,11 +11,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Any thread but a loop's. Returns 0, or -ETIMEDOUT when a loop has not run its job for patience_ms, with the loop's
- * name in which (size bytes). */
+/* Checks all loops, from any thread but a loop's. Returns 0, or -ETIMEDOUT when a loop has not run its job for
+ * patience_ms, with the loop's name in which (size bytes). */
 int loops_healthy(uint32_t patience_ms, char *which, size_t size);
 
-/* The processor time of each such loop since its start, with what the kernel and helpers did for it. Loops of one name count as one. */
+/* The processor time of each loop since loop_start(), with what the kernel and helpers did for it. Loops of one name
+ * count as one. */
 struct loops_busy {
     struct loop_busy {
         char name[16];
@@ -23,4 +24,4 @@ struct loops_busy {
     } loops[192];
     unsigned count;
 };
-void loops_busy(struct loops_busy *ret); /* any thread */
+void loops_busy(struct loops_busy *ret); /* fills *ret; any thread */

@@ -14,7 +14,7 @@ static bool before(const struct loop_timer *a, const struct loop_timer *b)
     return a->at_ns != b->at_ns ? a->at_ns < b->at_ns : a->sequence < b->sequence;
 }
 
-/* Join two roots; either may be NULL. The result's next is NULL, its prev is not set. */
+/* Joins two roots; either may be NULL. The result's next is NULL, its prev is not set. */
 static struct loop_timer *meld(struct loop_timer *a, struct loop_timer *b)
 {
     if (!a || !b)
@@ -33,7 +33,7 @@ static struct loop_timer *meld(struct loop_timer *a, struct loop_timer *b)
     return a;
 }
 
-/* One heap of a list of siblings: meld pairs from the left, then the pairs from the right. */
+/* Merges a list of siblings into one heap: melds pairs from the left, then the pairs from the right. */
 static struct loop_timer *meld_siblings(struct loop_timer *first)
 {
     struct loop_timer *pairs = NULL;

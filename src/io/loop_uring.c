@@ -29,7 +29,7 @@ struct loop_uring {
     struct io_uring ring;
     bool enabled, wake_armed, skip_success;
     struct list backlog; /* ops that found the submission queue full, in order, by link */
-    struct list cancels; /* ops in the kernel whose cancellation found it full, by link */
+    struct list cancels; /* ops in the kernel whose cancellation found the submission queue full */
 };
 
 static struct loop_uring *uring_of(struct loop *loop)
@@ -122,7 +122,8 @@ static void flush_queues(struct loop_uring *u)
     }
 }
 
-/* Multishot, and the eventfd is never read: each write is one completion, no system call of ours. */
+/* Arms a multishot poll on the wake eventfd. The eventfd is never read: each write is one completion, and costs us
+ * no system call. */
 static void arm_wake(struct loop_uring *u)
 {
     struct io_uring_sqe *sqe = get_sqe(u);
@@ -139,7 +140,7 @@ static int uring_enter(struct loop *loop)
 {
     struct loop_uring *u = uring_of(loop);
     if (!u->enabled) {
-        /* io_uring_enable_rings(), which liburing 2.3 declares and does not export */
+        /* This is io_uring_enable_rings(), which liburing 2.3 declares but does not export. */
         int r = io_uring_register((unsigned)u->ring.ring_fd, IORING_REGISTER_ENABLE_RINGS, NULL, 0);
         if (r < 0)
             return r;
@@ -154,7 +155,7 @@ static void uring_leave(struct loop *loop)
     io_uring_unregister_ring_fd(&uring_of(loop)->ring); /* the registration belongs to the thread, not to the ring */
 }
 
-/* A helper cannot use the ring, but a socket is mostly writable. */
+/* Tries a send without the ring, which a helper thread cannot use. A socket is mostly writable. */
 static bool send_directly(struct loop *loop, struct io_op *op)
 {
     if (op->kind != IO_SEND && op->kind != IO_SENDMSG)
@@ -188,7 +189,7 @@ static void uring_await_writable(struct loop *loop, struct io_op *op)
 static void uring_cancel(struct loop *loop, struct io_op *op)
 {
     struct loop_uring *u = uring_of(loop);
-    if (!list_empty(&op->link)) { /* in the backlog */
+    if (!list_empty(&op->link)) { /* the op is still in the backlog */
         list_remove(&op->link);
         io_ready(loop, op, -ECANCELED);
     } else if (!list_empty(&u->cancels) || !push_cancel(u, op)) {
@@ -291,7 +292,7 @@ static void uring_free(struct loop *loop)
     free(u);
 }
 
-/* A ring that lives on in a child holds the sockets of its requests open. */
+/* Keeps the ring out of forked children, where it would hold the sockets of its requests open. */
 static int uring_hide(struct loop *loop)
 {
     struct io_uring *ring = &uring_of(loop)->ring;
@@ -314,12 +315,12 @@ static const struct loop_vtable uring_vtable = {
     .hide = uring_hide,
 };
 
-/* Make the ring with the best flags this kernel knows. */
+/* Creates the ring with the best flags that this kernel knows. */
 static int make_ring(struct io_uring *ring, uint32_t entries)
 {
     static const unsigned flags[] = {
-        IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_TASKRUN_FLAG, /* 6.1 */
-        IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG,                               /* 5.19 */
+        IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_TASKRUN_FLAG, /* Linux 6.1 */
+        IORING_SETUP_COOP_TASKRUN | IORING_SETUP_TASKRUN_FLAG,                               /* Linux 5.19 */
         0,
     };
     int r = -ENOSYS;

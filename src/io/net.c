@@ -123,7 +123,7 @@ int net_socket(const struct net_address *address, int *ret)
     return 0;
 }
 
-/* A socket file whose listener died refuses connections: remove it. */
+/* Removes a stale socket file, which refuses connections because its listener has died. */
 static bool remove_stale(const struct net_address *address)
 {
     struct stat st;
@@ -151,7 +151,7 @@ int net_listen(const struct net_address *address, mode_t mode, int *ret)
         return r;
     if (net_is_unix(address) && chmod(address->local.sun_path, mode) < 0)
         return -errno;
-    if (listen(fd, INT32_MAX) < 0) /* net.core.somaxconn limits it */
+    if (listen(fd, INT32_MAX) < 0) /* the kernel limits the backlog to net.core.somaxconn */
         return -errno;
     *ret = take_fd(fd);
     return 0;

@@ -22,13 +22,13 @@ struct net_address {
 
 #define NET_TEXT_MAX (sizeof(struct sockaddr_un) + 8)
 
-/* Read an address without DNS: numbers, "localhost", "*" and unix paths. default_port is used when the text has
- * none; 0: a port is required (but "host:0" is allowed: any free port).
- * Errors: -EINVAL malformed; -ENAMETOOLONG a unix path of more than 107 bytes; -EADDRNOTAVAIL a name: net_resolve. */
+/* Parses an address without DNS: numbers, "localhost", "*" and unix paths. default_port is used when the text has
+ * none; 0: a port is required (but "host:0" is allowed: any free port). Errors: -EINVAL malformed; -ENAMETOOLONG a
+ * unix path of more than 107 bytes; -EADDRNOTAVAIL a name: net_resolve. */
 int net_parse(const char *text, uint16_t default_port, struct net_address *ret);
 
-/* As net_parse, and look names up (getaddrinfo: seconds; call it through io_work). Sets up to limit addresses.
- * Returns how many, at least 1. Errors: those of net_parse; -CV_UNREACHABLE no such name or no response. */
+/* Like net_parse(), but also resolves names (getaddrinfo: seconds; call it through io_work). Sets up to limit
+ * addresses. Returns how many, at least 1. Errors: those of net_parse; -CV_UNREACHABLE no such name or no response. */
 int net_resolve(const char *text, uint16_t default_port, struct net_address *ret, int limit);
 
 /* Formats the address as net_parse() reads it. out has NET_TEXT_MAX bytes. Returns out. */
@@ -36,18 +36,19 @@ char *net_text(const struct net_address *address, char *out);
 
 bool net_is_unix(const struct net_address *address);
 
-/* A listening socket. TCP: SO_REUSEADDR, and what it accepts inherits TCP_NODELAY. unix: mode is of the socket file; a
- * file nobody listens on any more is replaced. Errors: -EADDRINUSE somebody listens there; -EACCES; -EADDRNOTAVAIL. */
+/* Creates a listening socket. For TCP it has SO_REUSEADDR, and accepted sockets inherit TCP_NODELAY. For unix,
+ * `mode` is that of the socket file, and a stale file is replaced. Errors: -EADDRINUSE somebody listens there;
+ * -EACCES; -EADDRNOTAVAIL. */
 int net_listen(const struct net_address *address, mode_t mode, int *ret);
 
-/* The same at a start, waiting up to 2 s while somebody listens there: when a process with io_uring is killed, the
- * kernel closes what it listened on a moment after the process is gone, and it may have been started again by then. */
+/* Like net_listen(), but waits up to 2 s while the address is in use. When a process with io_uring is killed, the
+ * kernel closes its listeners a moment after the process is gone, and it may have been restarted by then. */
 int net_listen_at_start(const struct net_address *address, mode_t mode, int *ret);
 
-/* A socket for io_connect to this address; TCP_NODELAY. */
+/* Creates a socket with TCP_NODELAY, for io_connect() to this address. */
 int net_socket(const struct net_address *address, int *ret);
 
-/* A connected pair of unix stream sockets. */
+/* Creates a connected pair of unix stream sockets. */
 int net_pair(int ret[2]);
 
 /* Return a socket's local address, and its peer's. */
@@ -62,14 +63,15 @@ struct net_credentials {
 };
 int net_credentials(int fd, struct net_credentials *ret);
 
-/* The supplementary groups of that process, as of its connect. Returns how many. Errors: -ENOTSUP not a unix socket;
- * -ERANGE more than limit. */
+/* Gets the supplementary groups of a unix socket's peer, as of its connect. Returns how many. Errors: -ENOTSUP not a
+ * unix socket; -ERANGE more than limit. */
 int net_groups(int fd, gid_t *groups, unsigned limit);
 
 /* Enables TCP keepalive: probes begin after idle_s, and the connection breaks after about idle_s more. */
 int net_keepalive(int fd, int idle_s);
 
-/* Break a TCP connection when sent data is not acknowledged for so long (after net_keepalive, which sets it too). */
+/* Makes a TCP connection break when sent data is not acknowledged for so long. Call this after net_keepalive(),
+ * which sets that limit too. */
 int net_give_up(int fd, uint32_t unacknowledged_ms);
 
 /* Descriptors over a unix socket (SCM_RIGHTS). net_put_fds makes message carry n descriptors, for io_sendmsg; control
@@ -78,7 +80,7 @@ int net_give_up(int fd, uint32_t unacknowledged_ms);
  * Returns how many. Errors: -EMFILE some were lost on the way (those that came are closed). */
 #define NET_FDS_MAX 16
 union net_control {
-    size_t align; /* as struct cmsghdr begins */
+    size_t align; /* aligns the buffer for struct cmsghdr, which begins with a size_t */
     char space[CMSG_SPACE(NET_FDS_MAX * sizeof(int))];
 };
 void net_put_fds(struct msghdr *message, union net_control *control, const int *fds, unsigned n);

@@ -19,7 +19,7 @@
 #define PACE_MS         1000
 #define LOST_IN_A_ROW   32
 #define TRIES           3
-#define UPLOADS_BYTES   (48u << 10) /* of the job's record; further uploads cannot be resumed */
+#define UPLOADS_BYTES   (48u << 10) /* space for open uploads in the job's record; further uploads cannot be resumed */
 #define STOP_REQUEST_MS 1000
 #define STOP_WAIT_MS    3000
 #define STOP_AGAIN_US   20000
@@ -28,7 +28,7 @@ enum { UNCHANGED = JOB_ACTION_DELETE + 1, LEFT_OUT }; /* actions that need no wo
 
 struct file {
     uint8_t action;
-    const char *name; /* relative to the ends; in the item's path */
+    const char *name; /* the path relative to source and destination; points into the item's path */
     struct job_entry from;
 };
 
@@ -57,7 +57,7 @@ static bool is_temporary(const char *name)
     return strncmp(slash ? slash + 1 : name, JOB_TEMPORARY, strlen(JOB_TEMPORARY)) == 0;
 }
 
-/* from or to is NULL where that end has no such file. */
+/* Adds the item for one name of the copy. `from` or `to` is NULL if that end has no such file. */
 static int add_pair(struct job_pass *p, const struct job_listed *l, const char *below, const struct job_entry *from,
                     const struct job_entry *to)
 {
@@ -81,7 +81,8 @@ static int add_pair(struct job_pass *p, const struct job_listed *l, const char *
     return job_run_add(p->run, item);
 }
 
-/* A failed listing ends the job, because the names that it has not shown would count as missing, and be deleted. */
+/* Moves a walk to its next entry. A failed listing ends the job, because the names that it has not shown would count
+ * as missing, and be deleted. */
 static int next_entry(struct job_pass *p, struct job_walk *w)
 {
     char why[JOB_WHY_SIZE];
@@ -143,7 +144,7 @@ static int copy_walk(void *pass)
 
 /* ---- open uploads: the job's record keeps them, so that another worker can continue them ---- */
 
-/* An empty id forgets the upload of that name. */
+/* Records an open upload in the job. An empty id forgets the upload of that name. */
 static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
 {
     struct buf retained = {0};
@@ -160,7 +161,7 @@ static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
     pthread_mutex_unlock(&p->mutex);
 }
 
-/* Afterwards, why is empty unless parts stay. */
+/* Aborts an upload. Afterwards, `why` is empty unless parts remain in the store. */
 static int upload_abort(struct job_pass *p, const struct rec_job_upload *u, char why[JOB_WHY_SIZE])
 {
     const struct ufs_write w = {.kind = UFS_WRITE_ABORT, .key = u->name, .upload_id = u->id};
@@ -181,7 +182,8 @@ static void upload_find(struct job_pass *p, const struct msg_copy_task *m, char 
     }
 }
 
-/* Returns how many tasks still run. A worker that does not respond cancels its tasks when nobody polls them. */
+/* Stops the job's tasks on the workers. Returns how many tasks still run. A worker that does not respond cancels its
+ * tasks when nobody polls them. */
 static uint32_t stop_tasks(struct job_pass *p, bool keep)
 {
     const struct msg_copy_stop m = {.id = p->began.job.id, .keep = keep};
@@ -207,7 +209,8 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
     if (keep || !uploads.count)
         return;
     if (!p->ends.loop)
-        (void)job_ends_open(&p->ends, p->cv, &p->began.job, p->spec, why); /* the destination is enough */
+        /* Aborting the uploads needs only the destination. */
+        (void)job_ends_open(&p->ends, p->cv, &p->began.job, p->spec, why);
     rec_for_each (job_upload, u, &uploads) {
         struct buf path cleanup(buf_fini) = {0};
         const int r = upload_abort(p, &u, why) ?: -ECANCELED;
@@ -224,12 +227,12 @@ struct task {
     struct msg_copy_task_response response;
     struct job_call call;
     uint64_t worker;
-    uint64_t paid, counted; /* bytes: charged to the limit; shown as done */
+    uint64_t paid, counted; /* bytes that were charged to the rate limit, and bytes that are shown as done */
     char upload[UFS_UPLOAD_ID_MAX];
 };
 
-/* The tag is the same for the same content of the same source, in every job, so a later copy recognises it at the
- * destination. */
+/* Returns the tag of a source file. The tag is the same for the same content of the same source, in every job, so a
+ * later copy recognises it at the destination. */
 static uint64_t tag_of(const struct job_item *item, const struct job_entry *e)
 {
     const char *etag = e->identity.etag;
@@ -238,8 +241,8 @@ static uint64_t tag_of(const struct job_item *item, const struct job_entry *e)
     return hash_bytes(hash_u64(hash_u64(place + e->identity.size) + time), etag, strlen(etag)) | 1;
 }
 
-/* Charges the bytes that the task wants to the rate limit. The wait is bounded for a running task, which must be polled
- * meanwhile. */
+/* Charges the bytes that the task wants to the rate limit. The wait is bounded for a running task, which must be
+ * polled regularly. */
 static int grant_bytes(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t wait_ms)
 {
     const bool limited = job_run_limit(p->run);
@@ -262,7 +265,8 @@ static void receive_progress(struct job_pass *p, struct job_item *item, struct t
     }
 }
 
-/* A file of the namespace goes to the worker that caches its first block. A new driver picks the same worker, and adopts the task. */
+/* Runs a task on a worker, and polls it until it ends. A file of the namespace goes to the worker that caches its
+ * first block. A new driver picks the same worker, and adopts the task. */
 static int task_follow(struct job_pass *p, struct job_item *item, struct task *t)
 {
     const uint64_t key =
@@ -293,7 +297,7 @@ static int task_follow(struct job_pass *p, struct job_item *item, struct task *t
     return -(int)a->error;
 }
 
-/* The loss of a master or of another worker causes these, and so does damage on the way. */
+/* Returns whether the error is transient: the loss of a master or of another worker causes it, or damage in transit. */
 static bool is_worth_another_try(int r)
 {
     return r == -CV_STOPPING || r == -CV_DEADLINE || r == -CV_SESSION_ENDED || r == -CV_UNREACHABLE ||
@@ -310,8 +314,8 @@ static bool is_hopeless(struct job_pass *p, int r)
     return false;
 }
 
-/* A property that the destination cannot hold is noted only for the first such file, to leave space for failures in the
- * record. */
+/* Returns whether this remark has not been noted yet. A property that the destination cannot hold is noted only for
+ * the first such file, to leave space for failures in the record. */
 static bool is_new_remark(struct job_pass *p, const char *text)
 {
     const uint64_t hash = hash_bytes(0, text, strlen(text)) | 1;

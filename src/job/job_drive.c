@@ -23,18 +23,18 @@
 #define CHECKPOINT_MS      500
 #define RATE_MS            3000 /* the rate is an average over about this time */
 #define THREADS_PER_WORKER 32u
-#define LOAD_THREADS       128u /* for each worker, since latency dominates for small files */
-#define GROUPED_FILES      256u /* for each worker: a group waits for its slowest file */
+#define LOAD_THREADS       128u /* threads of a load for each worker, since latency dominates for small files */
+#define GROUPED_FILES      256u /* files in groups at once, for each worker: a group waits for its slowest file */
 #define BATCH_THREADS      2u
 #define MENDS_MAX          3
 
 struct drive {
     const struct job_driver *driver;
     const struct rec_job_spec *spec;
-    struct job_record *record; /* as it was stored last */
-    struct job_record now;     /* as it will be stored next */
+    struct job_record *record; /* the job as it was stored last */
+    struct job_record now;     /* the job as it will be stored next */
     struct curvine_caller caller;
-    struct buf notes; /* from the beginning of the last stored page on */
+    struct buf notes; /* the job's notes, from the beginning of the last stored page on */
     uint32_t first_note, note_count;
     uint64_t began_ms, stored_ms;
 };
@@ -90,7 +90,7 @@ static int store_notes(struct drive *d)
         const struct text page = {(char *)d->notes.p, (uint32_t)d->notes.n - rest.bytes};
         int r = store_record(d, &d->record->job, JOB_PAGE_NOTES + d->first_note / JOB_PAGE_NOTE_COUNT, page);
         if (r < 0)
-            return r == -CV_TABLE_FULL ? 0 : r; /* the counters are right without them */
+            return r == -CV_TABLE_FULL ? 0 : r; /* the counters are right even if the notes are lost */
         d->now.job.notes = d->first_note + count;
         if (count == JOB_PAGE_NOTE_COUNT) {
             memmove(d->notes.p, rest.p, rest.bytes);
@@ -214,7 +214,7 @@ static void pass_ended(struct rec_job *job, enum job_pass_kind next)
     job->settled = (struct rec_job_counters){0};
 }
 
-/* Returns when the pass has ended or the job is no longer running. */
+/* Monitors a pass until it has ended or the job is no longer running. */
 static int pass_follow(struct drive *d, struct job_pass *p)
 {
     struct rec_job *now = &d->now.job;

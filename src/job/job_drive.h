@@ -12,7 +12,7 @@
 
 enum job_wish {
     JOB_GO_ON,
-    JOB_HAND_OVER, /* this process ends, and another continues */
+    JOB_HAND_OVER, /* this process stops driving, and another continues the job */
     JOB_CANCEL,
 };
 
@@ -21,7 +21,7 @@ struct job_driver {
     bool impatient; /* a person waits: fail when no worker is left */
     /* Runs many times a second, on the thread that drives. */
     enum job_wish (*tick)(void *arg, const struct rec_job *now);
-    /* As soon as a file fails, on any thread; may be NULL. */
+    /* Called as soon as a file fails, on any thread. May be NULL. */
     void (*failed)(void *arg, const struct rec_job_note *note);
     void *arg;
     bool known_only; /* use only known names, without a request to a store */
@@ -30,7 +30,7 @@ struct job_driver {
 /* Makes this process the job's driver, in memory. The caller stores the record. `name` is borrowed. */
 void job_claim(struct rec_job *job, const char *name);
 
-/* Drive a claimed job until it ends, is paused or handed over. *record is kept up to date. With id 0 nothing is stored.
- * spec NULL: the stored one. Errors: -CV_CONFLICT another driver has it; those of the masters. Then a worker will take
- * the job over. */
+/* Drives a claimed job until it ends, is paused or is handed over, and keeps *record up to date. With id 0 nothing
+ * is stored. A NULL spec means the stored one. Errors: -CV_CONFLICT another driver has the job; those of the
+ * masters. After an error a worker takes the job over. */
 int job_drive(const struct job_driver *driver, struct job_record *record, const struct rec_job_spec *spec);

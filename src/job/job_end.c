@@ -53,7 +53,7 @@ bool job_etag_is_checksum(const char *etag)
 
 /* ---- waiting for a store ------------------------------------------------------------------------------------------------------ */
 
-/* A write if there is one, else a listing if there is each(), else a stat. */
+/* One blocking call to a store: a write if `write` is set, or else a listing if each() is set, or else a stat. */
 struct call {
     struct ufs_op op;
     struct loop_job job;
@@ -63,7 +63,7 @@ struct call {
     uint32_t max;
     int (*each)(const struct ufs_entry *entry, void *arg);
     void *arg;
-    struct buf *xattrs; /* of a stat */
+    struct buf *xattrs; /* receives the extended attributes in a stat */
     sem_t ended;
 };
 
@@ -127,7 +127,8 @@ static int call_store(const struct job_end *e, struct call *c, char *why)
     client_thread_wait(e->loop, &c->ended, call_cancel, &c->op);
     sem_destroy(&c->ended);
     c->op.watch = NULL;
-    const bool aborts = c->write && c->write->kind == UFS_WRITE_ABORT; /* its message reports the parts that remain */
+    /* An abort's message reports the parts that remain. */
+    const bool aborts = c->write && c->write->kind == UFS_WRITE_ABORT;
     snprintf(why, JOB_WHY_SIZE, "%s", c->op.result < 0 || aborts ? c->op.message : "");
     return c->op.result;
 }
@@ -261,7 +262,7 @@ static int is_directory(const struct job_end *e, char *why)
     return r < 0 ? r : any || entry.type == UFS_DIRECTORY;
 }
 
-/* A source that is one file becomes its directory with `only`. */
+/* Opens the source of a copy. For a single file, opens its directory and puts the file's name in `only`. */
 static int source_open(struct job_end *e, const struct rec_job_end *given, char *why)
 {
     struct rec_job_end parent = *given;

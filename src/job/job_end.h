@@ -13,17 +13,17 @@
 struct job_end {
     struct curvine *cv;
     struct loop *loop;
-    struct ufs *ufs;           /* NULL: the namespace */
+    struct ufs *ufs;           /* the store; NULL: this end is in the namespace */
     bool absent;               /* a store whose directory does not exist: it has no ufs, and no names */
-    char shown[JOB_PATH_SIZE]; /* ":/data" or the URI */
-    char only[JOB_PATH_SIZE];  /* the user named this file of the directory; "": the directory */
+    char shown[JOB_PATH_SIZE]; /* the end's name in messages: ":/data" or the URI */
+    char only[JOB_PATH_SIZE];  /* the one file of the directory that the user has named; "": the whole directory */
 };
 
 /* Returns for how long after its last progress a job retries a store: the deadline of its session, but at least two
  * minutes. cv may be NULL. */
 uint32_t job_deadline_ms(const struct curvine *cv);
 
-/* Gives that deadline to operations on a store. */
+/* Applies job_deadline_ms() to operations on a store. */
 struct job_watch {
     struct ufs_watch watch;
     uint32_t deadline_ms;
@@ -38,7 +38,7 @@ struct job_entry {
     uint32_t mode, uid, gid; /* mode 0: not known */
     struct ufs_metadata metadata;
     bool unfinished;
-    uint64_t tag; /* these three only from job_end_stat() of a store: see struct ufs_entry */
+    uint64_t tag; /* metadata, unfinished and tag come only from job_end_stat() of a store: see struct ufs_entry */
 };
 struct job_entry job_entry_of_attr(const struct curvine_attr *a);
 struct job_entry job_entry_of_object(const struct ufs_entry *e);
@@ -58,25 +58,27 @@ int job_ends_open(struct job_ends *e, struct curvine *cv, const struct rec_job *
                   char *why);
 /* Opens only e->to, which is a store. */
 int job_ends_open_store(struct job_ends *e, const struct rec_job_end *store, char *why);
-/* Make the directory of an absent destination. Its parent must exist. */
+/* Creates the directory of an absent destination. Its parent must exist. */
 int job_ends_make(struct job_ends *e, const struct rec_job_spec *spec, char *why);
 void job_ends_close(struct job_ends *e);
 
-/* The path in the namespace. Errors: -ENAMETOOLONG. */
+/* Writes the full namespace path of a name. Errors: -ENAMETOOLONG. */
 int job_end_path(const struct job_end *e, const char *name, char path[JOB_PATH_SIZE]);
 
-/* The name "" is the directory itself. Errors: -ENOENT. */
+/* Gets the attributes of a name. The name "" is the directory itself. Errors: -ENOENT. */
 int job_end_stat(const struct job_end *e, const char *name, struct job_entry *ret, char *why);
 
-/* Stores only: append the extended attributes (base/xattr_list.h). Returns 1 if a file has an ACL besides. */
+/* Appends the extended attributes of a store's file to `list` (base/xattr_list.h). Returns 1 if the file also has an
+ * ACL. */
 int job_end_xattrs(const struct job_end *e, const char *name, struct buf *list, char *why);
 
-/* Stores only: ufs_write(), and a page of a recursive ufs_list(), which returns 1 if more follows. each() runs on the loop. */
+/* Blocking forms of ufs_write(), and of one page of a recursive ufs_list(), which returns 1 if more follows. The end
+ * must be a store. each() runs on the loop. */
 int job_end_write(const struct job_end *e, const struct ufs_write *w, char *why);
 int job_end_list(const struct job_end *e, const char *prefix, const char *after, struct ufs_cursor *cursor,
                  uint32_t max, int (*each)(const struct ufs_entry *entry, void *arg), void *arg, char *why);
 
-/* Stores only: a whole object from a local file, and to one. */
+/* Upload a whole object from a local file, and download one into a local file. The end must be a store. */
 int job_end_upload(const struct job_end *e, const char *key, int fd, uint64_t size, char *why);
 int job_end_download(const struct job_end *e, const char *key, int fd, char *why);
 

@@ -96,7 +96,7 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
 
 const struct job_steps job_free_steps = {.walk = free_walk, .batch = free_batch};
 
-/* The leader sends a HEAD, or lists the directory once that is cheaper. */
+/* Refreshes a file's metadata. The leader sends a HEAD, or lists the directory once that is cheaper. */
 static int renew_file(void *pass, struct job_item *item)
 {
     const struct job_pass *p = pass;

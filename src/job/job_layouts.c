@@ -15,7 +15,7 @@ struct layouts {
     struct job_layout files[CATALOG_PAGE_INODES];
 };
 
-/* After an error, each file requests its own layout. */
+/* Fetches a page of layouts. After an error, each file requests its own layout. */
 static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -30,8 +30,8 @@ static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
                 (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
 }
 
-/* A page grows while its directories are listed. So it is fetched again whenever the misses have doubled. After a page that was used
- * well, the next one is fetched at once. */
+/* Finds a file's layout in the catalog's pages. A page grows while its directories are listed. So it is fetched
+ * again whenever the misses have doubled. After a page that was used well, the next one is fetched at once. */
 static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, uint64_t inode)
 {
     const uint64_t page = inode / CATALOG_PAGE_INODES;

@@ -26,7 +26,7 @@ struct batch {
     unsigned count;
     _Atomic unsigned taken;
     struct job_listed paths[BATCH_PATHS];
-    uint32_t names[BATCH_PATHS]; /* the paths that remain in this path's directory, including it */
+    uint32_t names[BATCH_PATHS]; /* for each path, how many paths remain in its directory, including itself */
 };
 
 /* How many of the paths lie in each directory, by its hash. */
@@ -35,7 +35,7 @@ struct directories {
         uint64_t hash;
         uint32_t names;
     } * slots;
-    size_t capacity; /* 0: they were not counted */
+    size_t capacity; /* 0: the directories were not counted */
 };
 
 static void directories_fini(struct directories *d)
@@ -54,7 +54,7 @@ static uint32_t *names_beside(struct directories *d, const char *path)
     return &d->slots[at].names;
 }
 
-/* Without memory, the requests only lack the hint of how many names follow. */
+/* Counts the paths in each directory. If memory runs out, the requests only lack the hint of how many names follow. */
 static void directories_count(struct directories *d, struct text paths, uint32_t first)
 {
     char path[JOB_PATH_SIZE] = "";
@@ -89,7 +89,7 @@ static void *look_up_some(void *arg)
 
 static int batch_run(struct job_pass *p, struct batch *b, int (*each)(struct job_pass *, const struct job_listed *))
 {
-    const struct client_thread as = client_thread; /* this thread takes part */
+    const struct client_thread as = client_thread; /* saved, because this thread works on the batch too */
     thread_run_parallel("look-up", min(b->count, BATCH_THREADS), look_up_some, b);
     client_thread = as;
     int r = *b->as.give_up ? -ECANCELED : 0;

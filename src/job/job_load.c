@@ -19,7 +19,7 @@
 #define BLOCK_MS         300000 /* one attempt at a block */
 #define AGAIN_MS         1000
 #define CHUNK            (1u << 20)
-#define STEPS_PER_SECOND 8          /* under a limit a block is fetched in steps */
+#define STEPS_PER_SECOND 8          /* under a rate limit, a block is fetched in so many steps a second */
 #define LARGE_BYTES      (4u << 20) /* fewer large blocks saturate the network, and more would wait past their deadlines */
 #define TRIES            3
 
@@ -27,9 +27,9 @@
 struct part {
     struct block_place place;
     uint32_t begin, end;
-    uint64_t worker; /* that must get the block; 0: its owner, or a replica */
-    bool counts;     /* its bytes count towards the file's progress */
-    int error;       /* of an attempt in a group, which began at requested_ms; 0: none counts */
+    uint64_t worker; /* the worker that must get the block; 0: its owner, or a replica */
+    bool counts;     /* the part's bytes count towards the file's progress */
+    int error;       /* the error of a grouped attempt that began at requested_ms; 0: no attempt counts */
     uint64_t requested_ms;
 };
 
@@ -38,7 +38,7 @@ static uint32_t workers_of(const struct job_pass *p)
     return max((uint32_t)(p->everyone.n / sizeof(uint64_t)), 1u);
 }
 
-/* A written block is one part: for the other workers it is empty. */
+/* Returns the part with this number. A written block is one part: for the other workers it is empty. */
 static struct part part_of(const struct job_pass *p, const struct job_item *item, uint32_t number)
 {
     const uint32_t place = number % workers_of(p);
@@ -62,7 +62,8 @@ static bool is_passing(int r)
     return r == -CV_DEADLINE || r == -CV_SESSION_ENDED || r == -CV_NOT_LEADER;
 }
 
-/* The owner stands in for a worker that has gone down since the pass began. */
+/* Sends a part's request to its worker. The block's owner stands in for a worker that has gone down since the pass
+ * began. */
 static int request_from_holder(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     const struct block_place *place = &part->place;
@@ -133,8 +134,9 @@ static int split_file(void *pass, struct job_item *item)
 
 /* ---- load and pin ------------------------------------------------------------------------------------------------------------------- */
 
-/* A block that is being fetched cannot be evicted, so a small cache takes fewer blocks at once than there are threads.
- * A block that finds no space closes a slot, and is fetched again when others are done. Successes open the slots again. */
+/* Fetches a block within a limit on concurrent fetches (slots). A block that is being fetched cannot be evicted, so
+ * a small cache takes fewer blocks at once than there are threads. A block that finds no space closes a slot, and is
+ * fetched again when others are done. Successes open the slots again. */
 static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     int r;
@@ -166,7 +168,7 @@ static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_
     return r;
 }
 
-/* Retries until the job's deadline, which counts from the last progress. Adds to *fetched. */
+/* Fetches a block, and retries until the job's deadline, which counts from the last progress. Adds to *fetched. */
 static int fill_patiently(struct job_pass *p, const struct part *part, const struct msg_block_fill *m,
                           uint64_t *fetched)
 {
@@ -225,7 +227,8 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
     return r;
 }
 
-/* After an error, the item keeps its part. An attempt at a lost or full worker does not count. */
+/* Handles the response to a grouped fetch. After an error, the item keeps its part. An attempt at a lost or full
+ * worker does not count. */
 static void take_response(struct job_pass *p, struct job_item *item, const struct client_question *q)
 {
     struct part *part = item->data;
@@ -238,7 +241,8 @@ static void take_response(struct job_pass *p, struct job_item *item, const struc
     item->parts = r < 0;
 }
 
-/* A thread for each small file would cost more than its fetch. So one thread makes the first attempt at many. */
+/* Makes the first attempt at many small files from one thread, because a thread for each would cost more than its
+ * fetch. */
 static int load_group(void *pass, struct job_item **items, unsigned n)
 {
     struct job_pass *p = pass;
@@ -292,7 +296,7 @@ static int load_begin(void *pass, struct job_item *item)
     return r == 0 && p->began.job.kind == JOB_PIN ? admit_pin(p, item) : r;
 }
 
-/* The cache's state before and after the pass shows whether another pass is needed. */
+/* Walks the files of a load. The cache's state before and after the pass shows whether another pass is needed. */
 static int load_walk(void *pass)
 {
     struct job_pass *p = pass;

@@ -25,43 +25,44 @@ struct job_pass {
     const struct rec_job_spec *spec;
     struct job_run *run;
     bool impatient;    /* a person waits: fail when no worker is left */
-    bool known_only;   /* as in struct job_driver */
+    bool known_only;   /* use only known names, without a request to a store */
     uint64_t began_ms; /* when this driver took the job */
     unsigned threads;
     _Atomic enum job_pass_kind next; /* the pass that must follow; JOB_PASS_WORK: none */
 
-    pthread_mutex_t mutex; /* guards what follows */
+    pthread_mutex_t mutex; /* guards the fields below */
     struct cluster_map map;
     uint64_t map_ms;
 
-    struct buf everyone; /* JOB_EVERYWHERE: u64, the workers in service; set before the first item */
+    struct buf everyone; /* with JOB_EVERYWHERE, the ids (u64) of the workers in service; set before the first item */
 
     struct buf
-        unexpiring; /* free: paths of attachments with max_staleness=never, each with a final zero; set as early */
+        /* For free: zero-terminated paths of attachments with max_staleness=never; set before the first item. */
+        unexpiring;
 
-    /* Load: how many blocks are fetched at once; see job_load.c. */
+    /* Slots limit how many blocks a load fetches at once (job_load.c). */
     pthread_cond_t slot_free;
     unsigned slots_open, slots_used, slots_good;
-    unsigned large_slots;        /* that are free for large blocks */
+    unsigned large_slots;        /* free slots for large blocks */
     uint64_t pin_space;          /* bytes that may still be pinned */
     bool of_team;                /* the job's key is for a subtree */
     uint64_t members, evictions; /* job_workers_query_cache() at the first start of the pass; 0: not known yet */
 
-    pthread_mutex_t layouts_mutex; /* guards the next, also while a page is fetched */
+    pthread_mutex_t layouts_mutex; /* guards the layouts, also while a page is fetched */
     struct layouts *layouts;
 
-    /* Copy. */
-    struct job_ends ends; /* the walker opens them before it adds an item */
+    /* The state of a copy job. */
+    struct job_ends ends; /* source and destination, which the walker opens before it adds an item */
     struct buf uploads;   /* a list of job_upload */
     uint32_t upload_count;
     _Atomic unsigned lost_in_a_row;
-    _Atomic uint64_t remarks[32]; /* hashes of those that were noted */
+    _Atomic uint64_t remarks[32]; /* hashes of the remarks that were already noted */
 };
 
 extern const struct job_steps job_load_steps, job_verify_steps, job_free_steps, job_renew_steps, job_copy_steps,
     job_export_steps;
 
-/* job_copy.c, after the run: stop the tasks on the workers. Unless keep is set, abort the open uploads too.
+/* Stops a copy's tasks on the workers, after the pass (job_copy.c). Unless keep is set, aborts the open uploads too.
  * left() gets a note for each upload whose parts stay in the store. */
 void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_job_note *note, void *arg), void *arg);
 
@@ -78,32 +79,32 @@ struct job_listed {
     } from, to;
 };
 
-/* Call each() for the listed paths from the cursor on, in order, with their entries at both ends. `to` may be NULL. */
+/* Calls each() for the listed paths from the cursor on, in order, with their entries at both ends. `to` may be NULL. */
 int job_listed_each(struct job_pass *p, struct text paths, const struct job_end *from, const struct job_end *to,
                     int (*each)(struct job_pass *p, const struct job_listed *l));
 
-/* Add an item that has failed already. */
+/* Adds an item that has failed already. */
 int job_listed_fail(struct job_pass *p, struct job_item *item, int error, const char *why);
 
-/* The walk of kinds with one end: an item for each regular file of the namespace. */
+/* The walk() step of jobs without JOB_TWO_ENDS: adds an item for each regular file of the namespace. */
 int job_listed_walk(void *pass);
 
 /* --- job_layouts.c -------------------------------------------------------------------------------------------------------------- */
 
 struct job_layout {
-    uint64_t size, base_version; /* the second is 0 if the layout is not known */
+    uint64_t size, base_version; /* base_version is 0 if the layout is not known */
     uint32_t attachment;
     uint8_t block_shift;
 };
 
-/* May send a request to the leader. Any thread of the pass. */
+/* Returns the layout of an item's file. May send a request to the leader. Any thread of the pass. */
 struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item);
 
 /* --- job_workers.c -------------------------------------------------------------------------------------------------------------- */
 
 int job_workers_refresh(struct job_pass *p);
 
-/* The first owner of the block that is up, or 0. */
+/* Returns the first owner of the block that is up, or 0. */
 uint64_t job_workers_owner(struct job_pass *p, uint64_t inode, uint32_t index);
 /* Returns whether this error means that the worker is lost. */
 bool job_workers_is_loss(int error);
@@ -111,9 +112,9 @@ bool job_workers_is_loss(int error);
 struct job_call {
     uint16_t type;
     const void *message;
-    void *response; /* decoded; borrows from body */
+    void *response; /* the decoded response, which borrows from `body` */
     struct buf body;
-    uint32_t timeout_ms; /* 0: the handle's */
+    uint32_t timeout_ms; /* 0: the default timeout of the client handle */
 };
 
 static inline void job_call_fini(struct job_call *c)
@@ -129,20 +130,20 @@ int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c);
  * while it is up, or 0. It becomes the one that responded. */
 int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c);
 
-/* Call all workers that are up in parallel, and then each() for every response. */
+/* Calls all workers that are up in parallel, and then each() for every response. */
 int job_workers_call_all(struct job_pass *p, struct job_call *c,
                          void (*each)(uint64_t worker, const void *response, void *arg), void *arg);
 
 /* If members and evictions are the same at two times, the cache has lost nothing in between. Neither is ever 0. */
 struct job_cache_state {
     uint64_t members, evictions, pinned_bytes, free_bytes;
-    uint64_t subtree; /* of the job's key, or 0 */
+    uint64_t subtree; /* the directory to which the job's key is confined, or 0 */
 };
 int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_state *ret);
 
 /* --- job_pin.c ------------------------------------------------------------------------------------------------------------------ */
 
-/* Call it before the first item. Runs job_workers_query_cache(), and computes how much the job may pin. */
+/* Computes how much the job may pin, with job_workers_query_cache(). Call this before the first item. */
 int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret);
-/* Takes so many bytes of that budget. Errors: -CV_NO_SPACE, with a note. */
+/* Takes so many bytes from the job's budget for pins. Errors: -CV_NO_SPACE, with a note. */
 int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes);

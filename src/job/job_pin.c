@@ -10,7 +10,7 @@
 #include "wire/data_flags.h"
 #include "wire/meta_flags.h"
 
-#define PINNED_PERCENT 80 /* of the cache at most: reads and writes need the rest */
+#define PINNED_PERCENT 80 /* the most of the cache that may be pinned: reads and writes need the rest */
 #define QUEUE_POLL_MS  200
 
 struct pin_count {
@@ -45,10 +45,10 @@ static int count_file(const struct tree_entry *e, void *arg)
     return c->count == array_size(c->inodes) ? count_batch(c) : 0;
 }
 
-/* Sends no request to a store, because a name that is not known yet has no pin. */
+/* Sums the pinned bytes of a subtree. Sends no request to a store, because a name that is not known yet has no pin. */
 static int count_pinned(struct job_pass *p, uint64_t subtree, uint64_t *ret)
 {
-    static const struct curvine_caller root; /* as far as the key allows */
+    static const struct curvine_caller root; /* the walk runs as root, within the limits of the key */
     const struct client_thread before = client_thread;
     const struct curvine_attr top = {.inode = subtree, .mode = S_IFDIR};
     struct pin_count c = {p};
@@ -89,7 +89,7 @@ int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret)
     if (r < 0 || (r = job_workers_query_cache(p, true, ret)) < 0)
         return r;
     const uint64_t limit = ret->free_bytes / 100 * PINNED_PERCENT, space = limit - min(limit, ret->pinned_bytes);
-    uint64_t own = ret->pinned_bytes; /* if the key may not walk all of its tree */
+    uint64_t own = ret->pinned_bytes; /* the fallback, if the key may not walk all of its tree */
     if (ret->subtree && own && (r = count_pinned(p, ret->subtree, &own)) < 0 && r != -EACCES)
         return r;
     p->of_team = ret->subtree;

@@ -13,23 +13,24 @@ struct job_record {
 };
 void job_record_fini(struct job_record *r);
 
-/* Replace *r by a copy of job, which may borrow from it. Errors: -ENOMEM. */
+/* Replaces *r by a copy of job, which may borrow from it. Errors: -ENOMEM. */
 int job_record_set(struct job_record *r, const struct rec_job *job);
 
-/* Replace *ret by the stored job. Errors: -ENOENT. */
+/* Replaces *ret by the stored job. Errors: -ENOENT. */
 int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret);
 
-/* Store the next version of the job, and a page unless content is empty. Errors: -CV_CONFLICT somebody else changed it. */
+/* Stores the next version of the job, and a page unless content is empty. Errors: -CV_CONFLICT somebody else changed
+ * it. */
 int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struct text content);
 
-/* Store a new job; sets its id. Errors: -CV_TABLE_FULL;
- * -E2BIG the spec; -EPERM. */
+/* Stores a new job, and sets its id. Errors: -CV_TABLE_FULL; -E2BIG the spec is too large; -EPERM. */
 int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec);
 
-/* *ret borrows from *body. Errors: -ENOENT the spec is gone, or was never stored whole. */
+/* Reads a job's spec. *ret borrows from *body. Errors: -ENOENT the spec is gone, or was never stored whole. */
 int job_record_spec(struct curvine *cv, const struct rec_job *job, struct buf *body, struct rec_job_spec *ret);
 
-/* All jobs by id, and the notes of one from number `first` on. A negative result of each() ends the walk. */
+/* Iterate over all jobs by id, and over the notes of one job from number `first` on. A negative result of each()
+ * ends the walk. */
 int job_record_each(struct curvine *cv, int (*each)(const struct rec_job *job, void *arg), void *arg);
 int job_record_notes(struct curvine *cv, const struct rec_job *job, uint32_t first,
                      int (*each)(const struct rec_job_note *note, void *arg), void *arg);

@@ -22,7 +22,7 @@ struct job_run {
     struct thread_pool pool;
     struct thread_task work;
 
-    pthread_mutex_t mutex; /* guards what follows, and the items once they are added */
+    pthread_mutex_t mutex; /* guards the fields below, and the items once they are added */
     pthread_cond_t window_shrank, over, pace;
     bool called;                       /* work is queued */
     struct list window, fresh, parted; /* all items; those that have not begun; those with parts left to take */
@@ -138,12 +138,12 @@ static void settle(struct job_run *run, struct job_item *item)
     item_free(item);
 }
 
-/* The counters count whole files: all bytes of one that is done, and none of one that failed. */
+/* Ends an item. The counters count whole files: all bytes of one that is done, and none of one that failed. */
 static void item_end(struct job_run *run, struct job_item *item)
 {
     assert(!item->ended && item->parts_ended == item->parts_taken);
     struct rec_job_counters last = {.files = item->is_file, .bytes = item->bytes - item->counters.bytes};
-    if (run->stopped) /* its error may come from the stop */
+    if (run->stopped) /* the item's error may only be a result of the stop */
         return;
     if (item->error) {
         const struct rec_job_note note = note_of(item);
@@ -177,7 +177,7 @@ static bool has_work(const struct job_run *run)
     return (!list_empty(&run->fresh) && !waits) || !list_empty(&run->parted);
 }
 
-/* Threads start when there is work for them, so that a job of one file costs one. */
+/* Posts pending work to the thread pool. Threads start on demand, so that a job of one file costs one thread. */
 static void call_thread(struct job_run *run)
 {
     if (run->stopped || run->called || !has_work(run))

@@ -18,24 +18,24 @@
 struct job_run;
 
 struct job_item {
-    uint32_t path_number; /* in the job's list */
+    uint32_t path_number; /* the index in the job's list of paths */
     const char *listed;   /* the tail of `path`, from the listed path on */
     const char *below;    /* the tail of `path` below the listed path; "": the item is the listed path */
     uint64_t inode;
-    bool in_catalog; /* a page of the leader's catalog may have its layout */
-    bool is_file;    /* it counts in the total of files */
-    uint64_t bytes;  /* its share of the total; after job_run_add() only job_run_resize() changes it */
-    uint32_t parts;  /* set by begin() */
-    void *data;      /* the kind's; freed with free() */
+    bool in_catalog; /* a page of the leader's catalog may have the file's layout */
+    bool is_file;    /* the item counts in the total of files */
+    uint64_t bytes;  /* the item's share of the total; after job_run_add() only job_run_resize() changes it */
+    uint32_t parts;  /* the number of calls of the step part(); set by begin() */
+    void *data;      /* private data of the job's steps; freed with free() */
 
-    /* The run's. */
+    /* The fields below are private to job_run.c. */
     struct list link, queue;
     uint32_t parts_taken, parts_ended;
     bool ended;
     int error;
     char *note;
     struct rec_job_counters counters;
-    char path[]; /* as the user reads it */
+    char path[]; /* the path as it is shown to the user */
 };
 
 /* The steps of a kind of job. A negative result of walk() ends the pass; that of another step fails its items. */
@@ -44,7 +44,8 @@ struct job_steps {
     int (*begin)(void *arg, struct job_item *item);
     int (*part)(void *arg, struct job_item *item, uint32_t number); /* the parts of an item run at the same time */
     int (*batch)(void *arg, struct job_item **items, unsigned n); /* instead of begin(): up to JOB_BATCH_MAX at once */
-    int (*group)(void *arg, struct job_item **items, unsigned n); /* the same for small items, if there is no limit */
+    /* Like batch(), but only for small items, and without a rate limit. */
+    int (*group)(void *arg, struct job_item **items, unsigned n);
 };
 #define JOB_BATCH_MAX   1000
 #define JOB_GROUP_MAX   32u
@@ -55,22 +56,23 @@ struct job_run_options {
     void *arg;
     unsigned threads;
     unsigned grouped_max;       /* no group begins while so many items are in group(); 0: it is not used */
-    struct client_thread as;    /* of all threads; give_up is the run's */
-    const struct rec_job *from; /* cursor, settled counters, limit, and how many notes are stored */
-    void (*failed)(void *failed_arg, const struct rec_job_note *note); /* at once, on any thread; may be NULL */
+    struct client_thread as;    /* the identity of all threads of the pass; job_run.c sets give_up */
+    const struct rec_job *from; /* the checkpoint to resume: cursor, settled counters, limit, number of stored notes */
+    /* Called at once when an item fails, on any thread; may be NULL. */
+    void (*failed)(void *failed_arg, const struct rec_job_note *note);
     void *failed_arg;
 };
 
-/* *ret is set before the first step runs. Errors: -ENOMEM; -EAGAIN no thread. */
+/* Starts a pass. *ret is set before the first step runs. Errors: -ENOMEM; -EAGAIN no thread. */
 int job_run_start(const struct job_run_options *o, struct job_run **ret);
 
-/* Make the steps give up. Their items stay unsettled. error < 0: the whole pass has failed, for this reason. */
+/* Makes the steps give up. Their items stay unsettled. error < 0: the whole pass has failed, for this reason. */
 void job_run_stop(struct job_run *run, int error, const char *why);
 
 /* Stops the run, waits for its threads and frees it. Do not call it from a step. */
 struct job_run *job_run_free(struct job_run *run);
 
-/* Waits that long. Returns true, and earlier, if the pass has ended or was stopped. */
+/* Waits up to `ms`. Returns true as soon as the pass has ended or was stopped. */
 bool job_run_wait(struct job_run *run, uint32_t ms);
 
 void job_run_set_limit(struct job_run *run, uint64_t bytes_per_second);
@@ -85,19 +87,21 @@ struct job_run_view {
     char why[JOB_WHY_SIZE];
 };
 
-/* Unless notes is NULL, the notes that were settled since the last call move to its end, as a list of job_note. Returns their number. */
+/* Copies the progress of the pass to *ret. Unless notes is NULL, the notes that were settled since the last call
+ * move to its end, as a list of job_note. Returns their number. */
 uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf *notes);
 
 /* --- for steps ------------------------------------------------------------------------------------------------------------------ */
 
-/* Its path is top, listed and below, joined by '/'. NULL: no memory, which job_run_add() reports. */
+/* Allocates an item whose path is top, listed and below, joined by '/'. NULL: no memory, which job_run_add()
+ * reports. */
 struct job_item *job_item_new(uint32_t path_number, const char *top, const char *listed, const char *below);
 
 /* Passes an item to the run, and waits while the window is full. An item with an error ends at once. Errors:
  * -ECANCELED; -ENOMEM. */
 int job_run_add(struct job_run *run, struct job_item *item);
 
-/* For walk(): no more items follow; wait until all have ended. Errors: -ECANCELED. */
+/* Waits until all items have ended. walk() calls this after its last item. Errors: -ECANCELED. */
 int job_run_drain(struct job_run *run);
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);
@@ -109,8 +113,8 @@ void job_run_count(struct job_run *run, struct job_item *item, const struct rec_
 int job_run_note(struct job_run *run, struct job_item *item, int error, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* The bandwidth limit; 0: none. job_run_pace() waits up to wait_ms until it lets more bytes pass, and charges them.
- * Errors: -EAGAIN not yet; -ECANCELED. */
+/* job_run_limit() returns the bandwidth limit; 0: none. job_run_pace() waits up to wait_ms until it lets more bytes
+ * pass, and charges them. Errors: -EAGAIN not yet; -ECANCELED. */
 uint64_t job_run_limit(const struct job_run *run);
 int job_run_pace(struct job_run *run, uint64_t bytes, uint32_t wait_ms);
 void job_run_refund(struct job_run *run, uint64_t bytes);

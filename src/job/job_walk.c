@@ -14,12 +14,13 @@
 #include "base/error.h"
 #include "client/rpc/client_thread.h"
 
-#define KEPT_PAGES 64 /* of a listing whose order is being checked; later ones are listed twice */
+#define KEPT_PAGES 64 /* pages that are kept while a listing's order is checked; later ones are listed twice */
 #define LIST_TRIES 20 /* the master keeps listing a huge directory of a bucket after our deadline */
 
 /* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
 
-/* The walk calls its top "/". Below it, a directory's name ends with a '/'. Returns whether it fits. */
+/* Sets w->name from a path of the tree walker. The walk calls its top "/". Below it, a directory's name ends with a
+ * '/'. Returns whether it fits. */
 static bool set_name(struct job_walk *w, const char *path, bool directory)
 {
     return (size_t)snprintf(w->name, sizeof(w->name), "%s%s", path + 1, directory && path[1] ? "/" : "") <
@@ -61,7 +62,7 @@ static int namespace_start(struct job_walk *w, uint64_t inode)
     return tree_walker_start(&w->tree, &how, "/");
 }
 
-/* Returns 1 if it has found a name. */
+/* Advances the walk of the namespace. Returns 1 if it has found a name. */
 static int namespace_step(struct job_walk *w)
 {
     int r = -CV_DEADLINE;
@@ -77,7 +78,7 @@ static int namespace_step(struct job_walk *w)
 
 /* ---- a store -------------------------------------------------------------------------------------------------------------------- */
 
-/* The page is a row of job_entry, each followed by its name and a zero. */
+/* Appends an entry to the page, which is a sequence of job_entry, each followed by its name and a zero. */
 static int keep_object(const struct ufs_entry *e, void *arg)
 {
     struct job_walk *w = arg;
@@ -97,7 +98,7 @@ static int skip_object(const struct ufs_entry *e, void *arg)
     return 0;
 }
 
-/* Returns 1 if more follows. */
+/* Lists one page of the store. Returns 1 if more follows. */
 static int list_page(struct job_walk *w, struct ufs_cursor *c, int (*each)(const struct ufs_entry *, void *))
 {
     if (client_thread.give_up && *client_thread.give_up)
@@ -105,8 +106,8 @@ static int list_page(struct job_walk *w, struct ufs_cursor *c, int (*each)(const
     return job_end_list(w->end, w->prefix, w->start, c, (uint32_t)bound(job_page), each, w, w->why);
 }
 
-/* A copy deletes the names that its source's listing has skipped. So the order must be known before the first name is
- * used. */
+/* Lists the whole store, and checks its order. A copy deletes the names that its source's listing has skipped. So
+ * the order must be known before the first name is used. */
 static int list_and_check(struct job_walk *w)
 {
     struct ufs_cursor rest cleanup(ufs_cursor_fini) = {0};

@@ -14,28 +14,29 @@ struct job_walk {
     /* What job_walk_next() found, relative to the directory. After an error: the directory that cannot be listed, and why. */
     char name[JOB_PATH_SIZE];
     struct job_entry entry;
-    bool is_read_only; /* it lies in a read-only attachment */
+    bool is_read_only; /* the entry lies in a read-only attachment */
     char why[JOB_WHY_SIZE];
 
-    /* Private. */
+    /* The fields below are private. */
     const struct job_end *end;
     const struct rec_job_spec *spec;
     const char *after;
-    struct tree_walker tree;                          /* namespace */
-    int found;                                        /* what its last step gives job_walk_next() */
-    char prefix[JOB_PATH_SIZE], start[JOB_PATH_SIZE]; /* store */
+    struct tree_walker tree; /* the state of a walk of the namespace */
+    int found;               /* the result of the tree walker's last step, for job_walk_next() */
+    char prefix[JOB_PATH_SIZE], start[JOB_PATH_SIZE]; /* the state of a walk of a store */
     struct ufs_cursor cursor;
     struct buf page;
     size_t page_at;
     bool more, sorted;
 };
 
-/* Walk the directory `name` of the end, which has this inode in the namespace. Leaves out names up to `after`, and those that the
- * patterns of spec do not want. The arguments are borrowed. job_walk_fini() is due in every case. Errors: -ENOMEM; -ENAMETOOLONG. */
+/* Starts a walk of the directory `name` of the end, which has this inode in the namespace. Leaves out names up to
+ * `after`, and those that the patterns of spec do not want. The arguments are borrowed. job_walk_fini() is due in
+ * every case. Errors: -ENOMEM; -ENAMETOOLONG. */
 int job_walk_init(struct job_walk *w, const struct job_end *end, const struct rec_job_spec *spec, const char *name,
                   uint64_t inode, const char *after);
 void job_walk_fini(struct job_walk *w);
 
-/* Returns 1, or 0 at the end. Entries that disappear meanwhile are left out. After an error a walk of the namespace
- * continues with the next directory. */
+/* Moves to the next entry. Returns 1, or 0 at the end. Entries that disappear during the walk are left out. After an
+ * error a walk of the namespace continues with the next directory. */
 int job_walk_next(struct job_walk *w);

@@ -8,9 +8,9 @@
 #include "client/rpc/client_questions.h"
 #include "job/job_pass.h"
 
-#define MAP_MS       1000 /* an older map is fetched again */
+#define MAP_MS       1000 /* a cluster map that is older than this is fetched again */
 #define AGAIN_MS     200
-#define LOST_MS      120000 /* for a worker that is up for the master, but unreachable for us */
+#define LOST_MS      120000 /* how long to wait for a worker that is up for the master, but unreachable for us */
 #define OWNERS_MAX   16
 #define RESPONSE_BIT 0x8000
 
@@ -31,7 +31,8 @@ int job_workers_refresh(struct job_pass *p)
     return 0;
 }
 
-/* One thread fetches a new map while the others continue with the old one. */
+/* Takes the pass's mutex, and refreshes the cluster map if it is old. One thread fetches a new map while the others
+ * continue with the old one. */
 static void lock_map(struct job_pass *p)
 {
     pthread_mutex_lock(&p->mutex);
@@ -117,7 +118,7 @@ int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, u
     }
 }
 
-/* A request for each worker that is up. NULL: no memory. */
+/* Allocates a request for each worker that is up. Returns NULL if memory runs out. */
 static struct client_question *questions_for_all(struct job_pass *p, const struct job_call *c, unsigned *ret_count)
 {
     unsigned count = 0;
@@ -131,7 +132,8 @@ static struct client_question *questions_for_all(struct job_pass *p, const struc
     return questions;
 }
 
-/* Returns how many have responded. A worker that was lost is called again alone, until it is back or down. */
+/* Calls all workers at once. Returns how many have responded. A worker that was lost is called again alone, until it
+ * is back or down. */
 static int call_in_parallel(struct job_pass *p, struct job_call *c,
                             void (*each)(uint64_t worker, const void *response, void *arg), void *arg)
 {

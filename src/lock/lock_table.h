@@ -14,26 +14,26 @@
 #include "base/list.h"
 #include "wire/message.h"
 
-#define LOCK_END ((uint64_t)INT64_MAX) /* lock.last: up to the end, however the file grows */
+#define LOCK_END ((uint64_t)INT64_MAX) /* as a lock's last byte: up to the end, however the file grows */
 
 #define LOCK_NEW_QUESTION UINT64_MAX
 
 /* lock.type, with the numbers of F_RDLCK, F_WRLCK and F_UNLCK. */
 enum lock_type { LOCK_SHARED, LOCK_EXCLUSIVE, LOCK_NONE };
 
-/* MSG lock: action */
+/* The values of the field `action` in MSG lock. */
 enum lock_action {
     LOCK_TRY,
-    LOCK_QUEUE, /* if the lock is refused, the request waits in the queue */
-    LOCK_TEST,  /* change nothing */
+    LOCK_QUEUE, /* take the lock, or wait in the queue if it is refused */
+    LOCK_TEST,  /* only check for a conflict */
     LOCK_LEAVE, /* the request stops waiting */
 };
 
-/* MSG lock: outcome */
+/* The values of the field `outcome` in the response to MSG lock. */
 enum lock_outcome {
     LOCK_DONE,
     LOCK_REFUSED,    /* another lock conflicts */
-    LOCK_UNREPORTED, /* this leader does not know the round: send locks_tell */
+    LOCK_UNREPORTED, /* this leader lacks the session's current locks: the client must send locks_tell */
     LOCK_LATER,      /* a new leader waits for other sessions to report their locks, or a holder has yet to confirm */
 };
 

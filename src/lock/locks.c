@@ -56,7 +56,7 @@ static int waiter_add(struct locks *t, struct locker *k, const struct msg_lock *
     return 0;
 }
 
-/* The caller must call queue_advance() afterwards. */
+/* Removes a waiting request. The caller must call queue_advance() afterwards. */
 static void waiter_remove(struct locks *t, struct lock_waiter *w)
 {
     link_table_remove(&t->waiters, &w->by_owner);
@@ -172,7 +172,7 @@ static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *questi
     return holder->confirmed < *question;
 }
 
-/* `w` is the request's waiter if it has waited before, or NULL. */
+/* Grants, refuses or queues a lock request. `w` is the request's waiter if it has waited before, or NULL. */
 static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg, struct lock_waiter *w,
                    struct msg_lock_response *ret)
 {

@@ -23,10 +23,12 @@
 struct locker {
     struct link link; /* key: session */
     struct lock_account account;
-    uint64_t round; /* of its last locks_tell; 0: it has not reported to this leader */
-    uint64_t wakes; /* counts its requests that were woken in this round, and the questions sent to it */
+    uint64_t round; /* the number of the session's last locks_tell; 0: it has not reported to this leader */
+    /* Counts the session's woken requests since its last report, and the confirmation queries sent to it. */
+    uint64_t wakes;
     bool confirms;
-    uint64_t requested, confirmed; /* the numbers of the last question that was sent, and that was confirmed */
+    /* The numbers of the last confirmation query that was sent, and of the last that was confirmed. */
+    uint64_t requested, confirmed;
     struct list waiters;
     uint32_t waiter_count;
 };
@@ -45,19 +47,19 @@ struct lock_waiter {
     uint64_t waiter_id;
     uint64_t woken;                /* locker.wakes when it was woken; 0: it still sleeps */
     uint64_t search;               /* the last deadlock search that reached this waiter */
-    struct lock_waiter *unvisited; /* the next waiter in that search */
+    struct lock_waiter *unvisited; /* the next waiter that the deadlock search must visit */
 };
 
 struct locks {
     struct lock_table table;
     struct link_table lockers, queues, waiters;
-    uint32_t unreported; /* lockers with round 0 */
+    uint32_t unreported; /* sessions that have not yet reported their locks to this leader */
     uint64_t searches, questions;
     void (*wake)(void *arg, uint64_t session, uint64_t waiter_id); /* may be NULL */
     void *wake_arg;
 };
 
-int locks_init(struct locks *t); /* -ENOMEM */
+int locks_init(struct locks *t); /* Errors: -ENOMEM */
 void locks_clear(struct locks *t);
 void locks_fini(struct locks *t);
 

@@ -26,31 +26,31 @@
 
 enum {
     MANIFEST_FILES_MAX = 100000,
-    MANIFEST_BYTES_MAX = 16 << 20, /* encoded: about 4 M chunks, 16 TiB */
+    MANIFEST_BYTES_MAX = 16 << 20, /* the limit of an encoded manifest: about 4 M chunks, 16 TiB */
 };
 
 struct manifest_file {
     char name[MANIFEST_NAME_MAX + 1];
     uint64_t size;
     uint64_t hash;  /* XXH64 of each chunk, seeded with that of the chunk before; 0: an empty file */
-    uint32_t *crcs; /* of each chunk; owned by the manifest */
+    uint32_t *crcs; /* the CRC32C of each chunk; owned by the manifest */
 };
 
 struct manifest {
     uint64_t id;            /* random: distinguishes this checkpoint from every other, even of the same index */
     struct uuid cluster;    /* the cluster whose state this is */
-    uint64_t index;         /* the state after this log entry */
-    uint64_t term, chain;   /* of that entry; 0: not completed by a journal */
-    uint64_t conf_index;    /* of the configuration in force there */
+    uint64_t index;         /* the snapshot has the state after this log entry */
+    uint64_t term, chain;   /* the term and chain hash of log entry `index`; 0: no journal has added them yet */
+    uint64_t conf_index;    /* the log index of the Raft configuration in force at `index` */
     uint64_t created_ns;    /* wall clock, only for display */
     uint32_t state_version; /* LINK_STATE_VERSION of the master that made it */
-    uint32_t incarnation;   /* of the cluster */
-    struct buf conf;        /* raft_conf_encode(); empty: not completed */
+    uint32_t incarnation;   /* the incarnation of the cluster */
+    struct buf conf;        /* the result of raft_conf_encode(); empty: no journal has added it yet */
     struct manifest_file *files;
     uint32_t file_count, file_capacity;
 };
 
-/* Also accepts a zeroed manifest. */
+/* Frees the manifest's memory. Also accepts a zeroed manifest. */
 void manifest_fini(struct manifest *m);
 
 static inline uint32_t manifest_chunks(uint64_t size)

@@ -6,7 +6,7 @@
 
 #include "base/hash.h"
 
-#define LOG_BITS 20 /* of the fraction */
+#define LOG_BITS 20 /* fractional bits of a fixed-point logarithm */
 
 /* Returns -log2(h / 2^64) in fixed point, at least 1. The fraction is computed bit by bit, by squaring. */
 static uint64_t minus_log2(uint64_t h)
@@ -37,14 +37,14 @@ static bool better(const struct score *a, const struct score *b)
 {
     if (a->rank != b->rank)
         return a->rank < b->rank;
-    uint64_t left = a->weight * b->log, right = b->weight * a->log; /* 32 + 27 bits */
+    uint64_t left = a->weight * b->log, right = b->weight * a->log; /* the products have at most 32 + 27 bits */
     if (left != right)
         return left > right;
     return a->hash != b->hash ? a->hash > b->hash : a->worker < b->worker;
 }
 
-/* Returns false if the member surely scores below `rival` (NULL: none). That saves nearly all logarithms in a large map:
- * -log2(x) >= 1 - x, and minus_log2() only rounds up. */
+/* Computes a member's score. Returns false if the member surely scores below `rival` (NULL: none). That saves nearly
+ * all logarithms in a large map: -log2(x) >= 1 - x, and minus_log2() only rounds up. */
 static bool score_of(const struct place_member *m, uint64_t inode, uint32_t index, const struct score *rival,
                      struct score *ret)
 {
@@ -99,7 +99,7 @@ const struct place_member *place_another(const struct place_member *members, uns
     struct score best_score = {0};
     unsigned best_neighbours = 0;
     for (const struct place_member *m = members; m < members + count; m++) {
-        unsigned neighbours = 0; /* replicas in its rack */
+        unsigned neighbours = 0; /* replicas in the candidate's rack */
         bool fits = m->in;
         for (unsigned k = 0; k < have_count && fits; k++) {
             fits = have[k].worker != m->worker && have[k].host != m->host;

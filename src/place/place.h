@@ -12,11 +12,11 @@
 #include <stdint.h>
 
 struct place_member {
-    uint64_t worker;     /* id, never reused */
-    uint32_t weight;     /* share of the blocks, e.g. capacity in GiB; 0 counts as 1 */
-    bool in;             /* takes part in placement: changes rarely, by command or after a long absence */
-    bool up;             /* responds now. Callers may skip a member that is down, but its blocks stay assigned to it */
-    uint64_t host, rack; /* hashes of their names, for place_another(); rack 0: not known */
+    uint64_t worker; /* id, never reused */
+    uint32_t weight; /* share of the blocks, e.g. capacity in GiB; 0 counts as 1 */
+    bool in;         /* the member takes part in placement: changes rarely, by command or after a long absence */
+    bool up; /* the member responds now. Callers may skip one that is down, but its blocks stay assigned to it */
+    uint64_t host, rack; /* hashes of the host's and the rack's name, for place_another(); rack 0: not known */
 };
 
 /* Writes the best `max` members that are `in` for block `index` of an inode to `ret`, best first. Returns their number. */

@@ -20,7 +20,8 @@ struct heat {
 uint64_t heat_weight(const struct heat *h);
 void heat_sum(struct heat *h, const struct heat *more);
 
-/* `slots` has n elements, at least HEAT_WAYS, and is zeroed at first. */
+/* Adds the amounts of `more` to its inode's slot. `slots` has n elements, at least HEAT_WAYS, and is zeroed at
+ * first. */
 void heat_count(struct heat *slots, uint32_t n, const struct heat *more);
 
 /* Moves the inodes to the front, heaviest first, and returns their number. Zero the slots before counting in them again. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Converts the outcomes of requests to and from the rows of a report (outcomes.h). */
 #include "report/outcomes.h"
 
 #include "base/cleanup.h"

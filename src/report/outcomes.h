@@ -7,12 +7,12 @@
 
 /* A zeroed struct means no requests. */
 struct outcomes {
-    uint64_t count, spent_ns; /* of all requests */
+    uint64_t count, spent_ns; /* the number and the total duration of all requests */
     uint64_t failed, slow;    /* subsets of `count` */
-    int error;                /* of the last failed request; negative */
+    int error;                /* the negative error of the last failed request */
 };
 
-/* `error` is negative if the request failed. */
+/* Counts one request. `error` is negative if the request failed. */
 static inline void outcomes_add(struct outcomes *o, int error, bool slow, uint64_t ns)
 {
     o->count++;

@@ -12,8 +12,8 @@
 #include "base/log.h"
 #include "io/loop_health.h"
 
-#define LOG_LINES      4  /* per report; the log has them all */
-#define LOOPS_NAMED    3u /* the metrics have them all */
+#define LOG_LINES      4  /* log lines in one report; the log itself has them all */
+#define LOOPS_NAMED    3u /* loops that a report names; the metrics have them all */
 #define LOG_LINE_BYTES 300
 
 struct reported_op {
@@ -124,7 +124,7 @@ void reporter_log(struct reporter *r)
 
 /* ---- the program ---- */
 
-/* Excludes mapped files, because a client maps the worker's whole cache. */
+/* Returns the resident memory without mapped files, because a client maps the worker's whole cache. */
 static uint64_t resident_bytes(void)
 {
     char text[128] = "";

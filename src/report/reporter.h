@@ -15,7 +15,7 @@
 
 #include "report/times.h"
 
-#define REPORT_BYTES_MAX 65536 /* the leader ignores longer ones */
+#define REPORT_BYTES_MAX 65536 /* the leader ignores longer reports */
 
 /* Where an operation's time is measured. */
 #define LAYER_MOUNT   "mount"   /* cv-fuse: from the kernel's request to the response */
@@ -43,8 +43,8 @@ void reporter_fini(struct reporter *r);
 
 void reporter_begin(struct reporter *r);
 
-/* `layer` and `name` must stay valid. If `own`, the operation counts for the rate and latency in the row about the
- * program. */
+/* Adds the row of one operation to the report. `layer` and `name` must stay valid. If `own`, the operation counts
+ * for the rate and latency in the row about the program. */
 void reporter_op(struct reporter *r, const char *layer, const char *name, const struct histogram *h, bool own);
 
 /* Adds the newest warnings and errors of this process, if reporter_keep_log() was called. */

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 
 #define HEAD_BYTES 3
-#define RATE_MAX   1e15 /* sums of many rates fit into 64 bits */
+#define RATE_MAX   1e15 /* caps a rate, so that sums of many rates fit into 64 bits */
 
 const struct field_desc field_descs[FIELDS_MAX] = {
 #define CELL(number, name, unit, heading, meaning) [number] = {#name, heading, meaning, UNIT_##unit},

@@ -51,8 +51,8 @@ enum unit {
     UNIT_COUNT,
     UNIT_BYTES,
     UNIT_BYTES_PER_S,
-    UNIT_PER_S, /* in thousandths */
-    UNIT_SHARE, /* in thousandths */
+    UNIT_PER_S, /* a rate, in thousandths per second */
+    UNIT_SHARE, /* a fraction, in thousandths */
     UNIT_MONEY, /* thousandths of the user's currency per hour */
     UNIT_NS,
     UNIT_MS,
@@ -93,23 +93,23 @@ struct cell {
 
 #define CELL_TEXT_MAX 4096
 
-/* A zeroed struct is empty. */
+/* A buffer in which rows are written. A zeroed struct is empty. */
 struct rows {
     struct buf bytes;
-    size_t cells_at; /* of the last row; 0: there is none */
+    size_t cells_at; /* the offset of the last row's cells; 0: there is no row */
 };
 
 void rows_fini(struct rows *w);
 void rows_clear(struct rows *w);
 struct text rows_bytes(const struct rows *w);
 
-void rows_add(struct rows *w, enum row_kind kind); /* the calls below add to this row */
+void rows_add(struct rows *w, enum row_kind kind); /* begins a row, to which the calls below add cells */
 void rows_number(struct rows *w, enum field field, uint64_t number);
-/* An empty text is left out; a long one is truncated. */
+/* Adds a text cell. An empty text is left out, and a long one is truncated. */
 void rows_text(struct rows *w, enum field field, struct text text);
 void rows_cell(struct rows *w, const struct cell *cell);
-void rows_cells(struct rows *w, struct text cells); /* all cells of another row */
-void rows_append(struct rows *w, struct text rows); /* whole rows */
+void rows_cells(struct rows *w, struct text cells); /* appends all cells of another row */
+void rows_append(struct rows *w, struct text rows); /* appends whole rows */
 
 /* ---- reading ---- */
 
@@ -117,10 +117,10 @@ void rows_append(struct rows *w, struct text rows); /* whole rows */
 bool row_next(struct text *rest, struct row *ret);
 bool cell_next(struct text *rest, struct cell *ret);
 
-struct row row_first(struct text rows, enum row_kind kind); /* without cells if there is none */
+struct row row_first(struct text rows, enum row_kind kind); /* returns a row without cells if there is none */
 bool row_find(struct row row, enum field field, struct cell *ret);
-uint64_t row_number(struct row row, enum field field);  /* 0 if absent */
-struct text row_text(struct row row, enum field field); /* "" if absent */
+uint64_t row_number(struct row row, enum field field);  /* returns 0 if the cell is absent */
+struct text row_text(struct row row, enum field field); /* returns "" if the cell is absent */
 
 #define VARINT_BYTES_MAX 10
 

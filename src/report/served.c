@@ -4,7 +4,7 @@
 
 #include <stdatomic.h>
 
-#define STRIPES 16 /* so concurrent readers seldom share a cache line */
+#define STRIPES 16 /* copies of each counter, so that concurrent readers seldom share a cache line */
 
 struct served_attachment {
     struct {

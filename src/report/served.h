@@ -19,7 +19,7 @@ enum served_count {
     SERVED_COUNTS
 };
 
-/* A zeroed struct is empty. */
+/* The read counters of all attachments. A zeroed struct is empty. */
 struct served {
     struct served_attachment *_Atomic slots[SERVED_SLOTS];
 };
@@ -30,15 +30,16 @@ void served_fini(struct served *s);
  * no slot is free. */
 struct counter *served_counters(struct served *s, uint32_t attachment);
 
-/* The runs of consecutive reads in one open file. Several threads may each have a run. Zeroed at first. */
+/* The sequential streams ("runs") of reads in one open file. Several threads may each have a stream. Zeroed at
+ * first. */
 struct served_runs {
     _Atomic uint64_t ends[SERVED_RUNS];
     _Atomic uint32_t uncounted[SERVED_RUNS];
     _Atomic uint32_t begun;
 };
 
-/* Returns the bytes to count for this read. may_be_ahead: the read may be only a kernel's read-ahead. Unless it begins
- * a run, such a read counts only when the run continues. */
+/* Returns the bytes to count for this read. may_be_ahead: the read may be only a kernel's read-ahead. Unless it
+ * begins a sequential stream, such a read counts only when the stream continues. */
 uint64_t served_runs_add(struct served_runs *r, uint64_t offset, uint64_t end, bool may_be_ahead, bool *ret_jumped);
 
 /* Adds a ROW_SERVED for each attachment that was read since the last call. Only one thread may call this. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Latency histograms for reports: their encoding and their quantiles (times.h). */
 #include "report/times.h"
 
 void times_read(struct times *t, const struct histogram *h)

@@ -23,7 +23,8 @@ static bool ends(const char *text, const char *end)
     return n >= m && strcmp(text + n - m, end) == 0;
 }
 
-/* An open wraps the error of a system call in other kinds, even in "Corruption", and then may add a newline. */
+/* Returns whether RocksDB's message ends with this errno's text. An open wraps the error of a system call in other
+ * kinds, even in "Corruption", and then may add a newline. */
 static bool has_cause(const char *text, int error)
 {
     char end[128], line_end[128];
@@ -51,9 +52,9 @@ int rocks_error(const char *text)
         /* The first match is used, so specific texts come before general ones. */
         {"Corruption: ", -CV_BAD_CHECKSUM},
         {"IO error: No space left on device", -ENOSPC},
-        {"IO error: No such file or directory", -CV_BAD_CHECKSUM}, /* a file that the database lists */
-        {"IO error: While lock file: ", -CV_LOCKED},               /* another process */
-        {"IO error: lock hold by current process", -CV_LOCKED},    /* this process, which opened it twice */
+        {"IO error: No such file or directory", -CV_BAD_CHECKSUM}, /* a file that the database lists is missing */
+        {"IO error: While lock file: ", -CV_LOCKED},               /* another process has the database open */
+        {"IO error: lock hold by current process", -CV_LOCKED},    /* this process has opened the database twice */
         {"NotFound: ", -ENOENT},
         {"Result incomplete: ", -EAGAIN},
         {"Operation timed out: Deadline exceeded", -EAGAIN}, /* only ROCKS_MEMORY has a deadline */

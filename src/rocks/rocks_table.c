@@ -12,15 +12,15 @@
  */
 #include "rocks/rocks_table.h"
 
-#define FILTER_BITS     10 /* per key: 1 % of the lookups of absent keys read a data block needlessly */
+#define FILTER_BITS     10 /* filter bits per key: 1 % of the lookups of absent keys read a data block needlessly */
 #define SHARD_BYTES_MIN (32u << 20)
 #define SHARD_BITS_MAX  6 /* the limit that RocksDB applies to its default */
 
-/* Files that older releases wrote have one filter of up to some MiB. A shard must hold several, or each lookup reads
- * one again. */
+/* Creates a block cache with large shards. Files that older releases wrote have one filter of up to some MiB. A
+ * shard must hold several, or each lookup reads one again. */
 rocksdb_cache_t *rocks_cache_new(uint64_t bytes)
 {
-#ifdef CV_ROCKS_OLD /* its C interface cannot choose the shards */
+#ifdef CV_ROCKS_OLD /* the old C interface cannot choose the number of shards */
     return rocksdb_cache_create_lru(bytes);
 #else
     int bits = 0;

@@ -28,9 +28,9 @@ enum { RECORD_HEAD = 12, TAG_LOG_NUMBER = 2 };
 struct scan {
     size_t records_end, tail_bytes;
     bool whole, torn, zero_header; /* what follows the last record: nothing, a torn record, a header of zeros */
-    size_t damaged_header_end;     /* 0, or the first fault is only a wrong length or type in this header */
-    uint64_t first_sequence, next_sequence; /* of a write-ahead log; 0 without a record */
-    uint64_t log_number;                    /* of a MANIFEST: older logs have been flushed */
+    size_t damaged_header_end; /* where a header ends whose wrong length or type is the first fault; 0: no such fault */
+    uint64_t first_sequence, next_sequence; /* the sequence numbers of a write-ahead log; 0 without a record */
+    uint64_t log_number;                    /* in a MANIFEST, the oldest write-ahead log that has not been flushed */
 };
 
 static size_t block_end(const struct buf *file, size_t at)
@@ -63,7 +63,8 @@ static bool fits_another_type(const struct buf *file, size_t at)
     return false;
 }
 
-/* Among so many lengths, one may fit by chance. So the block must also end there, or continue with a valid fragment. */
+/* Returns whether a fragment's checksum fits another length. Among so many lengths, one may fit by chance. So the
+ * block must also end there, or continue with a valid fragment. */
 static bool fits_another_length(const struct buf *file, size_t at)
 {
     const size_t limit = block_end(file, at);
@@ -76,7 +77,8 @@ static bool fits_another_length(const struct buf *file, size_t at)
     return false;
 }
 
-/* The sector in which the fragment begins keeps its older bytes. */
+/* Returns whether a fragment touches a sector of zeros. The sector in which the fragment begins keeps its older
+ * bytes. */
 static bool touches_zero_sector(const struct buf *file, size_t at)
 {
     static const uint8_t zeros[SECTOR];
@@ -90,7 +92,8 @@ static bool touches_zero_sector(const struct buf *file, size_t at)
     return false;
 }
 
-/* A later record shows that this one had been synced. The bad fragment's length may be wrong, so every offset is tried. */
+/* Returns whether a valid record begins after this offset. A later record shows that this one had been synced. The
+ * bad fragment's length may be wrong, so every offset is tried. */
 static bool record_follows(const struct buf *file, size_t at)
 {
     for (; at + HEADER <= file->n; at++) {
@@ -101,8 +104,8 @@ static bool record_follows(const struct buf *file, size_t at)
     return false;
 }
 
-/* A record of a write-ahead log begins with a sequence number (le64) and a count (le32). A record of a MANIFEST that
- * describes a flush begins with a tag and the log's number (varint). */
+/* Reads the numbers at the start of a record. A record of a write-ahead log begins with a sequence number (le64) and
+ * a count (le32). A record of a MANIFEST that describes a flush begins with a tag and the log's number (varint). */
 static void note_record(struct scan *s, const uint8_t head[RECORD_HEAD])
 {
     if (!s->first_sequence)
@@ -129,7 +132,7 @@ static struct scan scan_file(const char *path)
         memcpy(head + have, file.p + at + HEADER, n);
         have += n;
         const size_t rest = BLOCK - end % BLOCK;
-        at = rest < HEADER ? end + rest : end; /* padding */
+        at = rest < HEADER ? end + rest : end; /* skip the padding at the end of a block */
         if (type == FRAGMENT_FULL || type == FRAGMENT_LAST) {
             note_record(&s, head);
             s.records_end = at;
@@ -150,7 +153,7 @@ static struct scan scan_file(const char *path)
 /* ---- the files of a database ---- */
 
 struct logs {
-    struct dirent **names; /* the oldest first */
+    struct dirent **names; /* the log files, oldest first */
     int count;
 };
 

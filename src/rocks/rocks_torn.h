@@ -12,9 +12,9 @@
 
 #include "base/text.h"
 
-/* *error is the error of an open of dir for writing, or NULL. If it reports corruption and a file has a torn record,
- * this removes the record durably, frees and clears *error, and returns true. The caller holds the directory's lock,
- * and opens again. */
+/* Repairs a database that a power cut has left with a torn record. *error is the error of an open of dir for
+ * writing, or NULL. If it reports corruption and a file has a torn record, this removes the record durably, frees
+ * and clears *error, and returns true. The caller holds the directory's lock, and opens again. */
 bool rocks_torn_remove(const char *dir, char **error);
 
 /* Returns whether a torn record is the only fault of the write-ahead log. If so, a reader, which changes no file, may
@@ -31,11 +31,12 @@ size_t rocks_torn_tail_bytes(const char *dir);
  * this before an open, which may delete the file. */
 bool rocks_torn_find_damaged_header(const char *dir, struct buf *why);
 
-/* Call this for one column family with unsynced writes, before an open in the mode "point in time". That mode stops at
- * the first fault, but it passes over a header of zeros, and over whole records that are missing at the end of an older
- * file. This writes a header with a wrong checksum in such places, so that no batch is applied behind a lost one. It
- * changes no record. Errors: errno. */
+/* Marks the gaps in the write-ahead log. Call this for one column family with unsynced writes, before an open in the
+ * mode "point in time". That mode stops at the first fault, but it passes over a header of zeros, and over whole
+ * records that are missing at the end of an older file. This writes a header with a wrong checksum in such places,
+ * so that no batch is applied behind a lost one. It changes no record. Errors: errno. */
 int rocks_torn_mark_gaps(const char *dir);
 
-/* RocksDB allocates space beyond the end of its logs, and a crash leaves it there. This frees it. The database must be closed. */
+/* Frees the space that RocksDB allocates beyond the end of its logs, and that a crash leaves there. The database
+ * must be closed. */
 void rocks_torn_trim_logs(const char *dir);

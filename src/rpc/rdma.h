@@ -29,7 +29,7 @@
 #define RDMA_BYTES_MAX  (1u << 20)
 #define RDMA_REASON_MAX 160
 
-/* On the wire, as the lowest bits of hello_response.features. */
+/* The libfabric providers. The numbers travel in the lowest bits of hello_response.features. */
 enum rdma_provider { RDMA_OFF, RDMA_VERBS, RDMA_EFA, RDMA_TCP };
 #define RDMA_FEATURE_PROVIDER 15u
 #define RDMA_FEATURE_WITHHELD 16u /* this connection has TLS, and nothing may leave in clear */

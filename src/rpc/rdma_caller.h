@@ -4,12 +4,12 @@
 
 #include "rpc/rdma_fabric.h"
 
-/* All zero: there is no connection. */
+/* The client's RDMA state for one connection. A zeroed struct has no connection. */
 struct rdma_caller {
     enum { RDMA_UNUSED, RDMA_RESTING, RDMA_JOINING, RDMA_JOINED } state;
     char reason[RDMA_REASON_MAX]; /* why the data goes by TCP, although the server has RDMA */
 
-    /* Private. */
+    /* The fields below are private. */
     struct rpc_conn *conn;
     struct rdma_path_options options;
     struct rdma_path *path;
@@ -18,7 +18,7 @@ struct rdma_caller {
     uint32_t failures;
 };
 
-/* features: of the server's HELLO. */
+/* Initializes the state for a new connection. `features` comes from the server's HELLO. */
 void rdma_caller_init(struct rdma_caller *c, struct loop *loop, struct rpc_conn *conn, struct rdma_budget *budget,
                       uint64_t features);
 void rdma_caller_fini(struct rdma_caller *c);

@@ -32,7 +32,7 @@
 #define ABANDONED_MAX 1024
 
 struct endpoint {
-    struct list link; /* shared.endpoints, until it is retired */
+    struct list link; /* links the endpoint into shared.endpoints, until it is retired */
     struct loop *loop;
     enum rdma_provider provider;
     struct rdma_budget *budget;
@@ -40,14 +40,14 @@ struct endpoint {
     bool is_open, is_retired;
     unsigned paths, taken_count, abandoned_count;
     struct list peers;
-    struct list waiting;                        /* paths */
-    struct list idle, queued, posted, given_up; /* slots, the oldest first */
+    struct list waiting;                        /* paths that wait for the endpoint to open */
+    struct list idle, queued, posted, given_up; /* lists of slots by state, the oldest first */
     struct io_op opening;
     struct io_watch watch;
     struct loop_hook step;
     struct loop_timer timer;
 
-    /* A file thread sets these. */
+    /* A file thread sets the libfabric objects below. */
     struct fi_info *info;
     struct fid_fabric *fabric;
     struct fid_domain *domain;
@@ -73,7 +73,7 @@ struct rdma_path {
     struct list link;
     unsigned refs;
     struct peer *peer;
-    bool has_lost; /* the device may still need the peer's address */
+    bool has_lost; /* a transfer has timed out, so the device may still need the peer's address */
 };
 
 struct slot {
@@ -265,7 +265,7 @@ void rdma_slot_transfer(struct rdma_slot *shown, void (*done)(void *arg, int res
     loop_at_iteration_end(e->loop, &e->step);
 }
 
-/* failed_to: where the slot goes after an error. */
+/* Ends a slot's transfer. After an error, the slot goes to the list failed_to. */
 static void transfer_end(struct slot *s, int result, struct list *failed_to)
 {
     void (*done)(void *, int) = s->done;
@@ -293,7 +293,8 @@ static void post(struct endpoint *e, struct slot *s)
     }
 }
 
-/* A provider also reports errors of its own buffers, so a context is looked up before it is trusted. */
+/* Handles one completion. A provider also reports errors of its own buffers, so a context is looked up before it is
+ * trusted. */
 static void complete(struct endpoint *e, const void *context, int result)
 {
     list_for_each (l, &e->posted)
@@ -372,7 +373,7 @@ static int open_work(void *arg)
 static void endpoint_free(struct io_watch *watch)
 {
     struct endpoint *e = container_of(watch, struct endpoint, watch);
-    void *objects[] = {e->av, e->cq, e->domain, e->fabric}; /* each begins with its fid */
+    void *objects[] = {e->av, e->cq, e->domain, e->fabric}; /* each of these objects begins with its fid */
     if (e->ep)
         (void)fi_close(&e->ep->fid);
     list_append_all(&e->idle, &e->given_up);
@@ -436,7 +437,7 @@ static void on_opened(struct io_op *op, int result)
     loop_at_iteration_end(e->loop, &e->step);
 }
 
-/* The caller holds shared.lock. */
+/* Finds or creates the endpoint for a path. The caller holds shared.lock. */
 static struct endpoint *endpoint_get(const struct rdma_path_options *o, const char ip[NET_TEXT_MAX])
 {
     list_for_each (l, &shared.endpoints) {
@@ -497,7 +498,8 @@ static void peer_unref(struct endpoint *e, struct peer *p)
 
 /* ---- paths ---- */
 
-/* Writes "" if the address has no IP. A socket that listens on "::" shows IPv4 addresses with a prefix. */
+/* Formats the IP of an address. Writes "" if the address has no IP. A socket that listens on "::" shows IPv4
+ * addresses with a prefix. */
 static void format_ip(const struct net_address *a, char ret[NET_TEXT_MAX])
 {
     static const char prefix[] = "::ffff:";
@@ -557,7 +559,8 @@ struct text rdma_path_address(const struct rdma_path *p)
     return (struct text){p->endpoint->address, (uint32_t)p->endpoint->address_n};
 }
 
-/* With the provider tcp, a client must not make the server connect to a third host. */
+/* Returns whether the offered address is on the peer's host. With the provider tcp, a client must not make the
+ * server connect to a third host. */
 static bool is_peers_host(const struct rdma_path *p, const struct net_address *offered)
 {
     const struct net_address peer = rpc_conn_address(p->o.conn, true);

@@ -19,9 +19,10 @@
 struct rdma_library rdma_library;
 static char load_failure[RDMA_REASON_MAX];
 
-/* The library takes its settings only from the environment. The user's own come first, and so win. */
+/* Our defaults for libfabric, which takes its settings only from the environment. The user's variables come first,
+ * and so win. */
 static char settings[][40] = {
-    /* Two of its dependencies would take over signals. */
+    /* Two dependencies of libfabric would take over signals. */
     "IPATH_NO_BACKTRACE=1",
     "HFI_NO_BACKTRACE=1",
     /* A cached key stays valid after it was closed, and the monitor would patch mmap(). */
@@ -31,7 +32,7 @@ static char settings[][40] = {
     "FI_OFI_RXM_BUFFER_SIZE=256",
     "FI_OFI_RXM_MSG_RX_SIZE=16",
     "FI_OFI_RXM_MSG_TX_SIZE=32",
-    /* This sizes the completion queue, which devices limit. */
+    /* This setting sizes the completion queue, which devices limit. */
     "FI_UNIVERSE_SIZE=256",
 };
 
@@ -40,7 +41,8 @@ static char settings[][40] = {
 #define SHARED_QUEUE "FI_OFI_RXM_USE_SRX"
 static char lasting[][40] = {SHARED_QUEUE "=1"};
 
-/* setenv() may free the array while another thread reads it. Ours are never freed. */
+/* Our copies of the environment's array. They are never freed, whereas setenv() may free an array while another
+ * thread reads it. */
 static char **with_lasting, **extended;
 
 static void extend_environment(char more[][40], size_t count, char ***ret)
@@ -65,11 +67,13 @@ static void open_library(void)
         !(l->freeinfo = dlsym(so, "fi_freeinfo")) || !(l->fabric = dlsym(so, "fi_fabric")) ||
         !(l->error_text = dlsym(so, "fi_strerror")) || !(l->version = dlsym(so, "fi_version")))
         snprintf(load_failure, sizeof(load_failure), "cannot load libfabric: %s", dlerror());
-    else if (l->getinfo(VERSION, NULL, NULL, FI_PROV_ATTR_ONLY, NULL, &providers) == 0) /* reads the settings */
+    /* This call makes libfabric read its settings. */
+    else if (l->getinfo(VERSION, NULL, NULL, FI_PROV_ATTR_ONLY, NULL, &providers) == 0)
         l->freeinfo(providers);
 }
 
-/* The library must not take over signals: mapped reads need our SIGBUS, and a JVM needs its SIGSEGV. */
+/* Loads libfabric, and restores the signal handlers. The library must not take over signals: mapped reads need our
+ * SIGBUS, and a JVM needs its SIGSEGV. */
 static void load(void)
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGSEGV, SIGBUS, SIGILL, SIGABRT};
@@ -85,7 +89,7 @@ static void load(void)
         environ = own;
     for (size_t i = 0; i < array_size(signals); i++) {
         Dl_info in;
-        /* Another thread of the program may have set a handler meanwhile. That one stays. */
+        /* A handler that another thread of the program has set during the load stays. */
         if (sigaction(signals[i], NULL, &after) == 0 && dladdr((void *)after.sa_handler, &in) &&
             (strstr(in.dli_fname, "infinipath") || strstr(in.dli_fname, "libpsm") || strstr(in.dli_fname, "libfabric")))
             sigaction(signals[i], &before[i], NULL);

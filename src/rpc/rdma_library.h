@@ -2,7 +2,7 @@
 /* libfabric, loaded when it is first needed. All its other calls go through its objects. */
 #pragma once
 
-#include "base/cleanup.h" /* first, or libfabric defines its own container_of */
+#include "base/cleanup.h" /* included first, or libfabric defines its own container_of */
 #include "rpc/rdma.h"
 
 #include <rdma/fabric.h>
@@ -15,10 +15,10 @@ struct rdma_library {
     typeof(fi_fabric) *fabric;
     typeof(fi_strerror) *error_text;
 };
-extern struct rdma_library rdma_library; /* after rdma_library_find() has succeeded */
+extern struct rdma_library rdma_library; /* valid after rdma_library_find() has succeeded */
 
-/* Call this first. Returns false if a parent used the library before it forked, because the devices and locks are then
- * the parent's. */
+/* Claims libfabric for this process, before any other use. Returns false if a parent used the library before it
+ * forked, because the devices and locks are then the parent's. */
 bool rdma_library_claim(void);
 
 /* Finds the device that has this IP address, or else the provider's first. Any thread, BLOCKING. Errors: -ENODEV, with

@@ -157,7 +157,8 @@ void rdma_transfer_start(struct rdma_transfer *t)
     rdma_slot_transfer(t->slot, on_moved, t);
 }
 
-/* An unreadable file makes the client repeat the call by TCP, whose code handles that case. */
+/* Runs when the file was read into the slot. An unreadable file makes the client repeat the call by TCP, whose code
+ * handles that case. */
 static void on_read(struct io_op *op, int result)
 {
     struct rdma_transfer *t = container_of(op, struct rdma_transfer, read);

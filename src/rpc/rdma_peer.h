@@ -9,7 +9,7 @@ struct rdma_peer;
 /* Returns the features for the HELLO on this connection. service may be NULL. */
 uint64_t rdma_features(const struct rdma_service *service, const struct rpc_conn *conn);
 
-/* An rdma_offer replaces *peer. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
+/* Handles a client's rdma_offer, and replaces *peer. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
 int rdma_peer_take_offer(struct rdma_peer **peer, struct loop *loop, struct rpc_conn *conn,
                          struct rdma_service *service, const struct rpc_frame *f);
 struct rdma_peer *rdma_peer_free(struct rdma_peer *p);
@@ -18,24 +18,24 @@ struct rdma_peer *rdma_peer_free(struct rdma_peer *p);
 struct rdma_transfer {
     struct rec_rdma_window window;
     struct rdma_slot *slot;
-    void (*done)(void *arg, int result); /* once, later. -EAGAIN: the window was not touched */
+    void (*done)(void *arg, int result); /* runs once, later. -EAGAIN: the window was not touched */
     void *arg;
     struct buf response; /* the response's body, while the data is transferred */
     uint64_t index;
 
-    /* Private. */
+    /* The fields below are private. */
     struct loop *loop;
     struct rdma_path *path;
     struct io_op read;
     struct rpc_release *release;
 };
 
-/* p may be NULL. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
+/* Creates the transfer for a request frame with a window. p may be NULL. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
 int rdma_transfer_new(struct rdma_peer *p, const struct rpc_frame *f, struct rdma_transfer **ret);
 struct rdma_transfer *rdma_transfer_free(struct rdma_transfer *t);
 
 /* Takes t->slot for the first `bytes` of the window. Returns false if they must go by TCP. */
 bool rdma_transfer_reserve(struct rdma_transfer *t, uint32_t bytes);
 void rdma_transfer_start(struct rdma_transfer *t);
-/* Fills the slot from a file first. release runs when the file has been read. */
+/* Fills the slot from a file, and then starts the transfer. release runs when the file has been read. */
 void rdma_transfer_start_from(struct rdma_transfer *t, int fd, uint64_t offset, struct rpc_release *release);

@@ -10,8 +10,8 @@
 /* Returns n bytes, or NULL if the limit is reached or there is no memory. */
 uint8_t *rpc_buffer_new(uint32_t n);
 
-/* NULL is fine. */
+/* Frees a buffer, which may be NULL. */
 void rpc_buffer_free(uint8_t *buffer);
 
-void rpc_buffer_set_limit(uint64_t bytes); /* default 512 MiB */
+void rpc_buffer_set_limit(uint64_t bytes); /* the default limit is 512 MiB */
 uint64_t rpc_buffer_used(void);

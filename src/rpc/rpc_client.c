@@ -35,11 +35,12 @@ enum client_state {
 };
 
 struct place {
-    struct rpc_call *call; /* NULL: free */
-    uint32_t generation;   /* counts its uses */
+    struct rpc_call *call; /* NULL: this entry of the table is free */
+    uint32_t generation;   /* counts the uses of this entry */
     uint32_t next_free;
-    bool late;              /* the call is gone, but its response is awaited */
-    struct rdma_slot *slot; /* the server may use it until it responds, even if the call is gone */
+    bool late; /* the call is gone, but its response is awaited */
+    /* The call's RDMA buffer, which the server may use until it responds, even if the call is gone. */
+    struct rdma_slot *slot;
 };
 
 #define NO_PLACE UINT32_MAX
@@ -54,12 +55,12 @@ struct rpc_client {
     int fd;
     struct io_op io;
     struct loop_timer timer; /* pause before the next attempt; limit of an attempt; check for idleness */
-    uint32_t failures;       /* attempts in a row */
+    uint32_t failures;       /* failed attempts to connect in a row */
     struct prng jitter;
     struct rpc_conn *conn;
     struct rdma_caller rdma;
     char reason[256];
-    struct list waiting, sent; /* calls */
+    struct list waiting, sent; /* calls that wait for a connection, and calls in flight */
     struct place *places;
     uint32_t place_count, free_place, late_count;
     uint64_t last_contact_ns; /* when a frame last arrived */
@@ -78,7 +79,8 @@ static int64_t idle_space(void)
     return descriptors_left(DESCRIPTORS_WORKERS) - (descriptors_share(DESCRIPTORS_WORKERS) + 3) / 4;
 }
 
-/* Loops that connect at the same moment may exceed the share by one each. */
+/* Counts the connection in DESCRIPTORS_WORKERS, if that share has space. Loops that connect at the same moment may
+ * exceed the share by one each. */
 static bool take_descriptor(struct rpc_client *c)
 {
     if (!c->options.pooled || c->has_descriptor)
@@ -99,7 +101,7 @@ static void close_if_idle(struct rpc_client *c)
 {
     const uint64_t now = loop_now(c->loop);
     if (c->options.is_needed && c->options.is_needed(c->options.user))
-        return release_descriptor(c); /* otherwise such connections could keep all others waiting */
+        return release_descriptor(c); /* otherwise connections that stay open could keep all others waiting */
     if (!list_empty(&c->sent) || now < c->last_contact_ns + descriptors_idle_ns(idle_space()))
         return loop_timer_start(c->loop, &c->timer, now + descriptors_idle_ns(0));
     c->state = CLIENT_CLOSING_IDLE;
@@ -162,7 +164,7 @@ static void place_release(struct rpc_client *c, uint32_t i)
     c->free_place = i;
 }
 
-/* Errors: -CV_BUSY too much is in flight; -ENOMEM. */
+/* Enters a call into the table of calls in flight. Errors: -CV_BUSY too much is in flight; -ENOMEM. */
 static int place_take(struct rpc_client *c, struct rpc_call *call)
 {
     if (rpc_conn_queued(c->conn) > (c->options.queued_bytes ?: bound(rpc_queued_bytes)))
@@ -219,8 +221,8 @@ static void fail_now(struct loop_job *job)
     call_end(call, call->result, NULL);
 }
 
-/* Ends a call in a later iteration, so never from inside the function that starts or cancels it. The call is on no list
- * meanwhile. */
+/* Ends a call in a later iteration, so never from inside the function that starts or cancels it. Until then the call
+ * is on no list. */
 static void fail_later(struct rpc_call *call, int result)
 {
     call->state = CALL_FAILING;
@@ -326,7 +328,7 @@ static void begin_call(struct rpc_client *c, struct rpc_call *call, uint16_t typ
         loop_timer_start(c->loop, &call->timer, deadline_ns);
 }
 
-/* Returns false if the call has failed. */
+/* Keeps a copy of the call's message for a later send. Returns false if the call has failed. */
 static bool keep_message(struct rpc_call *call, uint64_t index, const void *body, uint32_t n, const void *data,
                          uint32_t data_n)
 {
@@ -361,7 +363,7 @@ static uint32_t response_bytes(const struct rpc_call *call)
     return receives(call) ? call->pinned->into_n : call->response_bytes;
 }
 
-/* The call's message must have been kept, for a retry by TCP. */
+/* Sends a call whose data goes by RDMA. The call's message must have been kept, for a retry by TCP. */
 static void send_window(struct rpc_client *c, struct rpc_call *call, uint64_t index, const void *data,
                         struct rdma_slot *slot)
 {
@@ -463,7 +465,7 @@ static void report_state(struct rpc_client *c, int error, const struct msg_hello
         c->options.state(c, error, response, c->reason, c->options.user);
 }
 
-/* The other end's HELLO. */
+/* Handles the server's response to HELLO. */
 static void on_greeted(struct rpc_client *c, const struct rpc_frame *f)
 {
     struct msg_hello_response response;
@@ -508,7 +510,7 @@ static void take_response(struct rpc_client *c, uint32_t i, const struct rpc_fra
     if (!c->places[i].call)
         return;
     struct rpc_call *call = c->places[i].call;
-    c->failures = 0; /* not at HELLO, since a server may greet and hang up */
+    c->failures = 0; /* reset only by a response, not by HELLO, since a server may greet and hang up */
     place_release(c, i);
     int r = f->header.type != (call->type | 0x8000) ? -CV_BAD_MESSAGE : -(int)f->header.aux;
     if (has_lent(call))
@@ -549,7 +551,7 @@ static void on_response(struct rpc_client *c, const struct rpc_frame *f)
 {
     uint32_t i = (uint32_t)f->header.request_id;
     if (i >= c->place_count || c->places[i].generation != f->header.request_id >> 32)
-        return; /* the call was abandoned meanwhile */
+        return; /* the caller has abandoned the call */
     if (c->places[i].slot)
         take_window_response(c, i, *f);
     else
@@ -649,7 +651,8 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
 
 static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_closed, .place = on_place};
 
-/* The steps of an attempt share one limit. If a step succeeds after that limit, the next one needs a new one. */
+/* Begins the next step of an attempt to connect. The steps of an attempt share one limit. If a step succeeds after
+ * that limit, the next one needs a new one. */
 static void begin_step(struct rpc_client *c, enum client_state step)
 {
     c->state = step;

@@ -3,7 +3,7 @@
  * An RPC client on one loop: one address, one connection, and many calls in flight, whose responses come in any order.
  *
  * It connects by itself, and again when the connection is lost (first at once, then with backoff and jitter up to 1 s).
- * Calls made meanwhile wait for the connection until their deadline; a failed attempt to connect fails those that wait.
+ * Calls made while it is disconnected wait for the connection until their deadline; a failed attempt to connect fails those that wait.
  * The caller decides which address to use, and whether to try again. Owner: the loop.
  */
 #pragma once
@@ -16,11 +16,11 @@ struct rpc_client;
 
 /* Memory that a call uses in place until its done(), however it ends. */
 struct rpc_pinned_buffers {
-    uint8_t *into;   /* for the data of the response. NULL: the data of rpc_client_call_body() is lent instead */
-    uint32_t into_n; /* a larger response gives -CV_BAD_MESSAGE */
+    uint8_t *into;   /* receives the response's data. NULL: the data of rpc_client_call_body() is lent instead */
+    uint32_t into_n; /* the size of `into`; a larger response gives -CV_BAD_MESSAGE */
 
-    /* Private. */
-    struct rpc_call *call; /* while the connection has the memory */
+    /* The fields below are private. */
+    struct rpc_call *call; /* set while the connection uses the memory */
     struct rpc_release release;
     const void *data;
 };
@@ -39,18 +39,18 @@ struct rpc_call {
     /* Without pinned buffers: the most data that the response may have, so that it can come by RDMA. */
     uint32_t response_bytes;
 
-    /* Private. */
+    /* The fields below are private. */
     int result;
     struct rpc_client *client;
-    struct list link; /* waiting or in flight */
+    struct list link; /* links the call into the list of waiting or of sent calls */
     struct loop_timer timer;
     struct loop_job job;
     uint64_t deadline_ns;
-    uint32_t place; /* in the table of calls in flight */
+    uint32_t place; /* the index in the table of calls in flight */
     uint16_t type;
     uint8_t state;
     bool sent;
-    uint8_t *body; /* while it waits for a connection, or may have to be sent again without RDMA */
+    uint8_t *body; /* the encoded request, kept while it waits for a connection or may be resent without RDMA */
     uint32_t body_n, data_n;
 };
 
@@ -73,15 +73,15 @@ struct rpc_client_options {
     struct rpc_self self;
     uint64_t node;               /* the expected node; 0: any. Another node counts as unreachable */
     uint64_t session;            /* sent in HELLO */
-    uint32_t connect_timeout_ms; /* of one attempt, HELLO included; 0: 3000 */
-    uint32_t pause_max_ms;       /* between attempts that fail; 0: 1000 */
+    uint32_t connect_timeout_ms; /* the limit for one attempt to connect, HELLO included; 0: 3000 */
+    uint32_t pause_max_ms;       /* the longest pause between failed attempts to connect; 0: 1000 */
     uint32_t give_up_ms;   /* the connection ends when the other host acknowledges nothing for so long; 0: 40000 */
     uint32_t queued_bytes; /* unsent bytes above which calls are refused; 0: 32 MiB */
     struct rpc_conn_limits limits;
     struct rdma_budget *rdma; /* large data goes by RDMA if the server offers that. NULL: never */
-    /* For one of many servers. The connection then counts as DESCRIPTORS_WORKERS, and waits
-     * while that share is used up. It is closed when it has been idle for a minute, or sooner if less than a quarter of the share is left.
-     * state() is not called for that, and the next call connects again. */
+    /* Set this for a client of one of many servers. The connection then counts as DESCRIPTORS_WORKERS, and waits
+     * while that share is used up. It is closed when it has been idle for a minute, or sooner if less than a quarter
+     * of the share is left. state() is not called for that, and the next call connects again. */
     bool pooled;
     bool (*is_needed)(void *user); /* true: the connection leaves the pool, and stays open. May be NULL */
 
@@ -89,50 +89,53 @@ struct rpc_client_options {
      * code, and the server's reason or ""). May be NULL. */
     void (*state)(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                   void *user);
-    /* The response of a call with `late` that was given up meanwhile. None comes when the connection is lost. NULL: ignored. */
+    /* Receives the response to an abandoned call that had `late` set. None comes if the connection is lost. NULL:
+     * such responses are ignored. */
     void (*late)(struct rpc_client *c, const struct rpc_frame *f, void *user);
-    /* A one-way frame from the other end. NULL: ignored. */
+    /* Receives a one-way frame from the server. NULL: such frames are ignored. */
     void (*one_way)(struct rpc_client *c, const struct rpc_frame *f, void *user);
     void *user;
 };
 
-/* Errors: -ENOMEM, -EINVAL address. Connecting begins with the first call, or rpc_client_connect(). */
+/* Creates a client. Errors: -ENOMEM; -EINVAL a bad address. Connecting begins with the first call, or
+ * rpc_client_connect(). */
 int rpc_client_new(struct loop *loop, const struct rpc_client_options *options, struct rpc_client **ret);
 
 /* Starts to connect, unless the client is connected or connecting. */
 void rpc_client_connect(struct rpc_client *c);
 
-/* Fail all calls with -CV_CLOSED or -CV_UNREACHABLE, close, free; closed() (may be NULL) runs on the loop after that. */
+/* Fails all calls with -CV_CLOSED or -CV_UNREACHABLE, and closes and frees the client. closed() (may be NULL) runs
+ * on the loop after that. */
 void rpc_client_close(struct rpc_client *c, void (*closed)(void *arg), void *arg);
 
-/* Close the connection if calls are in flight on it: they end soon with -CV_CLOSED. The next call connects again. */
+/* Closes the connection if calls are in flight on it: they end soon with -CV_CLOSED. The next call connects again. */
 void rpc_client_drop(struct rpc_client *c);
 
 bool rpc_client_connected(const struct rpc_client *c);
-bool rpc_client_lacks_descriptor(const struct rpc_client *c); /* then the silence is not the server's fault */
+bool rpc_client_lacks_descriptor(const struct rpc_client *c); /* if true, silence is not the server's fault */
 const char *rpc_client_address(const struct rpc_client *c);
 
-/* While it is connected: begin RDMA without waiting for a large call. Returns 1 if it works, and 0 if the server has none.
- * Errors: -EINPROGRESS call again; -ENODEV with a reason. */
+/* Starts RDMA on a connected client without waiting for a large call. Returns 1 if it works, and 0 if the server has
+ * none. Errors: -EINPROGRESS call again; -ENODEV with a reason. */
 int rpc_client_try_rdma(struct rpc_client *c, char reason[RDMA_REASON_MAX]);
 
 /* Returns for how many milliseconds the calls in flight have received nothing from the server. That detects a silent
  * server. */
 uint64_t rpc_client_silent_ms(const struct rpc_client *c);
 
-/* Start a call. deadline_ns: by clock_ns(), UINT64_MAX none (then only a lost connection ends it). */
+/* Starts a call. deadline_ns: by clock_ns(), UINT64_MAX none (then only a lost connection ends it). */
 void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type, const struct wire_desc *desc,
                      const void *record, uint64_t deadline_ns);
 
-/* The same with an encoded body and data. Both are copied, unless the data is lent. index: the highest log index that
- * the caller has received. */
+/* Like rpc_client_call(), with an encoded body and data. Both are copied, unless the data is lent. index: the
+ * highest log index that the caller has received. */
 void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t type, uint64_t index, const void *body,
                           uint32_t n, const void *data, uint32_t data_n, uint64_t deadline_ns);
 
-/* Send a one-way message. Errors: -CV_UNREACHABLE there is no connection; those of rpc_conn_send(). */
+/* Sends a one-way message. Errors: -CV_UNREACHABLE there is no connection; those of rpc_conn_send(). */
 int rpc_client_notify(struct rpc_client *c, uint16_t type, const struct wire_desc *desc, const void *record);
 
-/* done runs soon with -CV_CANCELLED, unless the call finishes first. The server is notified. */
+/* Cancels a call. done runs soon with -CV_CANCELLED, unless the call finishes first. The server is notified. */
 void rpc_client_cancel(struct rpc_call *call);
 
 /* Call it from done() to keep the body and data of this response. Returns the buffer, which the caller later passes to

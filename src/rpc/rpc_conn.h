@@ -49,7 +49,7 @@ struct rpc_conn_ops {
      * in flight any more; the connection frees itself when this returns. */
     void (*closed)(struct rpc_conn *c, int reason, void *user);
 
-    /* The queue fell below send_high / 2 again after rpc_conn_congested() was true. May be NULL. */
+    /* Reports that the send queue fell below send_high / 2 again after rpc_conn_congested() was true. May be NULL. */
     void (*drained)(struct rpc_conn *c, void *user);
 
     /* The data of a large frame is about to arrive. Returns where to receive it, or NULL: into a buffer of the connection. That memory
@@ -58,17 +58,16 @@ struct rpc_conn_ops {
 };
 
 struct rpc_conn_limits {
-    uint32_t send_high; /* bytes; 0: 4 MiB */
-    uint32_t send_max;  /* bytes; 0: 64 MiB */
+    uint32_t send_high; /* the queued bytes from which the connection is congested; 0: 4 MiB */
+    uint32_t send_max;  /* the queued bytes at which the connection is closed; 0: 64 MiB */
     uint32_t body_max;  /* largest body accepted; 0: FRAME_BODY_MAX */
     uint32_t data_max;  /* largest data part accepted; 0: FRAME_DATA_MAX */
     bool hold_when_congested;
     bool receive_fds;            /* unix sockets: take descriptors that come along */
-    struct rpc_metrics *metrics; /* the loop thread's; NULL: none */
+    struct rpc_metrics *metrics; /* the counters of the loop's thread; NULL: none */
 };
 
-/* Take a connected socket (owned from here on, also on error) and start receiving. limits may be NULL.
- * Errors: -ENOMEM. */
+/* Takes ownership of a connected socket, also on error, and starts receiving. limits may be NULL. Errors: -ENOMEM. */
 int rpc_conn_new(struct loop *loop, int fd, const struct rpc_conn_ops *ops, void *user,
                  const struct rpc_conn_limits *limits, struct rpc_conn **ret);
 
@@ -99,7 +98,7 @@ void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *
 struct rpc_guard {
     void (*frame)(struct rpc_guard *g, const struct rpc_frame *f);
     void (*secured)(struct rpc_guard *g, const uint8_t *binding); /* TLS is up: see rpc_tls_binding() */
-    void (*end)(struct rpc_guard *g, int reason);                 /* after closed() */
+    void (*end)(struct rpc_guard *g, int reason);                 /* runs after the owner's closed() */
 };
 
 /* Frames go to the guard until, from its frame(), it passes one on. */
@@ -112,7 +111,7 @@ void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 struct ssl_st;
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
-/* The peer as text: its address, or for unix sockets "unix:pid". */
+/* Returns the peer as text: its address, or for unix sockets "unix:pid". */
 const char *rpc_conn_peer(const struct rpc_conn *c);
 
 /* Returns the local address, or the peer's. All zero: unknown. */
@@ -123,10 +122,10 @@ bool rpc_conn_has_tls(const struct rpc_conn *c);
 int rpc_conn_credentials(const struct rpc_conn *c, struct net_credentials *ret);
 int rpc_conn_groups(const struct rpc_conn *c, gid_t *groups, unsigned limit); /* as net_groups() */
 
-/* Bytes that were received and not yet given to frame(). */
+/* Returns the bytes that were received and not yet given to frame(). */
 uint32_t rpc_conn_unread(const struct rpc_conn *c);
 
-/* Bytes queued and not sent; congested: at or above send_high. */
+/* Return the bytes that are queued and not sent, and whether they have reached send_high. */
 uint64_t rpc_conn_queued(const struct rpc_conn *c);
 bool rpc_conn_congested(const struct rpc_conn *c);
 /* From now on, the connection's queued bytes count in *sum, which other connections may share. NULL stops that. */
@@ -135,18 +134,18 @@ void rpc_conn_count_queued(struct rpc_conn *c, uint64_t *sum);
 /* --- sending: all return 0, or -CV_CLOSED, -CV_BUSY (send_max), -ENOMEM, -CV_FRAME_TOO_BIG, and then nothing is queued.
  * header: type, flags, request_id, aux, incarnation, index; the rest is filled in. --- */
 
-/* A message (desc and record NULL: no body). */
+/* Queues a message. If desc and record are NULL, it has no body. */
 int rpc_conn_send(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                   const void *record);
 
-/* A body that is encoded already. */
+/* Queues a message whose body is already encoded. */
 int rpc_conn_send_body(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t n);
 
-/* A body that is encoded already, with data; both copied. */
+/* Queues a message with an encoded body and data. Both are copied. */
 int rpc_conn_send_body_data(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t n,
                             const void *data, uint32_t data_n);
 
-/* A message with data copied from count pieces. */
+/* Queues a message with data copied from count pieces. */
 int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, const struct iovec *data, unsigned count);
 
@@ -154,28 +153,28 @@ int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, co
  * the data is sent. It does not run if the call that lent the data failed. */
 struct rpc_release {
     void (*run)(struct rpc_release *release);
-    bool or_zeros; /* of a file: send zeros for unreadable bytes. For receivers that verify a checksum */
+    bool or_zeros; /* for a file: send zeros for unreadable bytes. Only for receivers that verify a checksum */
 };
 
-/* A message with n bytes of data lent by the caller until release runs. */
+/* Queues a message with n bytes of data lent by the caller until release runs. */
 int rpc_conn_send_lent(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, const void *data, uint32_t n, struct rpc_release *release);
 
-/* The same with a body that is encoded already. */
+/* Like rpc_conn_send_lent(), with a body that is already encoded. */
 int rpc_conn_send_body_lent(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t body_n,
                             const void *data, uint32_t n, struct rpc_release *release);
 
-/* Take lent memory back, however slow the peer is. A frame that is being sent continues from a copy; one that is being
- * received is dropped. release runs inside this call, or when the kernel has let go of the memory. arrived: the peer
- * has responded, so the kernel no longer needs the memory. */
+/* Takes lent memory back, however slow the peer is. A frame that is being sent continues from a copy; one that is
+ * being received is dropped. release runs inside this call, or when the kernel has let go of the memory. arrived:
+ * the peer has responded, so the kernel no longer needs the memory. */
 void rpc_conn_recall(struct rpc_conn *c, struct rpc_release *release, bool arrived);
 
-/* A message with n bytes of a file from offset as data, by sendfile. A file that turns out shorter or unreadable closes the
- * connection, unless release says otherwise. release may close the file. */
+/* Queues a message with n bytes of a file from offset as data, by sendfile. A file that turns out shorter or
+ * unreadable closes the connection, unless release says otherwise. release may close the file. */
 int rpc_conn_send_file(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, int fd, uint64_t offset, uint32_t n, struct rpc_release *release);
 
-/* unix sockets: a message with n descriptors (at most NET_FDS_MAX) lent until release runs (it may close them); FRAME_FDS
- * is set. Errors: -ENOTSUP not a unix socket. */
+/* On a unix socket, queues a message with n descriptors (at most NET_FDS_MAX) lent until release runs (it may close
+ * them); FRAME_FDS is set. Errors: -ENOTSUP not a unix socket. */
 int rpc_conn_send_fds(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                       const void *record, const int *fds, unsigned n, struct rpc_release *release);

@@ -18,7 +18,7 @@
 
 #define RECEIVE_BYTES (64u << 10) /* the connection's receive buffer; larger frames get one of their own */
 #define FD_SETS_MAX   8           /* sets of descriptors received whose frames have not come yet */
-#define SEGMENT_BYTES (64u << 10) /* of small frames that are sent together */
+#define SEGMENT_BYTES (64u << 10) /* the size of a segment that collects small frames for one send */
 #define SPARE_MAX     2           /* empty segments held for reuse */
 #define VECTOR_MAX    64
 
@@ -27,10 +27,10 @@ enum segment_kind { SEGMENT_OWN, SEGMENT_LENT, SEGMENT_FILE };
 struct segment {
     struct list link;
     enum segment_kind kind;
-    bool full; /* it is being sent, so nothing is appended any more */
+    bool full; /* the segment is being sent, so nothing is appended any more */
     uint32_t n, sent;
     struct rpc_release *release;
-    unsigned fd_count; /* descriptors that go with its first byte */
+    unsigned fd_count; /* descriptors that go with the segment's first byte */
     int fds[NET_FDS_MAX];
     union {
         const uint8_t *lent;
@@ -40,7 +40,7 @@ struct segment {
         };
     };
     uint32_t capacity;
-    uint8_t bytes[]; /* SEGMENT_OWN */
+    uint8_t bytes[]; /* the content of a SEGMENT_OWN */
 };
 
 struct fd_set_in {
@@ -56,25 +56,25 @@ struct rpc_conn {
     void *user;
     struct rpc_conn_limits limits;
 
-    uint8_t *own; /* RECEIVE_BYTES */
+    uint8_t *own; /* the connection's receive buffer, of RECEIVE_BYTES */
     uint8_t
-        *in; /* own, or the buffer of one large frame that begins at 0; received and not yet taken: [taken, filled) */
+        *in; /* The buffer in use: `own`, or that of one large frame. [taken, filled) is received but not yet parsed. */
     uint32_t in_capacity, in_filled, in_taken;
     struct io_op receive;
     bool receiving, parsing;
     bool congested_in;       /* the send queue is too long: no frames are taken */
-    bool held;               /* rpc_conn_pause() */
+    bool held;               /* rpc_conn_pause() has stopped the delivery of frames */
     struct loop_timer again; /* retries the allocation of a buffer */
 
     /* The data of the frame at in_taken goes where ops->place() said. The buffer holds only its header and body. */
     struct conn_sink {
-        uint8_t *p;         /* NULL: it was recalled, and the rest is dropped */
-        uint32_t n, filled; /* n 0: there is no such frame */
+        uint8_t *p;         /* NULL: the owner has recalled this memory, and the rest of the data is dropped */
+        uint32_t n, filled; /* n is 0 if no frame is being received in place */
         struct rpc_release *release;
     } sink;
-    bool expects_sink; /* the last frame had a sink, so little is received ahead of the next header */
+    bool expects_sink; /* the last frame was received in place, so little is read ahead of the next header */
 
-    struct fd_set_in *fd_sets; /* FD_SETS_MAX, with receive_fds: [first, first + count) */
+    struct fd_set_in *fd_sets; /* received descriptors: a queue of FD_SETS_MAX sets, only with receive_fds */
     unsigned fd_first, fd_set_count;
     struct msghdr message;
     struct iovec in_vector;
@@ -82,8 +82,8 @@ struct rpc_conn {
 
     struct list queue;    /* segments to send */
     struct list recalled; /* lent segments that the send in flight may still read */
-    uint64_t queued;      /* bytes of them */
-    uint64_t *sum;        /* rpc_conn_count_queued() */
+    uint64_t queued;      /* the bytes in the send queue */
+    uint64_t *sum;        /* the shared total of rpc_conn_count_queued() */
     struct segment *spare[SPARE_MAX];
     unsigned spare_count;
     struct loop_hook flush;
@@ -96,7 +96,7 @@ struct rpc_conn {
     struct rpc_tls *tls;
     bool secured;     /* the TLS handshake is done */
     bool clear_queue; /* the queue holds bytes from before TLS */
-    uint8_t *staging; /* ENCRYPT_BYTES, for the content of files */
+    uint8_t *staging; /* a buffer of ENCRYPT_BYTES, into which files are read for encryption */
 
     bool closing, finishing;
     int reason;
@@ -121,7 +121,7 @@ static inline bool may_take(const struct rpc_conn *c)
     return !c->closing && !c->finishing && !c->congested_in && !c->held;
 }
 
-/* rpc_conn_end.c */
+/* Defined in rpc_conn_end.c. */
 void conn_drop_segment(struct rpc_conn *c, struct segment *s);
 /* Drops the oldest set of received descriptors, and closes those that nobody took. */
 void conn_drop_fds(struct rpc_conn *c);
@@ -129,9 +129,9 @@ void conn_release_sink(struct rpc_conn *c);
 void conn_drop_recalled(struct rpc_conn *c);
 void conn_end_when_quiet(struct rpc_conn *c);
 
-/* rpc_conn_receive.c */
+/* Defined in rpc_conn_receive.c. */
 void conn_parse(struct rpc_conn *c);
 void conn_start_receive(struct rpc_conn *c);
 
-/* rpc_conn_send.c */
+/* Defined in rpc_conn_send.c. */
 void conn_start_send(struct rpc_conn *c);

@@ -21,7 +21,7 @@ static struct segment *segment_new(struct rpc_conn *c, enum segment_kind kind, u
     return s;
 }
 
-/* Reserve n contiguous bytes at the end of the queue, counted as queued. */
+/* Reserves n contiguous bytes at the end of the queue, counted as queued. */
 static uint8_t *reserve(struct rpc_conn *c, uint32_t n)
 {
     struct segment *s = list_empty(&c->queue) ? NULL : list_entry(c->queue.prev, struct segment, link);
@@ -37,7 +37,7 @@ static uint8_t *reserve(struct rpc_conn *c, uint32_t n)
     return p;
 }
 
-/* Queue header and body; reserve extra bytes after them when extra is given. */
+/* Queues the header and body of a frame, and reserves `extra` bytes after them if that is given. */
 static int put_frame(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                      const void *record, const void *body, size_t body_n, uint32_t data_n, uint32_t copied,
                      uint8_t **ret_data)
@@ -136,7 +136,7 @@ int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, co
     return 0;
 }
 
-/* Without desc, record is an encoded body of body_n bytes. */
+/* Queues a frame whose data is a separate segment. Without desc, record is an encoded body of body_n bytes. */
 static int send_segment(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                         const void *record, uint32_t body_n, struct segment *s)
 {

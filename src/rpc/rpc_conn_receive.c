@@ -11,7 +11,7 @@
 #include "rpc/rpc_conn_internal.h"
 
 #define RECEIVE_MIN  4096            /* with less free space, the buffered bytes move to the front first */
-#define MEMORY_PAUSE (5 * NS_PER_MS) /* before retrying a buffer that the limit refused */
+#define MEMORY_PAUSE (5 * NS_PER_MS) /* the pause before retrying a buffer that the memory limit refused */
 
 /* Moves the buffered bytes to the start of the buffer. */
 static void move_to_front(struct rpc_conn *c)
@@ -21,8 +21,8 @@ static void move_to_front(struct rpc_conn *c)
     c->in_taken = 0;
 }
 
-/* Reserve the buffer for the frame that begins at in_taken and needs total bytes; the buffered bytes are part of it.
- * Errors: -EAGAIN no buffer of that size now. */
+/* Reserves the buffer for the frame that begins at in_taken and needs total bytes; the buffered bytes are part of
+ * it. Errors: -EAGAIN no buffer of that size now. */
 static int reserve_frame(struct rpc_conn *c, uint32_t total)
 {
     if (c->in_taken + total <= c->in_capacity)
@@ -59,7 +59,7 @@ uint8_t *rpc_conn_take_buffer(struct rpc_conn *c)
     return take(c->in);
 }
 
-/* Hand over a complete frame of total bytes. */
+/* Passes a complete frame of `total` bytes to the guard or the owner. */
 static int deliver(struct rpc_conn *c, struct rpc_frame *f, uint32_t total)
 {
     f->body = c->in + c->in_taken + FRAME_HEADER_SIZE;
@@ -126,7 +126,7 @@ static int close_sink(struct rpc_conn *c, struct rpc_frame *f, uint32_t head)
     return 1;
 }
 
-/* Take one frame. Returns 1: taken; 0: more bytes are needed; or an error (-EAGAIN: no memory now). */
+/* Parses and delivers one frame. Returns 1: taken; 0: more bytes are needed; or an error (-EAGAIN: no memory now). */
 static int take_frame(struct rpc_conn *c)
 {
     uint32_t held = c->in_filled - c->in_taken;
@@ -233,7 +233,7 @@ static void on_receive(struct io_op *op, int result)
     c->receiving = false;
     if (!c->sink.p)
         conn_release_sink(c);
-    if (result == -ECANCELED && !c->closing) /* by rpc_conn_recall() */
+    if (result == -ECANCELED && !c->closing) /* rpc_conn_recall() has cancelled the receive */
         return conn_start_receive(c);
     if (result > 0 && c->fd_sets) {
         int r = take_fds(c);

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "rpc/rpc_conn_internal.h"
 
-#define ENCRYPT_BYTES (256u << 10) /* for one send */
+#define ENCRYPT_BYTES (256u << 10) /* the most bytes that are encrypted for one send */
 
 /* Ends the congestion if enough bytes have left the queue. */
 static void after_sent(struct rpc_conn *c)
@@ -32,8 +32,8 @@ static void make_zeros(void)
         zeros = close_fd(zeros);
 }
 
-/* A disk has failed, or a file was truncated, in the middle of a message. Zeros complete the message, so the
- * connection's other messages do not suffer. */
+/* Completes a message with zeros in place of its file. A disk has failed, or a file was truncated, in the middle of
+ * a message. Zeros complete the message, so the connection's other messages do not suffer. */
 static bool continue_with_zeros(struct rpc_conn *c)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -59,7 +59,7 @@ static void dequeue(struct rpc_conn *c, uint64_t left)
         left -= n;
         if (s->sent < s->n)
             break;
-        conn_drop_segment(c, s); /* also lent ones of no bytes */
+        conn_drop_segment(c, s); /* this also drops lent segments of length 0 */
     }
 }
 
@@ -86,7 +86,7 @@ static void on_sent(struct io_op *op, int result)
 {
     struct rpc_conn *c = container_of(op, struct rpc_conn, send);
     conn_drop_recalled(c);
-    if (result == -ECANCELED && !c->closing) /* by rpc_conn_recall() */
+    if (result == -ECANCELED && !c->closing) /* rpc_conn_recall() has cancelled the send */
         return conn_start_send(c);
     if (!has_moved(c, result, !encrypts(c)))
         return;
@@ -159,7 +159,7 @@ void conn_start_send(struct rpc_conn *c)
     list_for_each (e, &c->queue) {
         struct segment *s = list_entry(e, struct segment, link);
         if (s->kind == SEGMENT_FILE)
-            flags = MSG_MORE; /* one packet with the beginning of the file */
+            flags = MSG_MORE; /* the header shares a packet with the beginning of the file */
         if (s->kind == SEGMENT_FILE || message.msg_iovlen == VECTOR_MAX || (s->fd_count && message.msg_iovlen))
             break;
         if (s->fd_count)

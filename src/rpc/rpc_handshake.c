@@ -29,11 +29,11 @@ struct handshake {
     struct rpc_accept o; /* the connecting end has only the ring */
     bool accepts, by_tcp;
     enum step step;
-    struct frame_header greeting; /* its body is the first part of the transcript */
-    struct buf transcript;        /* what the proofs cover */
+    struct frame_header greeting; /* the greeting's header; its body is the first part of the transcript */
+    struct buf transcript;        /* the bytes that the proofs cover */
     struct auth_key key;          /* wiped when the handshake is done */
     struct auth_principal principal;
-    uint64_t generation; /* of the ring, when the handshake began */
+    uint64_t generation; /* the generation of the key ring when the handshake began */
     struct loop_timer watch;
     char host[HOST_SIZE], redirect[NET_TEXT_MAX];
 };
@@ -138,7 +138,7 @@ static void on_watch(struct loop_timer *timer)
         rpc_conn_close(h->conn, -CV_CLOSED); /* the next handshake reports the reason */
 }
 
-/* The owner gets this frame, and all after it. */
+/* Ends the handshake. The connection's owner gets this frame, and all after it. */
 static void finish(struct handshake *h, const struct rpc_frame *f)
 {
     h->step = DONE;
@@ -326,7 +326,8 @@ static int send_proof(struct handshake *h)
     return send_step(h, MSG_auth_proof, &m);
 }
 
-/* The kernel knows who connects to a unix socket. Behind a port of the loopback there may be a tunnel. */
+/* Finds the unix socket at which this server would admit us without a key. The kernel knows who connects to a unix
+ * socket. Behind a port of the loopback there may be a tunnel. */
 static bool find_redirect(struct handshake *h, struct text socket)
 {
     if (!h->principal.loopback || !socket.n || *socket.p != '/' || socket.n + sizeof("unix:") > sizeof(h->redirect))

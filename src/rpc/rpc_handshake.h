@@ -37,16 +37,16 @@ struct rpc_accept {
     void *user;
 };
 
-/* Call it on a new connection. Its first frame comes when the other end is admitted; one that is no greeting comes at once, for the owner
- * to refuse. Errors: -ENOMEM. */
+/* Runs the server's handshake on a new connection. The owner gets the first frame once the peer is admitted. A frame
+ * that is no greeting comes at once, for the owner to refuse. Errors: -ENOMEM. */
 int rpc_handshake_accept(struct loop *loop, struct rpc_conn *c, const struct rpc_accept *options);
 
-/* Send the greeting on a new connection; its field nonce is filled in. The first frame that comes is the response. address: as it was dialed.
- * Errors: those of rpc_conn_send(). */
+/* Runs the client's handshake on a new connection: fills in the greeting's nonce, and sends it. The first frame that
+ * comes is the response. address: as it was dialed. Errors: those of rpc_conn_send(). */
 int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_ring *ring, const char *address,
                           const struct frame_header *header, const void *greeting);
 
-/* Of an accepted connection, from its first frame on. */
+/* Returns the authenticated peer of an accepted connection, from its first frame on. */
 const struct auth_principal *rpc_handshake_principal(const struct rpc_conn *c);
 
 /* Call it in closed() of a connection that we made. Returns the address of a unix socket at which this daemon admits us

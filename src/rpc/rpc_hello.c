@@ -12,11 +12,12 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-#define OLDEST_MINOR 5 /* of version 0 */
+#define OLDEST_MINOR 5 /* the oldest release of daemons that is accepted: 0.5 */
 
-static _Atomic uint64_t old_daemon_ns; /* any thread, atomic */
+static _Atomic uint64_t old_daemon_ns; /* when a daemon was last refused as too old; any thread */
 
-/* Masters and workers of all releases name themselves like "cv-worker 0.4.0". A client of any age is welcome. */
+/* Refuses a daemon that is too old. Masters and workers of all releases name themselves like "cv-worker 0.4.0". A
+ * client of any age is welcome. */
 static int check_daemon_version(uint8_t role, struct text program)
 {
     char name[64];

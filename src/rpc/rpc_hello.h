@@ -11,7 +11,7 @@
 #define RPC_VERSION_MIN 1
 #define RPC_VERSION_MAX 1
 
-/* RPC_PROBE only pings, for a few seconds, and needs no key for that. */
+/* The roles of a connection's ends. RPC_PROBE only pings, for a few seconds, and needs no key for that. */
 enum rpc_role { RPC_CLIENT = 1, RPC_MASTER = 2, RPC_JOURNAL = 3, RPC_WORKER = 4, RPC_FUSE = 5, RPC_PROBE = 100 };
 
 struct auth_ring;
@@ -19,11 +19,11 @@ struct auth_ring;
 /* The identity of one end. Texts are borrowed for as long as the server or client lives. */
 struct rpc_self {
     enum rpc_role role;
-    uint64_t node;          /* 0: none */
+    uint64_t node;          /* the node's id; 0: none */
     uint8_t cluster[16];    /* all zero: not known (yet), fits every cluster */
     uint32_t incarnation;   /* 0: not known */
     const char *program;    /* "cv-master 0.3.0" */
-    struct auth_ring *ring; /* its keys; NULL: auth_process_ring() */
+    struct auth_ring *ring; /* this end's keys; NULL: auth_process_ring() */
 };
 
 /* Checks a client's HELLO. Returns 0, with the protocol version in response->version, or the code of the refusal, with
@@ -31,13 +31,13 @@ struct rpc_self {
  * -CV_DAEMON_TOO_OLD. */
 int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, struct msg_hello_response *response);
 
-/* The client's check of the response. Errors as above. */
+/* Checks the server's response to HELLO. Errors: those of rpc_hello_check(). */
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response);
 
-/* Will the peer refuse us, or we the peer, until somebody changes a key or a version? */
+/* Returns whether one end will refuse the other until somebody changes a key or a version. */
 bool rpc_hello_is_refusal(int error);
 
-/* When this process last refused a daemon with -CV_DAEMON_TOO_OLD, by clock_ns(); 0: never. Any thread. */
+/* Returns when this process last refused a daemon with -CV_DAEMON_TOO_OLD, by clock_ns(); 0: never. Any thread. */
 uint64_t rpc_hello_old_daemon_ns(void);
 
 void rpc_hello_fill(const struct rpc_self *self, struct msg_hello *ret);

@@ -27,7 +27,7 @@ static inline bool rpc_incarnation_is_later(uint32_t theirs, uint32_t own)
 
 struct rpc_incarnation {
     struct uuid cluster;
-    uint32_t incarnation; /* the latest of this cluster; 0: unknown */
+    uint32_t incarnation; /* the latest incarnation of this cluster; 0: unknown */
 };
 
 /* Returns the incarnation that is stored in dir, or all zero. */

@@ -14,9 +14,9 @@
 #include "base/log.h"
 #include "rpc/rpc_incarnation.h"
 
-#define REQUEST_MS    1000 /* for one response; then the query is repeated, with twice the time */
+#define REQUEST_MS    1000 /* the timeout of a query; it is then repeated with twice the time */
 #define DOUBLINGS_MAX 3u
-#define AGAIN_MIN_MS  10 /* between the queries of a search */
+#define AGAIN_MIN_MS  10 /* the least pause between the queries of a search */
 #define AGAIN_MAX_MS  50
 #define LONG_MS       5000 /* a search that lasts longer queries less often */
 #define LONG_MAX_MS   200
@@ -25,20 +25,21 @@
 #define SILENT_MS     500
 #define GIVE_UP_MS    3000 /* a host that acknowledges nothing for so long is gone: a new connection finds it again */
 #define CONNECT_MS    2000
-#define MEET_MS       100   /* the first search waits so long for the responses of the other masters */
-#define MEET_AGAIN_MS 10000 /* then all are queried again */
+#define MEET_MS       100   /* the first search waits so long for the responses of all other masters */
+#define MEET_AGAIN_MS 10000 /* the default interval at which all masters are queried again */
 
 enum state { IDLE, SEARCHING, KNOWN, CLOSING };
 
+/* One master: the connection to it, and its latest response to the query for the leader. */
 struct seat {
     struct rpc_leader *leader;
     struct rpc_client *client;
     struct rpc_call query;
-    unsigned doublings;   /* of REQUEST_MS: an overloaded leader would otherwise never be found */
-    uint32_t incarnation; /* that the master last reported; 0: unknown */
-    uint64_t term;        /* in which it last said that it serves */
+    unsigned doublings;   /* how often REQUEST_MS was doubled: an overloaded leader would otherwise never be found */
+    uint32_t incarnation; /* the incarnation that the master last reported; 0: unknown */
+    uint64_t term;        /* the term in which the master last reported that it serves */
     struct uuid cluster;
-    bool met; /* it has responded to the query, or was unreachable */
+    bool met; /* the master has responded to the query, or was unreachable */
 };
 
 struct rpc_leader {
@@ -49,14 +50,14 @@ struct rpc_leader {
     enum state state;
     struct seat *current;    /* KNOWN: the leader. SEARCHING: the last leader, or NULL */
     struct loop_timer timer; /* SEARCHING: repeats the query. KNOWN: checks for silence */
-    uint64_t since_ns;       /* of this state */
+    uint64_t since_ns;       /* when the current state began */
     uint32_t again_ms;
-    uint64_t term;                 /* the latest that any master named */
+    uint64_t term;                 /* the latest term that any master has named */
     struct rpc_incarnation latest; /* the latest incarnation that has a leader */
-    struct seat *candidate;        /* a master that serves, until all have been met */
+    struct seat *candidate;        /* a master that serves, held back until all others have responded or failed */
     bool all_met;
-    bool is_bound;   /* to the cluster in `latest` */
-    uint64_t met_ns; /* when all were last queried */
+    bool is_bound;   /* only masters of the cluster in `latest` are accepted */
+    uint64_t met_ns; /* when all masters were last queried */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -90,7 +91,7 @@ static void note_incarnation(struct rpc_leader *l, const struct seat *s)
         if (is_left(l, &l->seats[i])) {
             log_warn(-CV_WRONG_INCARNATION, "ignoring the master at %s: the cluster continues as incarnation %u",
                      rpc_client_address(l->seats[i].client), l->latest.incarnation);
-            query_one(&l->seats[i]); /* the query notifies it */
+            query_one(&l->seats[i]); /* the query notifies that master of the later incarnation */
         }
     if (current && is_left(l, current)) {
         search_leader(l);
@@ -112,12 +113,13 @@ static void set_leader(struct rpc_leader *l, struct seat *s)
     loop_timer_stop(l->loop, &l->timer);
     if (l->count > 1)
         loop_timer_start(l->loop, &l->timer, l->since_ns + WATCH_MS * NS_PER_MS);
-    if (before && before != s) /* its calls in flight are then sent to the new leader */
+    if (before && before != s) /* the old leader's calls in flight are then sent to the new leader */
         rpc_client_drop(before->client);
     l->o.found(s->client, l->o.user);
 }
 
-/* Accepts the candidate once all masters were met, because another one may serve in a later incarnation. */
+/* Accepts the candidate once all masters have responded or failed, because another one may serve in a later
+ * incarnation. */
 static void choose_leader(struct rpc_leader *l)
 {
     struct seat *s = l->candidate;
@@ -151,7 +153,7 @@ static void add_named_leader(struct rpc_leader *l, struct text address)
         log_info("asking the master at %s too", name);
 }
 
-/* Terms of different incarnations cannot be compared. */
+/* Returns whether `other` has replaced s as the leader. Terms of different incarnations cannot be compared. */
 static bool is_deposed_by(const struct seat *s, const struct seat *other)
 {
     return other && uuid_equal(s->cluster, other->cluster) && s->incarnation == other->incarnation &&
@@ -275,7 +277,7 @@ static void search_leader(struct rpc_leader *l)
     l->since_ns = now;
     if (calm) {
         query_again(l);
-    } else { /* it has just claimed to serve, so do not query again at once */
+    } else { /* the lost master has just claimed to serve, so do not query again at once */
         loop_timer_start(l->loop, &l->timer, now + l->again_ms * NS_PER_MS);
         l->again_ms = min(l->again_ms * 2, (uint32_t)AGAIN_MAX_MS);
     }

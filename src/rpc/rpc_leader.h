@@ -30,17 +30,17 @@
 #include "rpc/rpc_client.h"
 #include "rpc/rpc_incarnation.h"
 
-#define RPC_LEADER_MAX 16 /* masters */
+#define RPC_LEADER_MAX 16 /* the most masters that are tracked */
 
 struct rpc_leader; /* opaque */
 
 struct rpc_leader_options {
     uint16_t default_port;
-    struct rpc_self self; /* its texts stay the caller's */
+    struct rpc_self self; /* our identity for HELLO; its texts are borrowed */
     bool watch;           /* query the leader four times a second, for callers that send it little else */
-    bool keeps_cluster;   /* after the first leader, masters of other clusters are missed, with -CV_WRONG_CLUSTER */
+    bool keeps_cluster;   /* after the first leader, masters of other clusters are refused, with -CV_WRONG_CLUSTER */
 
-    uint32_t meet_ms;              /* how often all are queried while the leader is known; 0: 10 s */
+    uint32_t meet_ms;              /* how often all masters are queried while the leader is known; 0: 10 s */
     struct rpc_incarnation before; /* the latest incarnation that is known already; all zero: none */
     /* Reports a later incarnation, which the caller should store. May be NULL. */
     void (*on_incarnation)(const struct rpc_incarnation *latest, void *user);
@@ -54,18 +54,18 @@ struct rpc_leader_options {
     void (*missed)(const char *address, int error, const char *reason, void *user);
     /* As rpc_client_options.late. May be NULL. */
     void (*late)(const struct rpc_frame *f, void *user);
-    /* A one-way frame from the leader. May be NULL. */
+    /* Receives a one-way frame from the leader. May be NULL. */
     void (*on_notice)(const struct rpc_frame *f, void *user);
     void *user;
 };
 
-/* addresses: "host:port" or "unix:/path", count of them. Close with rpc_leader_close(). Errors: -EINVAL an address, named in *ret_bad
- * (may be NULL), or count 0; -E2BIG; -ENOMEM. */
+/* Creates a leader finder. addresses: "host:port" or "unix:/path", count of them. Close with rpc_leader_close().
+ * Errors: -EINVAL an address, named in *ret_bad (may be NULL), or count 0; -E2BIG; -ENOMEM. */
 int rpc_leader_new(struct loop *loop, const struct rpc_leader_options *options, char *const *addresses, unsigned count,
                    struct rpc_leader **ret, const char **ret_bad);
 
-/* Close all connections, free; closed() (may be NULL) runs on the loop after that. No callback runs any more, but calls in
- * flight end. */
+/* Closes all connections and frees l. closed() (may be NULL) runs on the loop after that. No other callback runs any
+ * more, but calls in flight end. */
 void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg);
 
 /* Starts a search, unless one runs or the leader is known. */

@@ -16,8 +16,8 @@
 
 struct rpc_leader_call {
     struct rpc_call rpc;
-    struct loop_timer timer; /* while it waits: its deadline, or the end of a pause */
-    struct list link;        /* waiting or in flight */
+    struct loop_timer timer; /* while the call waits: fires at its deadline, or at the end of a pause */
+    struct list link;        /* links the call into the list of waiting or of sent calls */
     struct rpc_leader_calls *calls;
     struct buf body;
     uint64_t deadline_ns;
@@ -29,7 +29,7 @@ struct rpc_leader_calls {
     struct loop *loop;
     const struct rpc_leader *leader;
     struct list waiting, in_flight;
-    /* Receives a call that is on no list. It sends the call, or makes it wait. */
+    /* Receives a call that is on no list. The owner sends the call, or makes it wait. */
     void (*go)(struct rpc_leader_call *call);
     /* Receives a call's result, as rpc_call.done does, or -CV_DEADLINE if the deadline passed while the call waited. */
     void (*ended)(struct rpc_leader_call *call, int result, const struct rpc_frame *f);
@@ -41,7 +41,7 @@ static inline void rpc_leader_calls_init(struct rpc_leader_calls *c)
     list_init(&c->in_flight);
 }
 
-/* The caller fills in type, deadline_ns and body. Any thread. */
+/* Initializes a call. The caller fills in type, deadline_ns and body. Any thread. */
 void rpc_leader_call_init(struct rpc_leader_call *call, struct rpc_leader_calls *calls);
 
 /* Sends the call to the leader, which must be known. index: the highest log index that the caller has received. */
@@ -56,8 +56,9 @@ void rpc_leader_call_pause(struct rpc_leader_call *call, struct list *where, uin
 /* Returns whether a call ended because its leader was lost. */
 bool rpc_leader_call_missed(int result);
 
-/* Resends such a call at once if another master leads by now and calls may be sent (`open`). Otherwise the call waits.
- * Returns true if the call's leader is still the known one, so the caller must call rpc_leader_lost(). */
+/* Resends a call whose leader was lost, at once if another master leads by now and calls may be sent (`open`).
+ * Otherwise the call waits. Returns true if the call's leader is still the known one, so the caller must call
+ * rpc_leader_lost(). */
 bool rpc_leader_call_again(struct rpc_leader_call *call, bool open);
 
 /* Passes all waiting calls to go(). */

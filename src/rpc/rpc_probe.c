@@ -21,7 +21,7 @@
 #define ADDRESSES_MAX  4
 #define PINGS          3
 #define PING_BYTES     8u
-#define LARGE_BYTES    32768u /* several jumbo frames */
+#define LARGE_BYTES    32768u /* the size of the large ping: several jumbo frames */
 
 struct probe {
     char address[300];
@@ -45,7 +45,7 @@ static int wait_for(struct probe *p, short events)
     }
 }
 
-/* Send (POLLOUT) or receive (POLLIN) the first n bytes of p->frame. */
+/* Sends (POLLOUT) or receives (POLLIN) the first n bytes of p->frame. */
 static int transfer(struct probe *p, short direction, size_t n)
 {
     for (size_t at = 0; at < n;) {
@@ -61,8 +61,8 @@ static int transfer(struct probe *p, short direction, size_t n)
     return 0;
 }
 
-/* The request's body is in p->frame after the header. The response's body arrives at the start of p->frame. Returns its
- * length. */
+/* Makes one blocking call. The request's body is in p->frame after the header. The response's body arrives at the
+ * start of p->frame. Returns its length. */
 static int call(struct probe *p, uint16_t type, uint32_t n)
 {
     struct frame_header h = {
@@ -183,7 +183,7 @@ int rpc_probe(const struct msg_net_probe *m, struct buf *response)
 /* ---- in a daemon -------------------------------------------------------------------------------------------------- */
 
 static struct {
-    atomic_bool busy; /* the thread that sets it owns the other fields */
+    atomic_bool busy; /* the thread that sets this flag owns the other fields */
     struct io_op op;
     struct rpc_request *request;
     struct buf response;

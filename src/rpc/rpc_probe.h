@@ -9,8 +9,8 @@
 #include "rpc/rpc_server.h"
 #include "wire/check.h"
 
-/* Probe all targets at once, and append the encoded net_probe_response. BLOCKING: for timeout_ms, and while a name server hangs.
- * Errors: -EINVAL too many targets; -ENOMEM. */
+/* Probes all targets at once, and appends the encoded net_probe_response. BLOCKING: for timeout_ms, and while a name
+ * server hangs. Errors: -EINVAL too many targets; -ENOMEM. */
 int rpc_probe(const struct msg_net_probe *m, struct buf *response);
 
 /* Serves MSG net_probe on a file thread of the loop. A process runs one at a time. */

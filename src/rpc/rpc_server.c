@@ -76,7 +76,8 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
         .type = MSG_hello_response,
         .flags = FRAME_RESPONSE,
         .request_id = f->header.request_id,
-        .aux = r == -CV_DAEMON_TOO_OLD ? EPROTONOSUPPORT : (uint32_t)-r, /* that daemon does not know our code */
+        /* An old daemon does not know CV_DAEMON_TOO_OLD. */
+        .aux = r == -CV_DAEMON_TOO_OLD ? EPROTONOSUPPORT : (uint32_t)-r,
         .incarnation = s->options.self.incarnation,
     };
     rpc_conn_send(p->conn, &header, msg_hello_response_desc(), &response);
@@ -270,9 +271,9 @@ static void accept_again(struct loop_timer *timer)
         accept_next(l);
 }
 
-/* io_accept() brings one connection per iteration, and a busy loop has few iterations, so a burst of clients would wait
- * past its deadline. A full server keeps that pace, or newcomers would evict each other before they can greet. The next
- * io_accept() reports any error. */
+/* Accepts the connections that wait in the backlog. io_accept() brings one connection per iteration, and a busy loop
+ * has few iterations, so a burst of clients would wait past its deadline. A full server keeps that pace, or
+ * newcomers would evict each other before they can greet. The next io_accept() reports any error. */
 static void accept_waiting(struct listener *l)
 {
     struct rpc_server *s = l->server;
@@ -303,7 +304,8 @@ static void on_accept(struct io_op *op, int result)
     }
 }
 
-/* Writing to the other servers is safe, because no connection has been handed over yet. */
+/* Gives all servers the path of the unix listener. Writing to the other servers is safe, because no connection has
+ * been handed over yet. */
 static void note_socket(struct rpc_server *s, const char *path)
 {
     char *whole cleanup(freep) = realpath(path, NULL);

@@ -22,7 +22,7 @@ struct listener {
     struct rpc_server *server;
     int fd;
     struct io_op accept;
-    struct loop_timer again; /* after running out of descriptors */
+    struct loop_timer again; /* retries the accept after descriptors ran out */
     bool accepting;
 };
 
@@ -35,13 +35,13 @@ struct rpc_server {
     char socket[NET_TEXT_MAX]; /* the path of a unix listener */
     struct rpc_server *share[SHARE_MAX];
     unsigned share_count, share_next;
-    unsigned server_count; /* that share the listeners, this one included */
+    unsigned server_count; /* the servers that share the listeners, this one included */
     struct list peers;
     struct list strangers; /* peers that have not been admitted, oldest first */
     struct rpc_shares shares;
     uint32_t client_connections;
     _Atomic uint32_t connections, in_flight;
-    struct list spare; /* requests, by link */
+    struct list spare; /* request structs that are kept for reuse */
     uint32_t spare_count;
     bool stopping;
     uint64_t grace_until_ns;
@@ -53,17 +53,17 @@ struct rpc_server {
 
 struct rpc_peer {
     struct rpc_server *server;
-    struct rpc_conn *conn;   /* NULL once it is gone */
-    struct list link;        /* server->peers */
-    struct list requests;    /* in flight: of_peer */
-    struct list stranger;    /* server->strangers */
-    struct rpc_share *share; /* NULL: a daemon, or a stranger */
-    struct loop_timer held;  /* runs while its share keeps it from being read */
-    struct list in_line;     /* share->line. Only the first one's timer runs */
+    struct rpc_conn *conn;   /* NULL once the connection has closed */
+    struct list link;        /* links the peer into server->peers */
+    struct list requests;    /* the requests in flight, linked by rpc_request.of_peer */
+    struct list stranger;    /* links the peer into server->strangers until it is admitted */
+    struct rpc_share *share; /* NULL: the peer is a daemon, or not admitted yet */
+    struct loop_timer held;  /* runs while the client's share keeps the connection from being read */
+    struct list in_line;     /* links the peer into share->line. Only the first peer's timer runs */
     uint64_t iteration;      /* the loop's iteration in which the peer may continue */
-    uint32_t frame_bytes;    /* of the frame after which it joined the line */
+    uint32_t frame_bytes;    /* the size of the frame after which the peer was queued in share->line */
     uint32_t in_flight;
-    uint32_t parked; /* of those in flight: rpc_request_park() */
+    uint32_t parked; /* requests in flight that rpc_request_park() has taken out of the share */
     bool greeted;
     struct loop_timer hello_timer;
     uint8_t role;
@@ -85,13 +85,13 @@ static inline uint32_t rpc_server_connections_max(const struct rpc_server *s)
     return dynamic ? dynamic : s->options.connections_max ? s->options.connections_max : 10000;
 }
 
-/* The same within this server's part of the descriptors. */
+/* Returns the limit of connections, lowered to this server's part of the descriptors. */
 static inline uint32_t rpc_server_capacity(const struct rpc_server *s)
 {
     return min(rpc_server_connections_max(s), max(descriptors_share(DESCRIPTORS_ACCEPTED) / s->server_count, 1u));
 }
 
-/* Written by the loop, read by others. */
+/* Changes a counter that only the loop writes, and other threads read. */
 static inline void rpc_server_count(_Atomic uint32_t *n, int by)
 {
     atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) + (uint32_t)by, memory_order_relaxed);
@@ -105,10 +105,10 @@ static inline bool rpc_peer_is_full(const struct rpc_peer *p)
                         (p->conn && rpc_share_is_congested(p->share, rpc_conn_queued(p->conn))));
 }
 
-/* rpc_server_request.c. Gives the frame to the handler, or refuses it. */
+/* Gives a request frame to the handler, or refuses it (rpc_server_request.c). */
 void rpc_request_begin(struct rpc_peer *p, const struct rpc_frame *f);
 
-/* rpc_server_peer.c */
+/* Defined in rpc_server_peer.c. */
 void rpc_server_end_when_quiet(struct rpc_server *s);
 void rpc_peer_free_when_quiet(struct rpc_peer *p);
 void rpc_peer_finish_if_stopping(struct rpc_peer *p);

@@ -7,9 +7,10 @@
 #include "base/error.h"
 #include "rpc/rpc_server_internal.h"
 
-#define POLL_AGAIN_NS          (10 * NS_PER_MS) /* other connections may have freed part of a share */
-#define DAEMONS_PART           16               /* of the connections is kept for daemons */
-#define CLIENT_CONNECTIONS_MIN 64u              /* that one client may have; else half of all */
+/* How often a paused connection is checked: others may have freed part of its share. */
+#define POLL_AGAIN_NS          (10 * NS_PER_MS)
+#define DAEMONS_PART           16  /* one in so many connections is reserved for daemons */
+#define CLIENT_CONNECTIONS_MIN 64u /* one client may have half of all connections, but at least so many */
 
 /* ---- stopping ------------------------------------------------------------------------------------------------------- */
 
@@ -87,8 +88,8 @@ static void join_line(struct rpc_peer *p, const struct rpc_frame *f)
     call_next_iteration(p->share);
 }
 
-/* A connection that has begun in this iteration finishes the frames that it has received. One with a single request at
- * a time never waits. */
+/* Decides after a frame whether the connection must yield to others. A connection that has begun in this iteration
+ * finishes the frames that it has received. One with a single request at a time never waits. */
 void rpc_peer_schedule(struct rpc_peer *p, const struct rpc_frame *f)
 {
     const uint64_t iteration = loop_now(p->server->loop);
@@ -135,7 +136,7 @@ void rpc_request_park(struct rpc_request *q)
         rpc_peer_obey_share(p);
 }
 
-/* Errors: -CV_BUSY, -ENOMEM. */
+/* Assigns the peer to its client's share. Errors: -CV_BUSY, -ENOMEM. */
 int rpc_peer_join_share(struct rpc_peer *p, uint8_t role)
 {
     struct rpc_server *s = p->server;

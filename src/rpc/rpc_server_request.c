@@ -44,7 +44,7 @@ static int request_keep(struct rpc_request *q, struct rpc_conn *c, const struct 
     return 0;
 }
 
-/* Errors: -ENOMEM, -CV_BUSY, -CV_BAD_MESSAGE. */
+/* Creates the request for a frame. Errors: -ENOMEM, -CV_BUSY, -CV_BAD_MESSAGE. */
 static int request_new(struct rpc_peer *p, const struct rpc_frame *f, struct rpc_request **ret)
 {
     struct rpc_server *s = p->server;
@@ -111,7 +111,8 @@ static void on_response(struct rpc_request *q)
     rpc_peer_free_when_quiet(p);
 }
 
-/* A response that does not fit becomes an error: the caller must not wait for ever. */
+/* Checks the result of sending a response. A response that does not fit becomes an error: the caller must not wait
+ * for ever. */
 static void check_sent(struct rpc_conn *c, struct frame_header *header, int r)
 {
     if (r != -CV_FRAME_TOO_BIG && r != -ENOMEM && r != -ENOTSUP)
@@ -140,7 +141,8 @@ static void respond_by_window(void *request, int result)
     on_response(q);
 }
 
-/* If this returns true, the caller fills the slot with the n bytes of the response, and starts the transfer. */
+/* Returns whether the response's data goes by RDMA. If so, the caller fills the slot with the n bytes of the
+ * response, and starts the transfer. */
 static bool responds_by_rdma(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
                              uint32_t n)
 {

@@ -21,7 +21,7 @@ static struct rpc_share **place_of(struct rpc_shares *all, uint64_t holder, uint
 
 struct rpc_share *rpc_share_get(struct rpc_shares *all, uint64_t holder, const char *peer)
 {
-    const char *port = strrchr(peer, ':'); /* or the pid */
+    const char *port = strrchr(peer, ':'); /* for a unix socket, the pid takes the place of the port */
     uint32_t host = crc32c(0, peer, port ? (size_t)(port - peer) : 0);
     struct rpc_share **at = place_of(all, holder, host);
     if (!*at && (*at = malloc(sizeof(**at)))) {

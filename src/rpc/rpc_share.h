@@ -13,10 +13,10 @@
 
 #include "base/list.h"
 
-#define SHARE_REQUESTS      2048         /* in progress at once; the busy clients divide them */
+#define SHARE_REQUESTS      2048         /* requests in progress at once; the busy clients divide them */
 #define SHARE_BUSY          64           /* requests in progress that make a client busy; no share is smaller */
 #define SHARE_FLOOR         16           /* requests that a connection may always have in progress */
-#define SHARE_BYTES         (64u << 20)  /* of one client's requests in progress */
+#define SHARE_BYTES         (64u << 20)  /* the most bytes of one client's requests in progress */
 #define SHARE_OVERHEAD      4096         /* bytes that each request adds for the server's state */
 #define SHARE_UNSENT        (256u << 20) /* bytes of responses that one client has not read */
 #define SHARE_PER_ITERATION 512          /* requests of one client in one iteration of the loop */
@@ -25,7 +25,7 @@
 struct rpc_share {
     struct rpc_share *next;
     uint64_t holder, bytes, unsent, iteration;
-    struct list line; /* the server's: connections that wait for a later iteration */
+    struct list line; /* the client's connections that wait for a later iteration; the server manages this queue */
     uint32_t host;    /* a checksum of the address */
     uint32_t references, connections, requests, in_iteration;
 };
@@ -35,9 +35,9 @@ struct rpc_shares {
     uint32_t busy;
 };
 
-/* peer: as rpc_conn_peer(). NULL: no memory. */
+/* Finds or creates the share of a client. `peer` is the text of rpc_conn_peer(). Returns NULL if memory runs out. */
 struct rpc_share *rpc_share_get(struct rpc_shares *all, uint64_t holder, const char *peer);
-/* NULL is fine. */
+/* Releases a reference to a share, which may be NULL. */
 void rpc_share_put(struct rpc_shares *all, struct rpc_share *s);
 
 void rpc_share_begin(struct rpc_shares *all, struct rpc_share *s, uint32_t bytes);
@@ -45,7 +45,8 @@ void rpc_share_end(struct rpc_shares *all, struct rpc_share *s, uint32_t bytes);
 
 /* Returns whether a connection of s with so many requests in progress must wait. */
 bool rpc_share_is_full(const struct rpc_shares *all, const struct rpc_share *s, uint32_t of_connection);
-/* The same for a connection with so many bytes to send. One whose responses are read continues. */
+/* Returns whether a connection of s with so many unsent bytes must wait. A connection whose responses are read
+ * continues. */
 bool rpc_share_is_congested(const struct rpc_share *s, uint64_t of_connection);
 /* Counts a frame in this iteration. Returns true if other clients come first now. */
 bool rpc_share_must_yield(struct rpc_share *s, uint64_t iteration);

@@ -13,14 +13,14 @@
 #include "base/text.h"
 
 #define INBOX_BYTES (128u << 10)
-#define KEY_RECORDS (1u << 22) /* under one key; RFC 8446 5.5 allows five times as many */
+#define KEY_RECORDS (1u << 22) /* the most TLS records under one key; RFC 8446 5.5 allows five times as many */
 #define EXPORTER    "EXPORTER-Channel-Binding"
 
 struct rpc_tls {
     SSL *session;
     const char *why;
     uint32_t records;
-    struct buf written, outbox; /* OpenSSL appends to the first while the second is being sent */
+    struct buf written, outbox; /* OpenSSL appends to `written` while `outbox` is being sent */
     size_t outbox_at;
     uint32_t inbox_at, inbox_n;
     uint8_t inbox[];

@@ -16,7 +16,7 @@
 struct rpc_tls; /* opaque */
 struct ssl_st;
 
-/* Takes the session, also when it fails. NULL: no memory. */
+/* Creates the TLS state, and takes ownership of the session, also on failure. Returns NULL if memory runs out. */
 struct rpc_tls *rpc_tls_new(struct ssl_st *session);
 void rpc_tls_free(struct rpc_tls *t);
 
@@ -30,7 +30,7 @@ const char *rpc_tls_why(const struct rpc_tls *t);
 /* Returns the buffer for the next receive, after rpc_tls_shake() or rpc_tls_read() has returned 0. */
 struct iovec rpc_tls_inbox(struct rpc_tls *t);
 void rpc_tls_received(struct rpc_tls *t, uint32_t n);
-/* Returns how many bytes; 0: it needs more. Errors: -CV_TLS_FAILED; -CV_CLOSED. */
+/* Decrypts up to n bytes. Returns their number, or 0 if more must be received. Errors: -CV_TLS_FAILED; -CV_CLOSED. */
 int rpc_tls_read(struct rpc_tls *t, void *p, uint32_t n);
 
 /* Encrypts all n bytes. Errors: -CV_TLS_FAILED. */

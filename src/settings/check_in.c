@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One step at a time, on the loop:
+ * The periodic check-in with the leader (check_in.h). It takes one step at a time, on the loop:
  *
- *      timer --> ask --> answered --> timer
- *                           |-------> other settings: a file thread applies them --> ask at once, to say so
- *                           '-------> no leader there: close the connection --> the next master
+ *      timer --> send --> response --> timer
+ *                            |-------> other settings: a file thread applies them --> send at once, to report that
+ *                            '-------> no leader there: close the connection --> the next master
  */
 #include "settings/check_in.h"
 
@@ -29,7 +29,7 @@ struct check_in {
     struct check_in_options o;
     struct loop *loop;
     struct option_list masters;
-    uint32_t at;             /* in masters; at their end: hint */
+    uint32_t at;             /* the index in `masters` of the address in use; past their end, `hint` is used */
     char hint[ADDRESS_SIZE]; /* the leader that a follower has named, which the configuration may not have */
     struct rpc_client *client;
     struct rpc_call call;
@@ -37,16 +37,16 @@ struct check_in {
     struct io_op apply;
     struct buf fresh; /* settings that are being applied */
     uint64_t revision, fresh_revision;
-    struct buf slow; /* REC history_entry each, kept until a leader has taken them */
+    struct buf slow; /* slow operations (REC history_entry), kept until a leader has received them */
     uint32_t slow_count;
-    struct buf refusals; /* likewise */
+    struct buf refusals; /* refusals for the audit log, kept until a leader has received them */
     uint32_t refusal_count;
     bool closing, refused, stopping;
 };
 
 static void go_on(struct check_in *c, uint32_t after_ms);
 
-/* ---- answers ------------------------------------------------------------------------------------------------------- */
+/* ---- responses ----------------------------------------------------------------------------------------------------- */
 
 static void next_master(void *arg)
 {
@@ -86,7 +86,8 @@ static void applied(struct io_op *op, int result)
     go_on(c, result < 0 ? REFUSED_MS : 0);
 }
 
-/* The mode is kept beside the settings, and a worker's directories come and go. */
+/* Applies the access mode that the leader has reported. The mode is kept beside the settings, and a worker's
+ * directories come and go. */
 static void obey(struct check_in *c, enum access_mode mode)
 {
     const struct settings *s = c->o.settings;
@@ -120,7 +121,7 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
         go_on(c, auth_ring_mode(auth_process_ring()) != before ? 0 : min(max(a.next_ms, CHECK_IN_MS), NEXT_MAX_MS));
 }
 
-/* ---- asking -------------------------------------------------------------------------------------------------------- */
+/* ---- requests ------------------------------------------------------------------------------------------------------ */
 
 static void take_slow(struct check_in *c)
 {
@@ -158,7 +159,8 @@ static void on_state(struct rpc_client *client, int error, const struct msg_hell
 static int dial(struct check_in *c)
 {
     bool is_daemon =
-        c->o.role == RPC_MASTER || c->o.role == RPC_JOURNAL || c->o.role == RPC_WORKER; /* no share holds it back */
+        /* A daemon's role exempts the connection from the fair shares of rpc_share.h. */
+        c->o.role == RPC_MASTER || c->o.role == RPC_JOURNAL || c->o.role == RPC_WORKER;
     /* A mount's daemon runs as cv-mountd. All its connections must give the name that users know. */
     const char *program = c->o.role == RPC_FUSE ? "cv-fuse" : program_invocation_short_name;
     struct rpc_client_options o = {
@@ -231,7 +233,8 @@ static int stop(void *arg)
     return 0;
 }
 
-/* On epoll: one call a second does not need the locked memory of a ring. */
+/* Starts the check-in's loop. It uses epoll, because one call a second does not need the locked memory of an
+ * io_uring. */
 static int start(struct check_in *c)
 {
     int r = loop_new(&(struct loop_options){.name = "check-in", .backend = LOOP_EPOLL, .file_threads = 1}, &c->loop);

@@ -15,7 +15,7 @@
 struct check_in_options {
     enum rpc_role role;
     const char *name; /* a worker's address, a mount point; may be NULL */
-    uint64_t id;      /* a worker's or a journal's */
+    uint64_t id;      /* the id of a worker or a journal */
     uint32_t pid;     /* the pid by which users know the daemon; 0: this process's */
     uint32_t feature_level;
     struct uuid cluster; /* all zero: not known */

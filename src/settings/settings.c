@@ -30,7 +30,8 @@ static bool is_for_us(const struct settings *s, const struct wire_list *all, con
     return true;
 }
 
-/* Errors: -ENOENT the setting is unknown or overridden here; others: the setting is refused. */
+/* Applies one setting to *config. Errors: -ENOENT the setting is unknown or overridden here; others: the setting is
+ * refused. */
 static int apply_one(const struct settings *s, const struct rec_setting *setting, struct config **config, char *why)
 {
     struct config *changed cleanup(config_free_p) = NULL;

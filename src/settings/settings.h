@@ -12,7 +12,7 @@
 
 struct settings {
     struct daemon *daemon;
-    /* Set these before the first use, or leave them zero. */
+    /* Set the callbacks below before the first use, or leave them zero. */
     /* Returns the directory that keeps a copy of the settings, for a start while no leader responds. */
     void (*dir)(void *arg, char *out, size_t size);
     /* Replaces a file in that directory, for a daemon that keeps running when its disk hangs. name is a literal. */
@@ -24,8 +24,8 @@ struct settings {
     char host[HOST_NAME_MAX + 1];
     struct daemon_overlay overlay;
     pthread_mutex_t lock; /* protects the fields below */
-    struct buf encoded;   /* REC settings */
-    struct buf unapplied; /* REC unapplied each */
+    struct buf encoded;   /* the settings in force, as an encoded REC settings */
+    struct buf unapplied; /* a list of REC unapplied: the settings that are not in effect here */
     uint32_t unapplied_count;
 };
 

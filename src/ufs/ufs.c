@@ -53,7 +53,7 @@ void ufs_check_versions(struct ufs *u, struct ufs_op *op, void (*done)(struct uf
 {
     op->as_of_ns = UINT64_MAX;
     ufs_begin(u, op, done);
-    if (u->abilities & UFS_CAN_DESCRIBE) /* a bucket */
+    if (u->abilities & UFS_CAN_DESCRIBE) /* only buckets can describe objects */
         u->ops->check(u, op);
     else
         ufs_fail(op, -EOPNOTSUPP, "%s", "");

@@ -39,7 +39,7 @@ struct ufs;
 /* The validators of an object. They show whether the object has changed or was replaced. */
 struct ufs_identity {
     char etag[72];     /* without quotes; "" when the store has none */
-    uint64_t mtime_ns; /* since 1970 */
+    uint64_t mtime_ns; /* the time of the last change, since 1970 */
     uint64_t size;
 };
 
@@ -53,26 +53,26 @@ enum ufs_type { UFS_FILE = 1, UFS_DIRECTORY = 2, UFS_SYMLINK = 3, UFS_OTHER = 4 
 #define UFS_VERSION_SIZE 128
 
 struct ufs_entry {
-    struct text key; /* of a listing: whole key below the prefix, a directory's with a final '/'; borrowed */
+    struct text key; /* in a listing: the whole key below the prefix, a directory's with a final '/'; borrowed */
     enum ufs_type type;
     struct ufs_identity identity;
-    uint64_t mtime_ns;       /* of the content, where the store keeps one (store_time.h); 0: that of the identity */
+    uint64_t mtime_ns;       /* the content's time, where the store keeps one (store_time.h); 0: that of the identity */
     uint32_t mode, uid, gid; /* permission bits and owners; mode 0: the store has none */
-    struct text target;      /* of a symlink; "": it leads out of the store. Borrowed, as long as the callback runs */
+    struct text target;      /* a symlink's target; "": it leads out of the store. Borrowed while the callback runs */
     struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
-    char storage_class[24];  /* in a bucket, as its service names it; "": not reported */
+    char storage_class[24];  /* the class as the bucket's service names it; "": not reported */
     char version[UFS_VERSION_SIZE]; /* with op->as_of_ns: the store's version id; "": none */
-    bool undescribed;               /* op->heads_max has prevented its HEAD, so its metadata is unknown */
-    /* Only from ufs_stat(). */
+    bool undescribed;               /* op->heads_max has prevented the entry's HEAD, so its metadata is unknown */
+    /* Only ufs_stat() sets the fields below. */
     struct text description; /* with op->describes: see ufs_write.h. Tags are only counted. Borrowed like target */
-    bool has_acl;            /* with op->attributes, outside buckets: it has more rights than its mode shows */
+    bool has_acl;            /* with op->attributes, outside buckets: the file has more rights than its mode shows */
     bool has_xattrs;         /* in a bucket: op->attributes would return xattrs */
     bool unfinished;         /* the write has not yet set the object's ACL: see UFS_WRITE_FINISH */
-    uint64_t tag;            /* of the write that made it (ufs_write.h); 0: another program did */
+    uint64_t tag;            /* the tag of the write that made the object (ufs_write.h); 0: another program made it */
     struct ufs_metadata {
-        uint32_t mode, uid, gid; /* st_mode with its type; 0: none of the three */
+        uint32_t mode, uid, gid; /* `mode` is an st_mode with its type; 0: mode and owners are unknown */
         uint64_t mtime_ns;
-    } metadata; /* as Curvine or other tools recorded it in the object */
+    } metadata; /* the attributes that Curvine or other tools have recorded in the object */
 };
 
 /* Sets the entry's time, mode and owners from the object's metadata. */
@@ -82,7 +82,8 @@ struct ufs_param {
     const char *name, *value; /* e.g. "endpoint", "http://127.0.0.1:9000": see ufs_params.def */
 };
 
-/* In a bucket, a key may be an object and a directory. Each takes a request to find. */
+/* In a bucket, a key may be an object and a directory. Each takes a request to find, so a stat can seek only one of
+ * them. */
 enum ufs_seek { UFS_SEEK_ANY, UFS_SEEK_OBJECT, UFS_SEEK_DIRECTORY };
 
 /* The order in which waiting requests get a connection. */
@@ -99,7 +100,7 @@ void ufs_cursor_fini(struct ufs_cursor *c);
 
 /* Links operations to the caller that waits for them. */
 struct ufs_watch {
-    _Atomic uint64_t progress_ns; /* when the store last advanced one of them. A file thread may set it */
+    _Atomic uint64_t progress_ns; /* when the store last advanced one of the operations. A file thread may set it */
     /* While this returns true, transient failures are retried beyond the deadline and the usual attempts. May be NULL. */
     bool (*is_awaited)(struct ufs_watch *w);
 };
@@ -115,32 +116,33 @@ struct ufs_op {
     bool describes;  /* a stat in a bucket also gives entry.description */
     bool one_page;   /* a listing of a bucket ends after the first response that has entries */
     bool plain;      /* a listing of a bucket sends no HEADs, whatever the parameter times says */
-    uint32_t heads_max, heads; /* heads_max not 0: HEADs for metadata stop when `heads` reaches it */
+    /* `heads` counts the HEADs for metadata, which stop at heads_max; heads_max 0: no limit */
+    uint32_t heads_max, heads;
     uint64_t
         as_of_ns; /* If not 0, a listing returns versions. In a versioned bucket, they are the newest before this time. */
     const char *version; /* a get or stat in a bucket is for this version; NULL or "": the current one. Borrowed */
-    struct ufs_cursor *cursor;  /* of a listing; may be NULL */
-    enum ufs_seek seek;         /* stat in a bucket */
+    struct ufs_cursor *cursor;  /* the position of a listing; may be NULL */
+    enum ufs_seek seek;         /* whether a stat in a bucket seeks an object, a directory or both */
     enum ufs_priority priority; /* the caller may change it while the operation runs */
     struct ufs_watch *watch;    /* may be NULL */
-    /* Results. */
+    /* The results of the operation. */
     bool transient; /* the failure is transient, but the time or the attempts ran out */
     bool unordered; /* list: the keys may not be sorted, and other pages may have keys that belong between them */
     int result;
     char message[400];      /* the reason if result < 0; after ufs_check(): a remark for the user, or "" */
-    struct ufs_entry entry; /* stat, get, put: of the object; key unset */
-    uint64_t bytes;         /* transferred */
+    struct ufs_entry entry; /* the object that a stat, get or put has found or written; without its key */
+    uint64_t bytes;         /* the bytes that were transferred */
     uint64_t newest_ns;     /* list with as_of_ns: grows to the time of the newest write or deletion that it has read */
-    /* The caller's functions: ufs_list: one entry; ufs_get: one piece at a time, in order, from offset on. A negative
-     * result ends the operation with that code. */
+    /* The caller's callbacks. ufs_list() passes one entry to each(), and ufs_get() one piece at a time to piece(),
+     * in order, from offset on. A negative result ends the operation with that code. */
     int (*each)(struct ufs_op *op, const struct ufs_entry *entry);
     int (*piece)(struct ufs_op *op, const void *p, size_t n);
     bool more;                         /* list: the page ended before the listing did: call again with the cursor */
-    void *state;                       /* the driver's, while the operation runs */
-    char *target;                      /* what entry.target borrows; freed when done has returned */
-    struct ufs_change *change;         /* the parameters of a write; freed likewise */
-    void (*cancel)(struct ufs_op *op); /* the store's, unless the operation has its own */
-    struct list link;                  /* in ufs.running */
+    void *state;                       /* the driver's private state, while the operation runs */
+    char *target;                      /* the memory that entry.target borrows; freed when done has returned */
+    struct ufs_change *change;         /* the parameters of a write; freed when done has returned */
+    void (*cancel)(struct ufs_op *op); /* the driver's cancel function, unless the operation sets another */
+    struct list link;                  /* links the operation into ufs.running */
 };
 
 /* Parses and checks the URI and the parameters, without a request to the store. `message` receives the reason of a
@@ -212,9 +214,10 @@ struct ufs_counters {
     uint64_t bytes_in, bytes_out;
 };
 const struct ufs_counters *ufs_counters(const struct ufs *u);
-const struct ufs_line *ufs_line_of(const struct ufs *u); /* ufs_line.h; NULL: the store is not reached by HTTP */
-bool ufs_may_prefetch(const struct ufs *u);              /* the parameter `prefetch` */
-uint64_t ufs_last_contact_ns(const struct ufs *u);       /* of the store's last progress; 0: never */
+/* Congestion control (ufs_line.h); NULL: the store is not reached by HTTP. */
+const struct ufs_line *ufs_line_of(const struct ufs *u);
+bool ufs_may_prefetch(const struct ufs *u);        /* the parameter `prefetch` */
+uint64_t ufs_last_contact_ns(const struct ufs *u); /* returns when the store last made progress; 0: never */
 const char *ufs_verb_name(enum ufs_verb verb);
 
 /* From now on this process opens file:// stores only in these directories; with none, anywhere. Call it before the first ufs_open().

@@ -10,10 +10,12 @@
 #include "base/hash.h"
 #include "ufs/ufs_text.h"
 
-#define STREAM_BYTES     ((size_t)1 << 20)
-#define SUM_BYTES        ((size_t)64 << 10) /* so few bytes stay in the CPU cache for the second checksum */
-#define FREE_ON_LOOP_MAX (1u << 20)         /* the kernel takes the pages of a larger window back one by one */
-#define HASH_ON_LOOP_MAX (32u << 10)        /* cheaper than a round trip to a file thread */
+#define STREAM_BYTES ((size_t)1 << 20)
+#define SUM_BYTES    ((size_t)64 << 10) /* so few bytes stay in the CPU cache for the second checksum */
+/* A larger window is freed on a file thread: the kernel takes its pages back one by one. */
+#define FREE_ON_LOOP_MAX (1u << 20)
+/* Hashing so few bytes on the loop is cheaper than a round trip to a file thread. */
+#define HASH_ON_LOOP_MAX (32u << 10)
 
 static bool streams(const struct ufs_body *b)
 {

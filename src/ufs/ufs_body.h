@@ -15,7 +15,7 @@ struct ufs_body {
     uint64_t offset, size;
     bool wants_md5, wants_crc, wants_hash;
     bool may_stream;                    /* the checksums need not precede the bytes */
-    void (*summed)(struct ufs_body *b); /* each time that the window gets the last byte; may be NULL */
+    void (*summed)(struct ufs_body *b); /* called each time that the window gets the last byte; may be NULL */
 
     uint8_t *window;
     uint64_t at; /* the window holds n bytes from here, counted from offset */
@@ -23,12 +23,12 @@ struct ufs_body {
     bool loading;
     bool has_md5; /* the window has reached the last byte */
     uint8_t md5[UFS_MD5_BYTES];
-    uint32_t crc;  /* CRC32, up to the end of the window */
-    uint64_t hash; /* likewise; comparable only within this process */
-    int result;    /* of the last load; read.message may say more */
+    uint32_t crc;  /* the CRC32 of the body up to the end of the window */
+    uint64_t hash; /* a hash up to the end of the window; comparable only within this process */
+    int result;    /* the result of the last load; read.message may give the reason */
     struct ufs_read read;
 
-    /* Private. */
+    /* The fields below are private. */
     bool cancelled;
     void *digest, *arg;
     void (*loaded)(void *arg, int result);

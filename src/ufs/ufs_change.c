@@ -11,7 +11,7 @@
 #include "ufs/ufs_content_type.h"
 #include "ufs/ufs_text.h"
 
-#define TEXTS 6 /* that a change copies */
+#define TEXTS 6 /* the number of texts that a change copies */
 
 static const struct {
     const char *name;
@@ -82,7 +82,7 @@ static struct ufs_change *change_new(const struct ufs *u, const struct ufs_write
     return c;
 }
 
-/* File systems would read "a//b" and "a/../b" as other keys. */
+/* Returns whether a key is a plain path. File systems would read "a//b" and "a/../b" as other keys. */
 static bool is_path(const char *key)
 {
     for (size_t n; *key; key += n + (key[n] == '/')) {
@@ -93,7 +93,7 @@ static bool is_path(const char *key)
     return true;
 }
 
-/* Without a key S3 would delete the bucket, and without an upload's id the object. */
+/* Validates a write. Without a key S3 would delete the bucket, and without an upload's id the object. */
 static int check_write(const struct ufs *u, const struct ufs_write *w)
 {
     bool has_from = w->kind == UFS_WRITE_COPY || w->kind == UFS_WRITE_PART_COPY || w->kind == UFS_WRITE_RENAME;
@@ -158,7 +158,7 @@ static void end_unsent(struct loop_job *job)
 void ufs_change_start(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, bool blind,
                       void (*done)(struct ufs_op *))
 {
-    struct ufs_change *c = change_new(u, w); /* first: w may point into op */
+    struct ufs_change *c = change_new(u, w); /* copied first, because w may point into op */
     ufs_begin(u, op, done);
     op->change = c;
     c->op = op;

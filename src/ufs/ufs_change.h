@@ -4,6 +4,6 @@
 
 #include "ufs/ufs_impl.h"
 
-/* ufs_write() for all kinds but the probe. blind: see struct ufs_change. */
+/* Starts a write of any kind but the probe. With `blind`, the condition is left to the store. */
 void ufs_change_start(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, bool blind,
                       void (*done)(struct ufs_op *));

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Guesses the Content-Type of an upload from the extension of its key. */
 #pragma once
 
 #include "base/text.h"

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/descriptors.h"
 
-#define BYTES_PER_ITERATION (1u << 20) /* of one socket, before the loop serves the others */
+#define BYTES_PER_ITERATION (1u << 20) /* the most bytes of one socket before the loop serves the others */
 #define LOOKUPS_PER_S       32u        /* DNS lookups for one store on one loop */
 
 struct socket_watch {
@@ -17,7 +17,8 @@ struct socket_watch {
     struct ufs_curl *curl;
 };
 
-/* When a request ends and libcurl has more than CURLMOPT_MAXCONNECTS connections, it closes the oldest idle one. */
+/* Lets libcurl act on a socket, and collects the requests that have ended. When a request ends and libcurl has more
+ * than CURLMOPT_MAXCONNECTS connections, it closes the oldest idle one. */
 static void run_socket_action(struct ufs_curl *c, curl_socket_t s, int what)
 {
     int count;
@@ -29,7 +30,8 @@ static void run_socket_action(struct ufs_curl *c, curl_socket_t s, int what)
             c->ended(m->easy_handle, m->data.result);
 }
 
-/* libcurl 7 reads one TLS record of 16 KiB in a call. An iteration of the loop for each costs as much as the decryption. */
+/* Serves a ready socket several times in a row. libcurl 7 reads one TLS record of 16 KiB in a call. An iteration of
+ * the loop for each costs as much as the decryption. */
 static void on_ready(struct io_watch *watch, uint32_t events)
 {
     struct ufs_curl *c = container_of(watch, struct socket_watch, watch)->curl;
@@ -157,10 +159,9 @@ static bool open_multi(struct ufs_curl *c)
     return true;
 }
 
-/*
- * Large stores give a name many addresses, and limit the rate of each. libcurl shuffles them only when it resolves the name, so a new
- * connection bypasses its cache. A store that closes each connection would flood the resolver that way, hence the limit.
- */
+/* Spreads new connections over the store's addresses. Large stores give a name many addresses, and limit the rate of
+ * each. libcurl shuffles them only when it resolves the name, so a new connection bypasses its cache. A store that
+ * closes each connection would flood the resolver that way, hence the limit. */
 static void spread_connections(const struct ufs_curl *c, CURL *easy)
 {
     curl_easy_setopt(easy, CURLOPT_DNS_SHUFFLE_ADDRESSES, 1L);

@@ -10,29 +10,29 @@
 
 #include "io/loop.h"
 
-#define UFS_CURL_DESCRIPTORS 2 /* that a multi handle opens internally */
+#define UFS_CURL_DESCRIPTORS 2 /* descriptors that a multi handle opens internally */
 
 struct ufs_curl {
     struct loop *loop;
-    uint64_t moved_bytes; /* the callbacks of its requests count them */
+    uint64_t moved_bytes; /* the bytes that all requests have sent and received, counted by their callbacks */
 
-    /* Private. */
+    /* The fields below are private. */
     void (*ended)(CURL *easy, CURLcode code);
     CURLM *multi; /* NULL while no connection is needed */
     struct loop_timer timer, idle_timer;
     uint64_t used_ns; /* when a request last ended */
     int requests, sockets, sockets_max;
-    int idle_count; /* its contribution to DESCRIPTORS_STORE_IDLE */
+    int idle_count; /* the idle connections that this handle counts in DESCRIPTORS_STORE_IDLE */
     bool closed;
-    uint32_t watches; /* of sockets, also those that are stopping */
+    uint32_t watches; /* socket watches, including those that are stopping */
     struct loop_job close_job;
-    uint64_t opened_s; /* the second in which it last opened a socket */
-    unsigned opened;   /* sockets in that second */
+    uint64_t opened_s; /* the second in which this handle last opened a socket */
+    unsigned opened;   /* the sockets that were opened in the second opened_s */
 };
 
-/* Any thread. NULL: no memory. */
+/* Creates a multi handle for the loop, from any thread. Returns NULL if memory runs out. */
 struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*ended)(CURL *easy, CURLcode code));
-/* Returns false without memory. ufs_curl_remove() must follow each call, even a failed one. */
+/* Starts a request. Returns false without memory. ufs_curl_remove() must follow each call, even a failed one. */
 bool ufs_curl_add(struct ufs_curl *c, CURL *easy);
 void ufs_curl_remove(struct ufs_curl *c, CURL *easy);
 /* Frees c later, on its loop. The jobs that were posted before must end all its requests. Any thread. */

@@ -6,8 +6,9 @@
 
 enum ufs_directory {
     UFS_CHANGING,
-    UFS_FINAL, /* its entries never change. Its own entry has the ETag FINAL_ETAG (attachment/attachment_commit.h) */
-    UFS_UNLISTABLE, /* the store can look up single names in it, but cannot list it */
+    /* The directory's entries never change. Its own entry has the ETag FINAL_ETAG (attachment/attachment_commit.h). */
+    UFS_FINAL,
+    UFS_UNLISTABLE, /* the store can look up single names in the directory, but cannot list it */
 };
 
 /* Returns the class that a directory with this key would have. */

@@ -7,7 +7,7 @@
 #include "base/cleanup.h"
 
 #define NAME_MAX_BYTES 255
-#define PIECE_BYTES    240 /* of a component that is split */
+#define PIECE_BYTES    240 /* an overlong component is split into pieces of this size */
 
 static const struct text mark = TEXT("%~");
 

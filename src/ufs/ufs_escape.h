@@ -16,10 +16,11 @@
 
 #include "base/text.h"
 
-/* Append the path (components separated by '/') for a key. beside: the key is also the prefix of others ("a" beside
- * "a/b"). A final '/' of the key (a directory marker) is a component of its own: "a/" is the file "a/%~".
- * Errors: -ENOMEM; -EILSEQ the key holds a zero byte, or is empty. */
+/* Appends the path (components separated by '/') for a key. beside: the key is also the prefix of others ("a" beside
+ * "a/b"). A final '/' of the key (a directory marker) is a component of its own: "a/" is the file "a/%~". Errors:
+ * -ENOMEM; -EILSEQ the key holds a zero byte, or is empty. */
 int ufs_key_to_path(struct text key, bool beside, struct buf *path);
 
-/* The inverse. Errors: -ENOMEM; -EINVAL a malformed escape: such a name cannot exist in the store. */
+/* Appends the key for a path, as the inverse of ufs_key_to_path(). Errors: -ENOMEM; -EINVAL a malformed escape: such
+ * a name cannot exist in the store. */
 int ufs_path_to_key(struct text path, struct buf *key);

@@ -41,13 +41,13 @@
 #define SLOW_SILENCE_S        300L
 #define NAME_PAUSE_MS         1000u
 #define TRUST_S               600L /* for so long the parsed certificates are reused */
-#define FAILURES_MAX          16u  /* in a row; then retries are paced */
+#define FAILURES_MAX          16u  /* after so many failures in a row, retries are paced */
 #define INTERVAL_NS           (200 * NS_PER_MS)
 #define ROUNDING_NS           (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
 #define DEAD_NS               (3 * NS_PER_S) /* after at least this long without a response, the connection may be dead */
 #define IDLE_S                118L           /* libcurl's own limit for reusing an idle connection */
-#define SAMPLE_NS             NS_PER_S       /* between samples of the bytes that a request has sent */
-#define LARGE_TRANSFERS       16u            /* of one loop; with more, small pieces save memory */
+#define SAMPLE_NS             NS_PER_S       /* the interval between samples of the bytes that a request has sent */
+#define LARGE_TRANSFERS       16u            /* with more transfers on one loop, small pieces save memory */
 
 struct ufs_http {
     struct loop *loop;
@@ -55,15 +55,15 @@ struct ufs_http {
     struct list waiting; /* requests that wait for a connection */
     struct list held;    /* retries that wait for retry_timer */
     struct loop_timer retry_timer;
-    unsigned failures; /* in a row */
+    unsigned failures; /* failed requests in a row */
     uint64_t tried_ns,
         suspect_ns; /* When a new connection last tested the pool. Connections from before suspect_ns may be dead. */
     struct ufs_line line;
     unsigned transfers, urgent; /* transfers in flight; urgent requests among them */
     unsigned rotations;
-    char *ca_file; /* NULL: the system's */
+    char *ca_file; /* the trusted certificates; NULL: the system's */
     bool insecure, is_cluster;
-    char proxy[1024];       /* "": that of the environment */
+    char proxy[1024];       /* "": the proxy of the environment */
     uint64_t distrusted_ns; /* when a certificate was last refused; 0: never */
     char no_proxy[4096];
     void (*closed)(void *arg);
@@ -98,7 +98,7 @@ static void finish_posted(struct loop_job *job)
     finish_if_quiet(container_of(job, struct ufs_http_request, job));
 }
 
-/* Only the first error counts. done runs later. */
+/* Fails a request. Only the first error counts. done runs later. */
 static void fail(struct ufs_http_request *q, int error)
 {
     if (q->ending)
@@ -186,7 +186,7 @@ static void end_request(struct ufs_http_request *q)
     h->urgent -= q->was_urgent;
     if (q->reading)
         ufs_body_cancel(q->body);
-    send_waiting(h); /* before done, which may start another request */
+    send_waiting(h); /* waiting requests go before done(), which may start another request */
     finish_if_quiet(q);
 }
 
@@ -344,7 +344,8 @@ static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q
     return true;
 }
 
-/* HTTP/2 would put all requests on one connection, and stores limit the rate of each. */
+/* Sets libcurl's options for the connection, with HTTP/1.1. HTTP/2 would put all requests on one connection, and
+ * stores limit the rate of each. */
 static void set_up_connection(CURL *e, const struct ufs_http *h)
 {
     curl_easy_setopt(e, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -363,7 +364,8 @@ static void set_up_connection(CURL *e, const struct ufs_http *h)
     }
 }
 
-/* If libcurl has a directory of certificates, as on Debian, it parses the certificate file again for each connection. */
+/* Makes libcurl reuse the parsed certificates. If libcurl has a directory of certificates, as on Debian, it parses
+ * the certificate file again for each connection. */
 static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 {
 #if CURL_AT_LEAST_VERSION(7, 87, 0)
@@ -374,7 +376,7 @@ static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 #endif
 }
 
-/* libcurl counts idle times in whole seconds. */
+/* Decides which pooled connections a request may reuse. libcurl counts idle times in whole seconds. */
 static void choose_connection(CURL *e, const struct ufs_http_request *q)
 {
     const long since_s = q->http->suspect_ns ? (long)((clock_ns() - q->http->suspect_ns) / NS_PER_S) : LONG_MAX;
@@ -424,7 +426,7 @@ static bool set_up(struct ufs_transfer *t, struct ufs_http_request *q)
     return true;
 }
 
-/* Returns NULL without memory. */
+/* Creates and starts a transfer for the request. Returns NULL if memory runs out. */
 static struct ufs_transfer *send_request(struct ufs_http_request *q)
 {
     struct ufs_transfer *t = ufs_transfer_new();
@@ -503,7 +505,8 @@ static void begin_request(struct ufs_http_request *q)
         loop_timer_start(h->loop, &q->timer, q->began_ns + (late_ns ?: SAMPLE_NS));
 }
 
-/* The search is short, because few waiting requests are not urgent. */
+/* Returns the waiting request that gets the next connection. The search is short, because few waiting requests are
+ * not urgent. */
 static struct ufs_http_request *next_waiting(struct ufs_http *h)
 {
     struct ufs_http_request *best = list_entry(h->waiting.next, struct ufs_http_request, link);
@@ -517,8 +520,9 @@ static struct ufs_http_request *next_waiting(struct ufs_http *h)
     return best;
 }
 
-/* A store may have as many requests as there are descriptors left for all stores. So busy stores get equal parts, and leave one for the
- * next (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998). */
+/* Returns whether this store may open another connection. A store may have as many requests as there are descriptors
+ * left for all stores. So busy stores get equal parts, and leave one for the next (Choudhury and Hahne, "Dynamic
+ * queue length thresholds for shared-memory packet switches", 1998). */
 static bool has_descriptor(const struct ufs_http *h)
 {
     return !h->transfers || h->transfers < descriptors_left(DESCRIPTORS_STORE_REQUESTS);
@@ -537,7 +541,8 @@ static void fail_unsent(struct ufs_http_request *q)
     fail(q, -CV_DEADLINE);
 }
 
-/* Requests often share a deadline, so one that times out frees its connection just before the timers of the others fire. */
+/* Returns whether a waiting request is at its deadline. Requests often share a deadline, so one that times out frees
+ * its connection just before the timers of the others fire. */
 static bool has_waited_too_long(const struct ufs_http_request *q)
 {
     return q->has_waited && q->deadline_ns && !q->response_ms && clock_ns() + ROUNDING_NS >= q->deadline_ns;
@@ -554,7 +559,8 @@ static void send_waiting(struct ufs_http *h)
     }
 }
 
-/* A few readers need not wait for the end of a load's range. The user's limit holds, and so does one after SlowDown. */
+/* Returns whether an urgent request may exceed the limit of connections. A few readers need not wait for the end of
+ * a load's range. The user's limit holds, and so does one after SlowDown. */
 static bool may_pass_limit(const struct ufs_http *h, const struct ufs_http_request *q)
 {
     return priority_of(q) == UFS_URGENT && h->urgent < h->line.limit / 4 && h->line.limit >= h->line.first &&

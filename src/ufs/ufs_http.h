@@ -15,7 +15,7 @@
 struct ufs_http; /* a pool of connections */
 struct ufs_op;
 
-/* As the parameters proxy and no_proxy. With a url that is NULL or "", the environment decides. */
+/* The values of the parameters proxy and no_proxy. With a url that is NULL or "", the environment decides. */
 struct ufs_proxy {
     const char *url, *except;
 };
@@ -30,21 +30,21 @@ struct ufs_http_options {
     struct ufs_proxy proxy;
 };
 
-/* Errors: -ENOMEM. */
+/* Creates a pool of connections. Errors: -ENOMEM. */
 int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs_http **ret);
 
 /* Writes the hosts that need no proxy, in libcurl's syntax: the local host, and those of `proxy` or of the environment.
  * The list is truncated to `size`. */
 void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size);
-/* The variable of the environment that names a proxy for this URL ("": one with https://), or NULL. */
+/* Returns the environment variable that names a proxy for this URL ("": one with https://), or NULL. */
 const char *ufs_http_proxy_variable(const char *url);
 
 bool ufs_http_is_cluster(const struct ufs_http *h); /* see ufs_is_cluster() */
 
-unsigned ufs_http_limit(const struct ufs_http *h); /* of requests in flight, now */
+unsigned ufs_http_limit(const struct ufs_http *h); /* returns the current limit of requests in flight */
 const struct ufs_line *ufs_http_line(const struct ufs_http *h);
 
-/* No request may be running; closed may be NULL, and runs later. */
+/* Closes the pool, which must have no running request. closed() runs later, and may be NULL. */
 void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg);
 
 #define HTTP_ERROR_TEXT_MAX 16384
@@ -52,35 +52,36 @@ void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg);
 
 /* One HTTP request. The caller embeds it, zeroes it, fills the input and starts it. */
 struct ufs_http_request {
-    /* Input: must stay until done. */
+    /* The input, which must stay valid until done() runs. */
     const char *method; /* "GET", "HEAD", "PUT", "DELETE", "POST" */
     const char *url;
     const char *headers[HTTP_HEADERS_MAX]; /* "Name: value"; "Name: " has an empty one, "Name:" suppresses libcurl's */
     unsigned header_count;
     uint64_t
-        deadline_ns; /* by clock_ns(), waiting for a connection included; 0: only connecting and stalling are bounded
-                           * (10 s, 30 s) */
+        /* The deadline by clock_ns(), including the wait for a connection. 0: only connecting (10 s) and stalling
+         * (30 s) are bounded. */
+        deadline_ns;
     uint32_t
         response_ms; /* If not 0, a request that has a connection outlasts the deadline until it has been silent for this long. */
-    const struct ufs_op *op; /* is notified of progress (ufs_progress()); may be NULL */
+    const struct ufs_op *op; /* the operation that is notified of progress (ufs_progress()); may be NULL */
     bool is_retry;           /* retries are paced while the store fails all requests */
     uint64_t moved_before;   /* an earlier attempt moved so many bytes, so they count as no progress */
-    bool once;               /* libcurl must not repeat it, as it does when a reused connection is dead */
+    bool once;               /* libcurl must not repeat the request, as it does when a reused connection is dead */
     bool slow;               /* the server may work for minutes before it responds */
     /* Unless this is LINE_ONCE, a request with a late response is also sent on a second connection. */
     enum line_kind kind;
-    const enum ufs_priority *priority; /* it may change while the request waits. NULL: urgent */
-    struct ufs_body *body;             /* of PUT and POST; NULL: an empty one */
+    const enum ufs_priority *priority; /* the priority may change while the request waits. NULL: urgent */
+    struct ufs_body *body;             /* the body of a PUT or POST; NULL: an empty one */
     struct text before, after;         /* sent around the body */
     /* Returns whether this text of a throttling response concerns one key, and not the store's load. May be NULL. */
     bool (*limits_one_name)(struct text refusal);
-    /* Each header of the response; may be NULL. */
+    /* Receives each header of the response; may be NULL. */
     void (*header)(struct ufs_http_request *q, struct text name, struct text value);
     /* Receives a piece of the body of a 2xx response. A negative result ends the request with that code. */
     int (*piece)(struct ufs_http_request *q, const void *p, size_t n);
-    void (*done)(struct ufs_http_request *q); /* once, on the loop, not from inside ufs_http_start */
+    void (*done)(struct ufs_http_request *q); /* runs once, on the loop, never from inside ufs_http_start() */
 
-    /* Results. */
+    /* The results of the request. */
     int result;      /* 0: there was a response (any status); -ECANCELED; what piece() returned; -CV_UNREACHABLE */
     int status;      /* HTTP status */
     bool connected;  /* the server was reached */
@@ -88,14 +89,14 @@ struct ufs_http_request {
     unsigned resent; /* how often a late response caused a second request */
     /* The server may have received all of a request other than GET or HEAD, but sent no complete response. */
     bool no_response;
-    char error[160];         /* result != 0: what went wrong */
+    char error[160];         /* the reason of a failure, if result is not 0 */
     char etag[72];           /* without quotes */
     bool weak_etag;          /* the body may be another form of the content, such as an unpacked one */
     uint64_t mtime_ns;       /* Last-Modified, 0: none */
     uint64_t sent, received; /* bytes of the bodies */
     uint64_t began_ns;       /* when the request got a connection; 0: never */
     int64_t length;          /* Content-Length, -1: none */
-    int64_t range_start;     /* Content-Range of 206, -1: none */
+    int64_t range_start;     /* the start from the Content-Range of a 206; -1: none */
     int64_t range_total;     /* the object's size by Content-Range (206, 416); -1: unknown */
     uint32_t retry_after_ms;
     char region[40];      /* x-amz-bucket-region */
@@ -104,19 +105,19 @@ struct ufs_http_request {
     const char *location; /* where a redirect leads, until done returns; NULL: nowhere */
     struct buf text;      /* start of the body of an unsuccessful response; freed after done */
 
-    /* Private. */
+    /* The fields below are private. */
     struct ufs_http *http;
     struct ufs_transfer *transfer, *second;
     bool reading, ending, was_urgent, has_waited;
-    bool is_held, is_fresh;  /* it waits in ufs_http.held; its next transfer gets a new connection */
-    uint64_t trial_ns;       /* when it began to test the pool with a new connection; or 0 */
+    bool is_held, is_fresh;  /* the request waits in ufs_http.held; its next transfer gets a new connection */
+    uint64_t trial_ns;       /* when the request began to test the pool with a new connection, or 0 */
     uint64_t sampled;        /* the bytes sent at the last sample, plus one; 0: no sample yet */
-    struct loop_timer timer; /* while it waits for a connection, or for the response */
+    struct loop_timer timer; /* runs while the request waits for a connection or for the response */
     struct loop_job job;
     struct list link;
 };
 
 void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q);
 
-/* done runs later, with -ECANCELED unless the request finishes first. */
+/* Cancels a request. done runs later, with -ECANCELED unless the request finishes first. */
 void ufs_http_cancel(struct ufs_http_request *q);

@@ -40,7 +40,7 @@ const char *ufs_param(const struct ufs *u, const char *name)
         if (strcmp(u->params[i].name, name) == 0)
             return u->params[i].value;
     const char *known = ufs_param_row(u->ops->scheme, name, &usual);
-    assert(known); /* a parameter of ufs_params.def */
+    assert(known); /* the name must be in ufs_params.def */
     return usual;
 }
 
@@ -72,7 +72,7 @@ int ufs_param_preset(struct ufs *u, const char *name, const char *value)
     unsigned i = 0;
     while (i < u->param_count && strcmp(u->params[i].name, name) != 0)
         i++;
-    assert(i < UFS_PARAMS_MAX); /* no store has so many */
+    assert(i < UFS_PARAMS_MAX); /* no store has so many parameters */
     if (i < u->param_count && *u->params[i].value)
         return 0;
     char *copy = strdup(value);
@@ -104,7 +104,7 @@ bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity 
     return a->mtime_ns == b->mtime_ns && a->size == b->size;
 }
 
-/* The ETags of such stores begin with the file's inode number. */
+/* The ETags of a store that renames begin with the file's inode number. */
 bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b)
 {
     size_t n = strcspn(a->etag, "-");

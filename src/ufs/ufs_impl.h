@@ -16,10 +16,10 @@ struct ufs_change {
     struct ufs_write w;
     struct ufs_identity expect, from;
     const char *from_root;    /* the root of the ufs that from.key is in */
-    const char *name;         /* of its kind, for messages */
-    unsigned xattrs_left_out; /* the driver counts them */
+    const char *name;         /* the name of the write's kind, for messages */
+    unsigned xattrs_left_out; /* extended attributes that the store cannot hold; the driver counts them */
     char dropped[240];        /* see ufs_change_drop() */
-    bool blind;               /* a probe: leave the condition to the store */
+    bool blind;               /* the write is part of a probe, and leaves its condition to the store */
     struct ufs_op *op;
     struct loop_job refusal;
     char texts[];
@@ -38,11 +38,12 @@ struct ufs_ops {
     const char *scheme;
     /* Sets u->impl. u->prefix and the parameters are set already. For `message`, see ufs_open(). */
     int (*open)(struct ufs *u, struct text authority, char *message, size_t size);
-    void (*close)(struct ufs *u); /* all operations have ended */
+    void (*close)(struct ufs *u); /* called after all operations have ended */
     void (*check)(struct ufs *u, struct ufs_op *op);
     void (*stat)(struct ufs *u, struct ufs_op *op, struct text key);
     void (*list)(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive);
-    void (*read_level)(struct ufs *u, struct ufs_op *op, struct ufs_level *l); /* for ufs_tree_list() */
+    /* Reads one directory for ufs_tree_list(). */
+    void (*read_level)(struct ufs *u, struct ufs_op *op, struct ufs_level *l);
     void (*get)(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
                 uint64_t n);
     void (*write)(struct ufs *u, struct ufs_op *op); /* executes op->change, which is never a probe */
@@ -57,7 +58,7 @@ extern const struct ufs_ops ufs_file_ops, ufs_s3_ops, ufs_azure_ops, ufs_hdfs_op
 struct ufs {
     const struct ufs_ops *ops;
     struct loop *loop;
-    const char *scheme; /* of ufs_schemes.def */
+    const char *scheme; /* a scheme of ufs_schemes.def */
     char *uri;
     char *prefix; /* "" or with a final '/': in front of every key */
     struct {
@@ -65,20 +66,21 @@ struct ufs {
         char *value;
     } params[UFS_PARAMS_MAX];
     unsigned param_count;
-    char variables[96];                      /* see ufs_variables() */
-    char *root;                              /* the URI without "scheme://", with a final '/' */
-    unsigned abilities;                      /* enum ufs_ability; open sets it */
-    unsigned enforced;                       /* UFS_ENFORCES_ */
-    bool only_creates;                       /* the service has no other condition than UFS_ENFORCES_CREATE */
-    bool keeps_versions;                     /* learned: a replaced object stays as an older version */
-    uint64_t part_bytes;                     /* the least size of a part */
-    const struct ufs_http *pool;             /* NULL: the store is not reached by HTTP */
-    struct keyring *keyring;                 /* NULL: the store needs no keys */
-    void (*keyring_news)(struct keyring *k); /* both are set with the keyring: see keyring.h */
+    char variables[96];          /* see ufs_variables() */
+    char *root;                  /* the URI without "scheme://", with a final '/' */
+    unsigned abilities;          /* bits of enum ufs_ability; the driver's open() sets them */
+    unsigned enforced;           /* the conditions that the store enforces, as UFS_ENFORCES_ bits */
+    bool only_creates;           /* the service has no other condition than UFS_ENFORCES_CREATE */
+    bool keeps_versions;         /* learned: a replaced object stays as an older version */
+    uint64_t part_bytes;         /* the least size of a part */
+    const struct ufs_http *pool; /* NULL: the store is not reached by HTTP */
+    struct keyring *keyring;     /* NULL: the store needs no keys */
+    /* This function and the next are set together with `keyring`: see keyring.h. */
+    void (*keyring_news)(struct keyring *k);
     void (*keyring_stop)(struct keyring *k);
     struct ufs_counters counters;
     _Atomic uint64_t last_contact_ns; /* see ufs_last_contact_ns() */
-    struct list running;              /* struct ufs_op.link */
+    struct list running;              /* the running operations, linked by ufs_op.link */
     unsigned busy;                    /* see ufs_busy() */
     bool closing;
     struct ufs *next, *previous; /* see ufs_replace() */
@@ -87,31 +89,31 @@ struct ufs {
     void (*closed)(void *arg);
     void *closed_arg;
     struct loop_job close_job;
-    struct ufs_paused *paused; /* ufs_tree.c */
+    struct ufs_paused *paused; /* listings that can be resumed (ufs_tree.c) */
     void *impl;
 };
 
-/* The name of a parameter of this scheme as ufs_params.def has it, and its default. NULL: there is none. */
+/* Returns the name of a parameter of this scheme as ufs_params.def has it, and its default. NULL: there is none. */
 const char *ufs_param_row(const char *scheme, const char *name, const char **ret_default);
 
-/* The value of a parameter of ufs_params.def: given, or its default. */
+/* Returns the value of a parameter of ufs_params.def, or its default if it was not given. */
 const char *ufs_param(const struct ufs *u, const char *name);
 
 struct ufs_proxy ufs_proxy_of(const struct ufs *u);
 
-/* The value of a variable of the environment, or "". ufs_variables() then names it. */
+/* Returns the value of a variable of the environment, or "". ufs_variables() then names it. */
 const char *ufs_take_variable(struct ufs *u, const char *name);
 
 /* Writes into `message` why a store cannot be opened. Returns -EINVAL. */
 int ufs_refuse(char *message, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Set a parameter unless it was given. Errors: -ENOMEM. */
+/* Sets a parameter unless it was given. Errors: -ENOMEM. */
 int ufs_param_preset(struct ufs *u, const char *name, const char *value);
 
 /* Moves op, which has no request in flight, to the ufs with the newest parameters. So op->ufs may change. */
 void ufs_catch_up(struct ufs_op *op);
 
-/* The ufs that has the newest parameters of u. */
+/* Returns the ufs that has the newest parameters of u. */
 struct ufs *ufs_newest(struct ufs *u);
 
 /* Returns whether the last component of this key begins with UFS_HIDDEN. */
@@ -131,7 +133,8 @@ bool ufs_is_user_xattr(struct text name);
 bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name);
 /* Returns whether this member of a->xattrs replaces the previous object's value. */
 bool ufs_sets_xattr(const struct ufs_attributes *a, struct text name);
-/* Replace the unchanged mode and owners by those of the previous file, and drop unchanged xattrs: the store copies its own. */
+/* Replaces the unchanged mode and owners by those of the previous file, and drops unchanged xattrs: the store copies
+ * its own. */
 void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous);
 
 /* Count background work that is no operation. Closing waits for that work, so u may be freed soon after ufs_idle(). */

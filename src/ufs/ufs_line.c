@@ -21,7 +21,7 @@
 
 #define RESEND_PRICE 20u
 #define CREDIT_MAX   (16 * RESEND_PRICE)
-#define LATE_NS      (100 * NS_PER_MS) /* at least */
+#define LATE_NS      (100 * NS_PER_MS) /* no response counts as late before this time */
 #define NEAR_NS      (10 * NS_PER_MS)
 #define NEAR_LATE_NS                                                                                                   \
     (3 * NS_PER_S) /* A near store that responds late waits for its disks, and a second request would wait, too. */

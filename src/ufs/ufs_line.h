@@ -16,15 +16,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Requests that may be sent again, by how long their responses take. */
+/* The classes of requests, each with its usual response time. A LINE_ONCE request is never sent twice. */
 enum line_kind { LINE_ONCE, LINE_OBJECT, LINE_LISTING, LINE_KINDS };
 
 struct ufs_line {
-    unsigned limit;       /* requests in flight */
+    unsigned limit;       /* the current limit of requests in flight */
     unsigned first, most; /* the initial and the highest limit */
     unsigned before;      /* the limit before it doubled; 0: this round is no trial */
     double rate_before;
-    unsigned failed_rounds; /* of this trial */
+    unsigned failed_rounds; /* the rounds of the current trial that have gained no throughput */
     unsigned rest;          /* rounds until the next trial */
     uint64_t reduced_ns;
     struct {
@@ -39,7 +39,7 @@ struct ufs_line {
     unsigned credit; /* responses that have not yet paid for a second request */
 };
 
-/* connections: the user's limit; 0: none. */
+/* Initializes the state. `connections` is the user's limit, or 0 for none. */
 void ufs_line_init(struct ufs_line *l, unsigned connections);
 
 /* Records a successful request. crowded: other requests wait for a connection. */
@@ -48,7 +48,8 @@ void ufs_line_slow_down(struct ufs_line *l, uint64_t began_ns, unsigned in_fligh
 
 /* Records the delay between a request and the start of its response. */
 void ufs_line_note_response(struct ufs_line *l, enum line_kind kind, uint64_t delay_ns);
-uint64_t ufs_line_late_ns(const struct ufs_line *l, enum line_kind kind); /* 0: never */
+/* Returns the delay after which a response is late; 0: never. */
+uint64_t ufs_line_late_ns(const struct ufs_line *l, enum line_kind kind);
 bool ufs_line_take_resend(struct ufs_line *l);
 bool ufs_line_is_distant(const struct ufs_line *l); /* false before the first response */
 

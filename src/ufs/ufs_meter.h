@@ -9,8 +9,8 @@ struct ufs_metered {
     enum ufs_verb verb;
     enum store_outcome outcome;
     uint64_t downloaded, uploaded;
-    uint64_t began_ns; /* by clock_ns() */
-    const char *key;   /* below the URI; of a listing the prefix. May be NULL */
+    uint64_t began_ns; /* when the request began, by clock_ns() */
+    const char *key;   /* the key below the URI, or a listing's prefix. May be NULL */
 };
 
 /* Counts a request that has ended. Stores beyond the bound ufs_meters are not counted. */

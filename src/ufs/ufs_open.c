@@ -12,7 +12,7 @@
 #include "ufs/ufs_tree.h"
 
 #define PART_BYTES     (16ull << 20)
-#define PART_BYTES_MIN (5ull << 20) /* both are limits of S3 */
+#define PART_BYTES_MIN (5ull << 20) /* S3's limits for the size of a part */
 #define PART_BYTES_MAX (5ull << 30)
 
 static const struct {
@@ -29,7 +29,7 @@ static struct ufs *ufs_free(struct ufs *u)
     if (!u)
         return NULL;
     for (unsigned i = 0; i < u->param_count; i++) {
-        explicit_bzero(u->params[i].value, strlen(u->params[i].value)); /* may be a secret */
+        explicit_bzero(u->params[i].value, strlen(u->params[i].value)); /* a parameter may be a secret */
         free(u->params[i].value);
     }
     free(u->uri);
@@ -81,7 +81,7 @@ static int take_params(struct ufs *u, const struct ufs_param *params, unsigned n
     return 0;
 }
 
-/* "/a/b" after the authority becomes "a/b/". The file driver keeps the absolute path itself. */
+/* Returns the key prefix for a URI's path: "/a/b" becomes "a/b/". The file driver keeps the absolute path itself. */
 static char *prefix_of(const char *path)
 {
     while (*path == '/')
@@ -149,7 +149,7 @@ int ufs_open(struct loop *loop, const char *uri, const struct ufs_param *params,
     r = u->ops->open(u, (struct text){authority, (uint32_t)(path - authority)}, message, message_size);
     if (r < 0)
         return r;
-    if (u->abilities & UFS_HAS_TREE) /* ufs_tree.h sorts them */
+    if (u->abilities & UFS_HAS_TREE) /* ufs_tree.h sorts the listings of such a store */
         u->abilities |= UFS_LISTS_SORTED;
     *ret = take(u);
     return 0;
@@ -213,7 +213,7 @@ void ufs_close(struct ufs *u, void (*closed)(void *arg), void *arg)
     close_if_quiet(u);
 }
 
-/* u keeps next open until u is gone. */
+/* u holds `next` open until u itself is freed. */
 void ufs_replace(struct ufs *u, struct ufs *next, void (*closed)(void *arg), void *arg)
 {
     assert(u->loop == next->loop && u->ops == next->ops && !next->previous);

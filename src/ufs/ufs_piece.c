@@ -36,8 +36,8 @@ static struct ufs_piece *take_spare(struct spares *s, size_t size)
     return piece;
 }
 
-/* The pool grows with the pieces in use, since their number then varies more. A large host keeps more, because freeing
- * takes time on its single control loop. */
+/* Returns a piece to the pool, or frees it. The pool grows with the pieces in use, since their number then varies
+ * more. A large host keeps more, because freeing takes time on its single control loop. */
 static void put_spare(struct spares *s, struct ufs_piece *piece)
 {
     const uint64_t kept = bound(ufs_pieces) * max(host_defaults()->worker_store_loops / 8, 1u);

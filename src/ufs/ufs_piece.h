@@ -12,12 +12,12 @@
 #define UFS_PIECE_BYTES (1u << 20)
 #define UFS_SMALL_PIECE_BYTES                                                                                          \
     (256u << 10) /* the page cache makes its pages as large as the writes, and smaller ones are slower to read */
-#define UFS_PIECES_KEPT 2u /* one is written while the next one arrives */
+#define UFS_PIECES_KEPT 2u /* one piece is written while the next one arrives */
 
 struct ufs_piece {
-    struct list link; /* for its holder */
-    uint64_t at;      /* likewise */
-    const uint8_t *p; /* n bytes */
+    struct list link; /* for the lists of the piece's holder */
+    uint64_t at;      /* an offset, for the use of the piece's holder */
+    const uint8_t *p; /* the piece's n bytes */
     uint32_t n, capacity;
     struct ufs_flow *flow;
     struct list of_flow;
@@ -26,7 +26,7 @@ struct ufs_piece {
 
 /* Returns an empty piece, or NULL without memory. Any thread. */
 struct ufs_piece *ufs_piece_new(uint32_t capacity);
-/* A piece that belongs to a flow must be freed on the flow's loop. Accepts NULL. */
+/* Frees a piece. A piece that belongs to a flow must be freed on the flow's loop. Accepts NULL. */
 void ufs_piece_free(struct ufs_piece *piece);
 void ufs_pieces_free(struct list *pieces);
 

@@ -9,13 +9,13 @@
 #include "base/hash.h"
 #include "ufs/ufs_write.h"
 
-#define SLOTS 65536u /* a TiB in parts of 16 MiB; only the slots in use take memory */
+#define SLOTS 65536u /* enough for a TiB in parts of 16 MiB; only the slots in use take memory */
 
 struct ufs_sent_slot {
     uint64_t name, hash;
 };
 
-/* The parts of one upload are neighbours, so they never displace each other. */
+/* Returns a part's slot in the cache. The parts of one upload are neighbours, so they never displace each other. */
 static uint32_t place_of(const char *upload_id, const struct ufs_part *part)
 {
     return (uint32_t)((hash_bytes(0, upload_id, strlen(upload_id)) + part->number) % SLOTS);

@@ -9,7 +9,7 @@
 
 struct ufs_part;
 
-/* Starts zeroed. */
+/* The cache of hashes. A zeroed struct is empty. */
 struct ufs_sent {
     struct ufs_sent_slot *slots;
 };

@@ -8,17 +8,18 @@
 /* One request to a source. Several may run at once, and a retry may request the same range again. */
 struct ufs_read {
     uint64_t offset;
-    size_t n; /* never 0, 16 MiB at most */
+    size_t n; /* the bytes to read: never 0, 16 MiB at most */
     void *p;
     /* Where one read is split into a series, the bytes before and after this one. No store accepts an unfinished series. */
     size_t before, after;
-    /* The source calls it exactly once, on the loop, inside read() or later: 0 when all n bytes are at p, or a negative code,
-     * which ends the write. A cancelled write waits for it. */
+    /* The source calls done() exactly once, on the loop, inside read() or later: 0 when all n bytes are at p, or a
+     * negative code, which ends the write. A cancelled write waits for it. */
     void (*done)(struct ufs_read *rd, int result);
-    void (*cancel)(struct ufs_read *rd); /* the source may set it; it calls done soon, but not from inside */
-    struct ufs_watch *watch;             /* of ufs_object_read(); may be NULL */
-    void *state;                         /* the source's */
-    char message[400];                   /* the source may give the reason of a failure */
+    /* The source may set this; it then calls done() soon, but not from inside cancel(). */
+    void (*cancel)(struct ufs_read *rd);
+    struct ufs_watch *watch; /* the watch for ufs_object_read(); may be NULL */
+    void *state;             /* the source's private state */
+    char message[400];       /* the source may give the reason of a failure */
 };
 
 /* The provider of the bytes embeds this struct. */
@@ -51,5 +52,5 @@ struct ufs_object_source {
 struct ufs_source *ufs_object_source_init(struct ufs_object_source *s, struct ufs *u, struct text key,
                                           const struct ufs_identity *identity);
 void ufs_object_source_fini(struct ufs_object_source *s);
-/* One read of such an object, for a caller that keeps u open itself. */
+/* Makes one read of an object with this identity, for a caller that keeps u open itself. */
 void ufs_object_read(struct ufs *u, struct text key, const struct ufs_identity *identity, struct ufs_read *rd);

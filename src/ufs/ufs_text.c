@@ -107,7 +107,8 @@ uint64_t ufs_time_ns(const char *s)
 
 static EVP_MD *md5;
 
-/* A host may load the FIPS provider alone. A context of our own leaves its choice in force for everything else. */
+/* Fetches MD5. A host may load the FIPS provider alone. MD5 then comes from a private context, which leaves the
+ * host's choice in force for everything else. */
 static void fetch_md5(void)
 {
     static OSSL_LIB_CTX *own;

@@ -29,7 +29,8 @@ static void unref(struct ufs_transfer *t)
 
 /* ---- on the store loop ---- */
 
-/* The caller holds the lock, because the home loop may end once the transfer is dropped. */
+/* Notifies the home loop of the transfer's news. The caller holds the lock, because the home loop may end once the
+ * transfer is dropped. */
 static void post_news(struct ufs_transfer *t)
 {
     if (t->news_posted || t->dropped)
@@ -56,9 +57,9 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
 {
     struct ufs_transfer *t = user;
     const size_t n = size * count;
-    if (t->there.has_body) /* a trailer */
+    if (t->there.has_body) /* a header line after the body is a trailer */
         return n;
-    if (n > 5 && strncasecmp(line, "HTTP/", 5) == 0) { /* forget the 100 Continue before it */
+    if (n > 5 && strncasecmp(line, "HTTP/", 5) == 0) { /* a new status line: forget the 100 Continue before it */
         t->head.n = 0;
         if (!t->responded_ns)
             t->responded_ns = clock_ns();
@@ -66,7 +67,8 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
     return t->head.n + n <= HEAD_MAX && buf_append(&t->head, line, n) == 0 ? n : 0;
 }
 
-/* If the receiver is full, the next piece that it frees resumes the transfer. */
+/* Returns whether the receiver holds too many pieces. If the receiver is full, the next piece that it frees resumes
+ * the transfer. */
 static bool is_receiver_full(struct ufs_transfer *t)
 {
     pthread_mutex_lock(&t->lock);
@@ -80,7 +82,8 @@ static void flush(struct loop_timer *timer)
     publish(container_of(timer, struct ufs_transfer, there.flush), false);
 }
 
-/* A piece ends at a multiple of piece_bytes, or with the body. A small first piece is the exception. */
+/* Allocates the next piece. A piece ends at a multiple of piece_bytes, or with the body. A small first piece is the
+ * exception. */
 static struct ufs_piece *begin_piece(struct ufs_transfer *t)
 {
     const bool is_small = t->begins_small && !t->there.received && t->there.left >= UFS_PIECE_BYTES;
@@ -108,7 +111,8 @@ static bool append_to_pieces(struct ufs_transfer *t, const char *p, size_t n)
     return true;
 }
 
-/* The rest of a long error text is not read, since it may be endless. The status still counts. */
+/* Returns whether enough of an error's text has arrived. The rest of a long error text is not read, since it may be
+ * endless. The status still counts. */
 static bool is_error_text_full(const struct ufs_transfer *t)
 {
     return t->status / 100 != 2 && t->text.n == HTTP_ERROR_TEXT_MAX;
@@ -159,7 +163,7 @@ static size_t on_send(char *p, size_t size, size_t count, void *user)
     return CURL_READFUNC_PAUSE;
 }
 
-/* libcurl sends a request again when a reused connection turns out to be dead. */
+/* Rewinds the request's body. libcurl sends a request again when a reused connection turns out to be dead. */
 static int on_rewind(void *user, curl_off_t offset, int origin)
 {
     struct ufs_transfer *t = user;
@@ -179,7 +183,8 @@ static int on_trace(CURL *easy, curl_infotype type, const char *p, size_t n, voi
     return 0;
 }
 
-/* t stays valid: the home loop holds a reference until it learns of the end, or else a pending order holds one. */
+/* Ends a transfer on its store loop. t stays valid: the home loop holds a reference until it learns of the end, or
+ * else a pending order holds one. */
 static void end(struct ufs_transfer *t, CURLcode code)
 {
     char *to = NULL;
@@ -305,7 +310,8 @@ void ufs_transfer_count_sendings(struct ufs_transfer *t, const char *method)
     curl_easy_setopt(t->easy, CURLOPT_VERBOSE, 1L);
 }
 
-/* A transfer has a connection, and the first on each loop also needs the descriptors of libcurl. */
+/* Counts the descriptors of a transfer. A transfer has a connection, and the first on each loop also needs the
+ * descriptors of libcurl. */
 static void count_transfer(struct ufs_connections *c, uint32_t loop_index, int by)
 {
     unsigned *transfers = &c->transfers[loop_index];

@@ -25,7 +25,7 @@ struct walk {
     struct io_op io;
     struct ufs_paused place;
     uint32_t max, given;
-    uint64_t patience_ns; /* for each directory; 0: no limit */
+    uint64_t patience_ns; /* the time limit for each directory; 0: none */
     bool flat;            /* emulates a bucket's recursive listing, which has markers and no directories */
     bool cancelled;
 };
@@ -78,7 +78,7 @@ int ufs_level_amend(struct ufs_entry *e, const struct ufs_entry *with)
 void ufs_entry_make_directory(struct ufs_entry *e)
 {
     e->type = UFS_DIRECTORY;
-    ((char *)(uintptr_t)e->key.p)[e->key.n++] = '/'; /* every key has a spare byte for it */
+    ((char *)(uintptr_t)e->key.p)[e->key.n++] = '/'; /* every key has a spare byte for the '/' */
 }
 
 static int by_key(const void *a, const void *b)
@@ -255,7 +255,8 @@ static void continue_walk(struct io_op *io, int result)
 static void on_read(struct ufs_op *read)
 {
     struct walk *w = container_of(read, struct walk, read);
-    int r = read->result == -ENOENT && w->place.level->up ? 0 : read->result; /* a subdirectory was deleted meanwhile */
+    /* A subdirectory may have been deleted during the walk. */
+    int r = read->result == -ENOENT && w->place.level->up ? 0 : read->result;
     w->op->transient = read->transient;
     if (r < 0)
         memcpy(w->op->message, read->message, sizeof(read->message));

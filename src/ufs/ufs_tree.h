@@ -9,9 +9,9 @@
 /* A directory being listed. ops->read_level fills and sorts it, on any thread. */
 struct ufs_level {
     struct ufs_level *up;
-    const struct ufs_op *read; /* fills the level; new entries count as its progress. May be NULL */
-    char *directory;           /* key: "" or with a final '/' */
-    struct ufs_entry *entries; /* they own their texts. Type 0: left out */
+    const struct ufs_op *read; /* the operation that fills the level; new entries count as its progress. May be NULL */
+    char *directory;           /* the directory's key: "" or with a final '/' */
+    struct ufs_entry *entries; /* the entries own their texts. One of type 0 is left out */
     size_t count, capacity, at;
     uint64_t count_max; /* see ufs_cursor.level_max */
     bool keeps_marker;  /* the directory's own empty object is an entry, as in a flat listing */
@@ -27,7 +27,7 @@ void ufs_entry_make_directory(struct ufs_entry *e);
 /* Sorts by key and drops repeated names. */
 void ufs_level_sort(struct ufs_level *l);
 
-/* ops->list for a store that has ops->read_level. */
+/* Implements ops->list for a store that has ops->read_level. */
 void ufs_tree_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max,
                    bool recursive);
 void ufs_tree_forget(struct ufs *u);

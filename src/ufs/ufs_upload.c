@@ -37,10 +37,11 @@
 #define PARALLEL       4u /* parts that each upload may send, whatever the others do */
 #define PARALLEL_MAX   64u
 #define PART_UNIT      (1ull << 20)
-#define WHOLE_COPY_MAX (256ull << 20) /* above it, parts in parallel are faster */
+#define WHOLE_COPY_MAX (256ull << 20) /* a larger object is copied in parts, which run in parallel and are faster */
 #define COPY_MAX       (5ull << 30)   /* S3 copies no more in one request */
-#define CRC_BYTES_MIN  (64ull << 20)  /* for a smaller object, the MD5 costs less than the test */
-#define TEST_BYTES_MAX 64u            /* a store that does not know trailers keeps them as content */
+#define CRC_BYTES_MIN  (64ull << 20) /* for a smaller object, the MD5 costs less than testing the store's CRC support */
+/* The most bytes of the CRC test, since a store that does not know trailers keeps them as content. */
+#define TEST_BYTES_MAX 64u
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
 
@@ -50,7 +51,7 @@ struct slot {
     struct ufs_upload_run *run;
     struct ufs_part *part; /* NULL: no part is in flight */
     bool copies;
-    uint64_t hash; /* of the part as it was sent; 0: not known */
+    uint64_t hash; /* the hash of the part as it was sent; 0: not known */
     struct ufs_body compared;
 };
 
@@ -62,15 +63,15 @@ struct ufs_upload_run {
     struct ufs_object_source base;
     struct ufs_memory_source test;
     uint64_t tag, part_bytes;
-    uint64_t segment_bytes; /* of the base; 0: it is one object */
-    struct ufs_part *parts; /* etag "": the store does not have it yet */
+    uint64_t segment_bytes; /* the size of the base's segments (ufs_segments.h); 0: the base is one object */
+    struct ufs_part *parts; /* a part with the etag "" is not in the store yet */
     struct buf doubted;     /* uint32_t: indexes of parts that wait to be compared */
     uint32_t next, restarts;
     bool may_copy, stays_open;
-    bool in_one_request, clears_key; /* after -CV_NO_PARTS */
+    bool in_one_request, clears_key; /* the fallbacks after the store has refused parts with -CV_NO_PARTS */
     bool cancelled;
     bool resumes;  /* continues an upload that the store has listed */
-    bool inherits; /* inherits from the base, even if the store will not copy its bytes */
+    bool inherits; /* the object inherits from the base, even if the store will not copy its bytes */
     int result;    /* the first failure */
     unsigned slot_count, busy;
     struct slot slots[];
@@ -248,7 +249,8 @@ static void on_completed(struct ufs_op *op)
         gives_up(run, op->result, op->message);
 }
 
-/* If the base is the key itself, the condition of COMPLETE guards it, and also recognises our earlier success. */
+/* Returns whether the base must be checked before COMPLETE. If the base is the key itself, the condition of COMPLETE
+ * guards it, and also recognises our earlier success. */
 static bool base_needs_stat(const struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
@@ -317,7 +319,8 @@ static struct ufs_part *next_to_compare(struct ufs_upload_run *run)
     return &run->parts[index];
 }
 
-/* Parts are compared while the missing ones are sent. A share compares first, since it ends at a difference. */
+/* Returns the next part to send or compare. Parts are compared while the missing ones are sent. A share compares
+ * first, since it ends at a difference. */
 static struct ufs_part *next_part(struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
@@ -342,7 +345,7 @@ static void keep_part(struct ufs_upload *up, const struct ufs_part *part)
         up->has_part(up, part);
 }
 
-/* A driver may append a colon and a suffix to the ETag. */
+/* Returns whether an ETag is this MD5. A driver may append a colon and a suffix to the ETag. */
 static bool etag_is_md5(const char *etag, const uint8_t md5[UFS_MD5_BYTES])
 {
     char hex[UFS_MD5_DIGITS + 1];
@@ -480,8 +483,9 @@ static void on_crc_tested(struct ufs_op *op)
         send_parts(run_of(op));
 }
 
-/* The test takes the number of a part that we send afterwards, since some stores demand that COMPLETE names all
- * parts. It has another size than that part, so a resumed upload does not keep it. 0: no test. */
+/* Returns the part number for the CRC test. The test takes the number of a part that we send afterwards, since some
+ * stores demand that COMPLETE names all parts. It has another size than that part, so a resumed upload does not keep
+ * it. 0: no test. */
 static uint32_t number_for_test(const struct ufs_upload_run *run)
 {
     if (check_of(run) != UFS_PART_CRC || run->part_bytes > bound(ufs_window) ||

@@ -25,32 +25,35 @@ struct ufs_upload {
     uint64_t size;
     const struct ufs_identity *expect;
     bool atomic;  /* see ufs_write.h */
-    uint64_t tag; /* 0: a random one. Give the same one to resume */
+    uint64_t tag; /* the write's tag; 0: a random one. Give the same one to resume */
     struct ufs_attributes attributes;
     struct ufs_source *source; /* all bytes, unchanged ones too; NULL: those of base */
-    struct ufs_from base;      /* identity NULL: none. Its ufs may be any store on this loop */
-    uint64_t base_offset;      /* of our first byte in base. Only with a source, and in a bucket */
+    struct ufs_from base;      /* the object to copy or change, in any store on this loop; identity NULL: none */
+    uint64_t base_offset;      /* the offset of our first byte in `base`. Only with a source, and in a bucket */
     struct text previous;      /* see ufs_write.h */
     /* Returns whether this range of base is unchanged. NULL: every range is. */
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
-    const struct object_part_sums *sums; /* one for each part, or NULL. Only without a base */
+    const struct object_part_sums *sums; /* a checksum for each part, or NULL. Only without a base */
     uint64_t part_bytes;                 /* 0: ufs_upload_part_bytes() */
-    bool in_parts;                       /* even if one request is enough; that gives another ETag */
+    bool in_parts;                       /* use parts even if one request is enough; that gives another ETag */
     bool never_copies;                   /* the bytes of base go through this process */
     unsigned parallel;                   /* parts at once; 0: 4 to 64, as the store's other uploads leave connections */
-    struct ufs_watch *watch;             /* of all its requests; may be NULL */
-    uint32_t patience_ms;                /* for each request with its retries; 0: eight attempts */
+    struct ufs_watch *watch;             /* the watch for all requests of the upload; may be NULL */
+    uint32_t patience_ms;                /* the time for each request with its retries; 0: eight attempts */
 
-    /* Resuming. Given an id, the uploader keeps the parts that the store has: the caller promises that content and size are the
-     * same. If the store has forgotten the id, or refuses to list its parts, the upload begins again. */
+    /* The id of an upload to resume. Given an id, the uploader keeps the parts that the store has: the caller
+     * promises that content and size are the same. If the store has forgotten the id, or refuses to list its parts,
+     * the upload begins again. */
     char upload_id[UFS_UPLOAD_ID_MAX];
     /* Parts that the store is known to have, so it need not list them. The uploader sets known_count to 0. */
     const struct ufs_part *known;
     size_t known_count;
-    /* Set this if the content may have changed, too. It has the same bytes as `source`. A part is then kept only if its
-     * ETag is their MD5. With a share, only the last part is compared, and a difference gives -CV_SOURCE_CHANGED. */
+    /* Set this source if the content of a resumed upload may have changed. It has the same bytes as `source`. A part
+     * is then kept only if its ETag is their MD5. With a share, only the last part is compared, and a difference
+     * gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
-    struct ufs_sent *sent; /* its parts are compared without an MD5, and new ones join it. May be NULL */
+    /* Hashes of sent parts, which are compared without an MD5; new parts are added. May be NULL. */
+    struct ufs_sent *sent;
     /* Called when upload_id is new, so that the caller can record it. With this function or a given id, a failed upload
      * stays open, and the caller resumes or aborts it (UFS_WRITE_ABORT) if upload_id is not "". Otherwise the uploader
      * aborts it. */
@@ -58,29 +61,30 @@ struct ufs_upload {
     /* For hosts that share an upload_id: send only the parts that begin in this range, and do not complete. A last run without
      * a share sends the missing parts and completes. share_bytes 0: no share. */
     uint64_t share_offset, share_bytes;
-    void (*progress)(struct ufs_upload *up);                              /* after each part; may be NULL */
-    void (*has_part)(struct ufs_upload *up, const struct ufs_part *part); /* also for a resumed one; may be NULL */
+    void (*progress)(struct ufs_upload *up); /* called after each part; may be NULL */
+    /* Called for each part, also a resumed one; may be NULL. */
+    void (*has_part)(struct ufs_upload *up, const struct ufs_part *part);
 
-    /* Progress: the three add up to size at the end. */
+    /* The progress. The three counts add up to `size` at the end. */
     uint64_t sent_bytes, copied_bytes, resumed_bytes;
     uint32_t parts, parts_done;
-    /* Results. */
+    /* The results of the upload. */
     int result;
     char message[400];
     struct ufs_identity identity;
-    bool in_doubt; /* see ufs_write.h; parts do not count. Never reset */
+    bool in_doubt; /* the store may still execute a request later (ufs_write.h); parts do not count. Never reset */
 
     struct ufs_upload_run *run; /* private */
 };
 
-/* done runs exactly once, later, on the loop. */
+/* Starts the upload. done runs exactly once, later, on the loop. */
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up));
 
 /* Notifies the upload that the source has grown to `size`. A share that covers the whole source then also sends the new
  * parts, and up->size grows. The call has no effect while no part is in flight, or after a short part. */
 void ufs_upload_grow(struct ufs_upload *up, uint64_t size);
 
-/* done runs with -ECANCELED, unless the upload finishes first. */
+/* Cancels the upload. done runs with -ECANCELED, unless the upload finishes first. */
 void ufs_upload_cancel(struct ufs_upload *up);
 
 /* Returns the size of all parts but the last, for an object of this size. An object that is no larger takes one request. */

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 
-/* Append p with all but A-Z a-z 0-9 - . _ ~ encoded; a zero follows it. Errors: -ENOMEM. */
+/* Appends p with all but A-Z a-z 0-9 - . _ ~ encoded; a zero follows it. Errors: -ENOMEM. */
 int url_encode(struct text p, bool keep_slashes, struct buf *out);
 
 /* Both decode in place and return the new length. In a form, as in the keys of an S3 listing, '+' is a space. */

@@ -14,10 +14,11 @@ static const struct ufs_identity another = {.etag = "0123456789abcdef0123456789a
 
 static const struct probe_step {
     enum ufs_write_kind kind;
-    unsigned tests; /* the store enforces this only if it refuses the step */
+    unsigned tests; /* the condition that this step tests; the store enforces it only if it refuses the step */
     const struct ufs_identity *expect;
 } steps[] = {
-    {UFS_WRITE_DELETE}, /* first, because credentials that may not delete would leave the object behind */
+    /* The delete comes first, because credentials that may not delete would leave the object behind. */
+    {UFS_WRITE_DELETE},
     {UFS_WRITE_PUT},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT | UFS_ENFORCES_CREATE, &ufs_absent},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT, &another},

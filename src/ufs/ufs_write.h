@@ -31,12 +31,12 @@
 
 #include "ufs/ufs_source.h"
 
-#define UFS_UPLOAD_ID_MAX 1024 /* with its final zero */
+#define UFS_UPLOAD_ID_MAX 1024 /* bytes of an upload's id, with its final zero */
 #define UFS_PARTS_MAX     10000
 
 #define UFS_PROBE_LEFT "a test object may be left" /* begins the message of a probe that could not clean up */
 
-extern const struct ufs_identity ufs_absent; /* all zero */
+extern const struct ufs_identity ufs_absent; /* all zero: the condition that the key holds no object */
 
 struct ufs_xattr {
     struct text name, value;
@@ -44,25 +44,28 @@ struct ufs_xattr {
 
 enum ufs_attribute { UFS_MODE = 1, UFS_UID = 2, UFS_GID = 4, UFS_TIME = 8, UFS_XATTRS = 16, UFS_ALL_ATTRIBUTES = 31 };
 
-/* Buckets keep these as metadata that rclone and s3fs read. Other stores set them as far as they may. All zero: none. */
+/* The attributes of a new object. Buckets keep them as metadata that rclone and s3fs read. Other stores set them as
+ * far as they may. All zero: none. */
 struct ufs_attributes {
     uint32_t mode; /* st_mode; without type bits a file (of MKDIR: a directory). 0: no mode and no owners */
     uint32_t uid, gid;
     uint64_t mtime_ns;  /* store_time.h; 0: none */
     struct text target; /* PUT: the object is a symlink to this; source and size are not used */
     const struct ufs_xattr
-        *xattrs; /* borrowed until done. Those that do not fit are left out, with a remark in op->message */
+        /* Extended attributes, borrowed until done. Those that do not fit are left out, with a remark in
+         * op->message. */
+        *xattrs;
     unsigned xattr_count;
-    unsigned unchanged;        /* enum ufs_attribute: nobody has set these, so the previous object's values stay */
-    bool removes_xattrs;       /* the previous object's "user.*" attributes that xattrs lacks do not stay */
-    struct text xattr_changes; /* unless empty, only these are set or removed there (base/xattr_changes.h). Borrowed */
-    struct text description;   /* of the new object, which then inherits only a file's rights. Borrowed until done */
-    bool new_content;          /* the description was given for other bytes, so its encoding may be wrong */
+    unsigned unchanged;  /* bits of enum ufs_attribute that nobody has set, so the previous object's values stay */
+    bool removes_xattrs; /* the previous object's "user.*" attributes that xattrs lacks do not stay */
+    struct text xattr_changes; /* unless empty, only these xattrs are set or removed (base/xattr_changes.h). Borrowed */
+    struct text description; /* the new object's headers; it then inherits only a file's rights. Borrowed until done */
+    bool new_content;        /* the description was given for other bytes, so its encoding may be wrong */
     bool foreign; /* the description is from another service, whose classes, KMS keys and ACLs mean nothing here */
 };
 
 struct ufs_part {
-    uint32_t number; /* from 1 */
+    uint32_t number; /* parts count from 1 */
     uint64_t size;
     char etag[72];
 };
@@ -70,7 +73,7 @@ struct ufs_part {
 /* An upload in parts that is neither completed nor aborted. Borrowed while the callback runs. */
 struct ufs_open_upload {
     struct text key, id;
-    uint64_t begun_ns; /* since 1970 */
+    uint64_t begun_ns; /* when the upload began, since 1970 */
 };
 
 /* Each kind lists the fields that it uses. "->" means that op->entry.identity becomes the new object's. A bucket may
@@ -93,7 +96,7 @@ enum ufs_write_kind {
      * -CV_NO_PARTS: it takes this key only in one request. */
     UFS_WRITE_BEGIN,        /* key, tag, attributes, ret_upload_id */
     UFS_WRITE_PART,         /* key, upload_id, number, source, offset, size; op->entry.identity.etag is the part's */
-    UFS_WRITE_PART_COPY,    /* the same with from for source: the bytes at the same offset there */
+    UFS_WRITE_PART_COPY,    /* like UFS_WRITE_PART, but copies the bytes at the same offset of `from` */
     UFS_WRITE_LIST_PARTS,   /* key, upload_id, each_part: by rising number */
     UFS_WRITE_COMPLETE,     /* key, upload_id, expect, parts, size; tag and attributes as at BEGIN -> */
     UFS_WRITE_ABORT,        /* key, upload_id. An unknown one is success */
@@ -105,15 +108,16 @@ enum ufs_write_kind {
 enum ufs_part_check {
     UFS_PART_MD5,
     UFS_PART_CRC,       /* if the store is known to check CRCs, else by MD5. At COMPLETE: parts may have had one */
-    UFS_PART_WRONG_CRC, /* the test: its response sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
+    UFS_PART_WRONG_CRC, /* tests the store: the response sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
 };
 
 /* An object to copy or rename. -CV_SOURCE_CHANGED: it was deleted or has changed. */
 struct ufs_from {
-    struct ufs *ufs; /* NULL: the one that is written; else one of ufs_same_store(). Used only during the call */
+    /* The source's store; NULL: the one that is written, or else one of ufs_same_store(). Used only during the call. */
+    struct ufs *ufs;
     struct text key;
     const struct ufs_identity *identity;
-    bool may_be_written; /* RENAME: ufs_same_file() is enough */
+    bool may_be_written; /* RENAME: the source's content may have changed, if ufs_same_file() holds */
 };
 
 /* The parameters of a write. ufs_write() copies them with their texts and identities. source, parts, xattrs and
@@ -125,25 +129,25 @@ struct ufs_write {
     uint64_t tag; /* names this content with these attributes, and no other; 0: a random one */
     bool atomic;
     bool same_content; /* the new object has exactly the bytes of `from` */
-    bool replaces;     /* MKDIR: one that exists first loses its ACL and "user." attributes, as if it were made anew */
+    bool replaces;     /* MKDIR: an existing directory first loses its ACL and "user." attributes, as if it were new */
     bool of_anybody;   /* ABORT, after -CV_NO_PARTS: also drop the parts that other programs have left at the key */
-    bool may_fail;     /* ABORT: the upload continues without it, so it gets few attempts if declined */
+    bool may_fail;     /* ABORT: the upload can continue without the abort, which so gets few attempts if declined */
     struct ufs_attributes attributes;
     struct ufs_source *source;
-    uint64_t offset, size; /* offset: in the object and in the source */
+    uint64_t offset, size; /* `offset` applies both to the object and to the source */
     struct ufs_from from;
-    struct text previous; /* PUT, MKDIR, BEGIN, COMPLETE: a key, which may be `key`; empty: the object is new */
+    struct text previous; /* PUT, MKDIR, BEGIN, COMPLETE: the key to inherit from, which may be `key`; empty: none */
     struct buf *ret_description;
     bool *in_doubt; /* becomes true if the store may execute a request later, also after a success. May be NULL */
     struct text upload_id;
-    char *ret_upload_id; /* UFS_UPLOAD_ID_MAX bytes */
+    char *ret_upload_id; /* receives the upload's id, up to UFS_UPLOAD_ID_MAX bytes */
     uint32_t number;
     enum ufs_part_check check;
     uint64_t *ret_hash;           /* PART, in a bucket: ufs_body.hash of what was sent. May be NULL */
-    const struct ufs_part *parts; /* in order */
+    const struct ufs_part *parts; /* the parts to complete, in order */
     uint32_t part_count;
     const struct object_part_sums
-        *sums; /* BEGIN, PART, COMPLETE: for S3 to check and keep, or NULL. Stays until done */
+        *sums; /* BEGIN, PART, COMPLETE: checksums for S3 to verify and keep, or NULL. Borrowed until done */
     int (*each_part)(struct ufs_op *op, const struct ufs_part *part);
     int (*each_upload)(struct ufs_op *op, const struct ufs_open_upload *upload);
 };
@@ -160,18 +164,18 @@ enum ufs_ability {
     UFS_CHECKS_FIRST = 64, /* a get of an object that has changed fails before its first byte */
     UFS_CAN_DESCRIBE = 128,
     UFS_GUARDS_ABSENT = 256, /* the store itself refuses to replace an object if the write expects none */
-    UFS_GUARDS_MATCH = 512,  /* or if the write expects another object */
-    UFS_GUARDS_COPY = 1024,  /* both, also if the write is a copy */
+    UFS_GUARDS_MATCH = 512,  /* the store itself refuses a write that expects another object */
+    UFS_GUARDS_COPY = 1024,  /* the store enforces both kinds of conditions for a copy, too */
     UFS_CAN_TAG = 2048,
     UFS_SETS_METADATA = 1 << 24,     /* a COPY onto itself without a description moves no bytes, whatever the size */
-    UFS_PARTS_ARE_OBJECTS = 1 << 25, /* the store does not know them as an upload, so it never drops them */
+    UFS_PARTS_ARE_OBJECTS = 1 << 25, /* parts are ordinary objects to the store, so it never drops them */
     UFS_MAY_CHECK_FIRST = 1 << 15,   /* exclusive=look: a check of the key replaces UFS_GUARDS_ABSENT */
     UFS_GUARDS_DELETE = 1 << 16,
-    UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* known to hold at COMPLETE, too */
+    UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* UFS_GUARDS_ABSENT is known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,
-    UFS_MAY_CHECK_CRC = 1 << 20,  /* of a part: the API has CRCs, and the store has not failed the test */
+    UFS_MAY_CHECK_CRC = 1 << 20,  /* the API has CRCs for parts, and the store has not failed the test */
     UFS_CHECKS_CRC = 1 << 21,     /* the store has refused a wrong CRC */
-    UFS_DISLIKES_CRC = 1 << 22,   /* but it also refused a correct CRC, or the parts that had one */
+    UFS_DISLIKES_CRC = 1 << 22,   /* the store has also refused a correct CRC, or the parts that had one */
     UFS_LISTS_METADATA = 1 << 19, /* a listing with op->attributes needs no HEAD for an object */
     UFS_LISTS_SORTED = 1 << 26,   /* listings are known to be in the bytewise order of keys */
     UFS_UNIQUE_NAMES = 1 << 30,   /* the user says that no object has the name of a directory */
@@ -184,5 +188,6 @@ bool ufs_guards_parts(const struct ufs *u, const struct ufs_identity *expect);
 /* Returns whether `to` can copy objects of `from` inside the store. */
 bool ufs_same_store(const struct ufs *to, const struct ufs *from);
 
-/* After UFS_WRITE_PROBE: a value for the parameter "conditions", or NULL. An attachment that keeps it saves a request for each write. */
+/* After UFS_WRITE_PROBE, returns a value for the parameter "conditions", or NULL. An attachment that keeps it saves
+ * a request for each write. */
 const char *ufs_conditions(const struct ufs *u);

@@ -8,7 +8,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 
-#define VALUE_MAX 16384 /* of a text and of a path: Azure has 8 KiB of metadata, and keys of 1024 characters */
+#define VALUE_MAX 16384 /* the longest text or element path: Azure has 8 KiB of metadata, and keys of 1024 characters */
 
 struct walk {
     XML_Parser parser;

@@ -5,12 +5,13 @@
 #include "base/text.h"
 
 struct xml_end {
-    const char *path; /* of the element below the outermost one: "Contents/Key" */
-    char *value;      /* its text, which the callback may change */
-    bool encoded;     /* it has the attribute Encoded="true" */
+    const char *path; /* the element's path below the outermost one: "Contents/Key" */
+    char *value;      /* the element's text, which the callback may change */
+    bool encoded;     /* the element has the attribute Encoded="true" */
 };
 
-/* Call each() at the end of every element. Errors: -CV_BAD_MESSAGE it is no whole document with this outermost element; those of each. */
+/* Calls each() at the end of every element. Errors: -CV_BAD_MESSAGE the text is no whole document with this
+ * outermost element; those of each. */
 int xml_walk(struct text document, const char *root, int (*each)(void *arg, const struct xml_end *e), void *arg);
 
 /* For small and flat documents. Copies the text between <name> and </name>, with its references resolved, or "" if the

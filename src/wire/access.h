@@ -10,8 +10,8 @@
 enum access_mode {
     ACCESS_UNSET = 0, /* not decided: each daemon follows its cluster key file */
     ACCESS_OPEN = 1,
-    ACCESS_CLOSED = 2, /* only with a key */
-    ACCESS_TLS = 3,    /* only with a key, and encrypted */
+    ACCESS_CLOSED = 2, /* only clients with a key are admitted */
+    ACCESS_TLS = 3,    /* only clients with a key are admitted, and only with TLS */
 };
 #define ACCESS_KEY "mode"
 
@@ -30,12 +30,13 @@ enum auth_squash { SQUASH_NONE = 0, SQUASH_ROOT = 1, SQUASH_ALL = 2, SQUASH_UNMA
 enum file_right { FILE_STAT = 1 /* may query whether the file is cached */, FILE_READ = 2, FILE_WRITE = 4 };
 
 #define CAPABILITY_INODES_MAX 256u
-#define CAPABILITY_SPAN       65536u /* consecutive ids, from a multiple of this */
+/* A capability covers so many consecutive inode ids, from a multiple of this number. */
+#define CAPABILITY_SPAN 65536u
 
 /* A holder owns sessions and jobs. A key keeps its holder through rotations. 0: nobody in particular. */
 #define HOLDER_CLUSTER   1ull /* the cluster key; root and the daemons' user on a unix socket */
 #define HOLDER_USER(uid) (1ull << 32 | (uid))
-#define HOLDER_KEY       (1ull << 48) /* with 48 bits of the hash of the key's name */
+#define HOLDER_KEY       (1ull << 48) /* marks a key's holder, whose low 48 bits are a hash of the key's name */
 #define HOLDER_TEXT_SIZE 13
 
 static inline bool holder_is_key(uint64_t holder)
@@ -43,7 +44,7 @@ static inline bool holder_is_key(uint64_t holder)
     return holder & HOLDER_KEY;
 }
 
-/* The part of a key's id that names its holder, and the key of its record. Returns out. */
+/* Formats the part of a key's id that names its holder, and the key of its record. Returns out. */
 static inline char *auth_holder_text(uint64_t holder, char out[HOLDER_TEXT_SIZE])
 {
     snprintf(out, HOLDER_TEXT_SIZE, "%012" PRIX64, (uint64_t)(holder & (HOLDER_KEY - 1)));

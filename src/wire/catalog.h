@@ -11,48 +11,49 @@
 #define CATALOG_PAGE_INODES 1024u
 #define CATALOG_RENEW_MAX   1024u /* directories or paths in one catalog_renew */
 
-/* catalog_page.flags */
+/* The bits of catalog_page.flags. */
 enum catalog_page_flag {
     CATALOG_UNCHECKED = 1, /* the client heeds ATTR_UNCHECKED, so the page may have files that only a HEAD has found */
-    CATALOG_EXPLAIN = 2,   /* no page and no lease: only report whether pages have this inode */
+    CATALOG_EXPLAIN = 2,   /* return no page and no lease, but only whether pages have this inode */
 };
 
 /* lookup.single, open.single: which files the client can open without a handle. An older leader ignores it. */
 enum catalog_single_use {
     SINGLE_NONE = 0,
-    SINGLE_READ_ONLY = 1, /* those of read-only attachments */
-    SINGLE_ANY = 2,       /* also those of writable ones, whose next change then waits for a recall */
+    SINGLE_READ_ONLY = 1, /* files of read-only attachments */
+    SINGLE_ANY = 2,       /* also files of writable attachments, whose next change then waits for a recall */
 };
 
 #define CATALOG_RECORD_MAX 1024u /* bytes of catalog_single.record */
 
-#define ATTR_INLINE 4u /* a bit of ATTR_WRITTEN: the master has the content, even after it was saved */
+#define ATTR_INLINE 4u /* a bit of ATTR_WRITTEN: the master has the content, even after its upload */
 
-/* Inline content comes for the aligned run of so many ids around the wanted one, and for further ones as far as it fits. */
+/* Inline content comes for the aligned range of so many ids around the wanted one, and for further ones as far as it
+ * fits. */
 #define CATALOG_INLINE_INODES 128u
-#define CATALOG_INLINE_BYTES  (512u << 10) /* of one page, which must fit into a message */
+#define CATALOG_INLINE_BYTES  (512u << 10) /* the inline content of one page, which must fit into a message */
 
-/* catalog_page_response.left_out. Values are retired, never reused. */
+/* Why the catalog lacks a file: catalog_page_response.left_out. Values are retired, never reused. */
 enum catalog_left_out {
-    CATALOG_NOT_SAID = 0, /* an older leader */
+    CATALOG_NOT_SAID = 0, /* an older leader gives no reason */
     CATALOG_HAS_IT = 1,
     CATALOG_NO_STORE = 2,
     CATALOG_UNSAVED = 3,
-    CATALOG_IN_USE = 4,     /* open for writing, or in a delegated directory */
-    CATALOG_NOT_OBJECT = 5, /* its content is in written blocks, or in an object that grows */
+    CATALOG_IN_USE = 4,     /* the file is open for writing, or in a delegated directory */
+    CATALOG_NOT_OBJECT = 5, /* the file's content is in written blocks, or in an object that grows */
     CATALOG_OTHER_NAME = 6,
-    CATALOG_UNREADABLE = 7, /* its directory is unreadable */
+    CATALOG_UNREADABLE = 7, /* the file's directory is unreadable */
     CATALOG_RECALLED = 8,
-    CATALOG_NOT_LISTED = 9, /* pages have it, but its name is not fresh */
+    CATALOG_NOT_LISTED = 9, /* pages have the file, but its name is not fresh */
     CATALOG_LEFT_OUT_COUNT
 };
 
-#define CATALOG_ATIME_SIZE 16u /* a pair of NOTICE_CATALOG_ATIMES */
+#define CATALOG_ATIME_SIZE 16u /* bytes of one pair of inode and time in NOTICE_CATALOG_ATIMES */
 
 /* A change recalls a group of inodes, so that the removal of a tree does not wait for each file. */
 #define CATALOG_GROUP_INODES 64u
 
-/* In catalog_page_response.recalled. */
+/* Returns the bit of an inode's group in catalog_page_response.recalled. */
 static inline uint32_t catalog_group_bit(uint64_t inode)
 {
     return 1u << inode % CATALOG_PAGE_INODES / CATALOG_GROUP_INODES;
@@ -60,7 +61,8 @@ static inline uint32_t catalog_group_bit(uint64_t inode)
 
 /* A client registers a file with the leader if the file stays open for so long. */
 #define CATALOG_REGISTER_MS 1000u
-/* op_head.flags of that open: the client has the file open already, so it may have lost its name. */
+/* In op_head.flags of the open that registers such a file: the client has it open already, so it may have lost its
+ * name. */
 #define OP_WAS_OPEN (1u << 13)
 
 /* op_head.flags of a walk: the walk gets no ordinary lease. If it ends at a store's file, the response's target is a
@@ -69,10 +71,11 @@ static inline uint32_t catalog_group_bit(uint64_t inode)
 
 /* A ticket is valid for each client that gets the same states. No state comes twice, not even under another leader. */
 struct catalog_state {
-    uint64_t directory_state;  /* changes with any file of the directory */
-    uint64_t attachment_state; /* also changes with the path; a notice reports that. 0: the session has no lease */
-    uint64_t now_ns, until_ns; /* by the leader's clock: the path is fresh until then */
-    uint64_t directory;        /* 0: an older leader */
+    uint64_t directory_state; /* changes with any file of the directory */
+    /* Also changes with the file's path, which a notice reports. 0: the session has no lease. */
+    uint64_t attachment_state;
+    uint64_t now_ns, until_ns; /* by the leader's clock: the time now, and until when the path is fresh */
+    uint64_t directory;        /* the directory's inode; 0: an older leader */
     uint32_t renew_ms;         /* as in catalog_directory; not encoded. 0: until_ns leaves that time to walks */
 };
 

@@ -5,7 +5,7 @@
 /* Clocks that differ by more raise the health code CLOCK_SKEW. */
 #define CLOCK_SKEW_MAX_MS 2000
 
-/* fsck_scan.range */
+/* The values of fsck_scan.range. */
 enum fsck_range {
     FSCK_ONE = 1,   /* one inode */
     FSCK_DIRECTORY, /* the names in one directory, with their inodes */
@@ -16,7 +16,7 @@ enum fsck_range {
     FSCK_XATTRS,
     FSCK_INLINE,
     FSCK_ORPHANS,
-    /* The same, and the name of each row is its key. An older master returns -EINVAL. */
+    /* Like the ranges above, but the name of each row is its key. An older master returns -EINVAL. */
     FSCK_TRASH,
     FSCK_WRITEBACK,
     FSCK_COUNTER_ROWS,
@@ -24,16 +24,16 @@ enum fsck_range {
     FSCK_RANGES
 };
 
-/* fsck_inode.flags */
+/* The bits of fsck_inode.flags. */
 enum fsck_inode_flag {
-    FSCK_WRITTEN = 1,  /* it has extents */
-    FSCK_FETCHED = 2,  /* an under file system has content of it */
-    FSCK_DELETED = 4,  /* it has no name, and should have none */
-    FSCK_IN_STORE = 8, /* it is below an attachment that has an under file system */
-    FSCK_SAVED = 16,   /* it has extents, but the under file system has all of its content too */
+    FSCK_WRITTEN = 1,  /* the inode has extents */
+    FSCK_FETCHED = 2,  /* an under file system has content of the inode */
+    FSCK_DELETED = 4,  /* the inode has no name, and should have none */
+    FSCK_IN_STORE = 8, /* the inode is below an attachment that has an under file system */
+    FSCK_SAVED = 16,   /* the inode has extents, but the under file system has all of its content too */
 };
 
-/* cli/fsck/fsck.def says what each means, and how it is repaired. */
+/* The kinds of damage. cli/fsck/fsck.def says what each means, and how it is repaired. */
 enum fsck_damage {
     DAMAGE_NONE,
     DAMAGE_MEMORY_DIFFERS,
@@ -67,14 +67,14 @@ enum fsck_damage {
 
 /* block_inspect.flags. Without any, the worker only checks that it has the written data. */
 enum inspect_flag {
-    INSPECT_CHECKSUMS = 1, /* read the chunks */
+    INSPECT_CHECKSUMS = 1, /* read the chunks, and verify their checksums */
     INSPECT_STORE = 2,     /* fetch the cached chunks again, and compare */
     INSPECT_REPAIR = 4,    /* drop bad cached chunks, refuse reads of bad written ones, report a changed object */
 };
 
-/* block_history_response.cause */
+/* Why a block was fetched: block_history_response.cause. */
 enum fetch_cause { FETCH_READ = 1, FETCH_AHEAD, FETCH_LOAD, FETCH_PIN, FETCH_WRITE, FETCH_CAUSES };
 
-/* probe_result.reached */
+/* The last step of a probe that worked: probe_result.reached. */
 enum probe_step { PROBE_NOTHING, PROBE_RESOLVED, PROBE_CONNECTED, PROBE_GREETED, PROBE_ALL };
 #define PROBE_TARGETS_MAX 32u

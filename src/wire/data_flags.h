@@ -6,21 +6,22 @@
  * earlier one issued. It must not issue them again, so incarnation n begins above (n - 1) times this. */
 #define INCARNATION_STEP (1ull << 36)
 
-/* block_read, block_open, block_fill: flags */
+/* The flags of the requests block_read, block_open and block_fill. */
 enum block_request_flag {
     BLOCK_PIN = 1,       /* fill: keep the block until it is unpinned or removed */
     BLOCK_AHEAD = 2,     /* read-ahead: fetched after the blocks that somebody waits for */
     BLOCK_NO_FILL = 4,   /* read: -ENODATA instead of fetching */
     BLOCK_VERIFY = 8,    /* read: an earlier response failed its checksums, so the worker verifies the chunks first */
     BLOCK_LOAD = 64,     /* fill: the request is from cv load, not from a reader */
-    BLOCK_WATCHES = 128, /* open */
-    BLOCK_GENERATIONS_WANTED = 256, /* open */
+    BLOCK_WATCHES = 128, /* open: the client checks before each read that watched chunks are still in the page cache */
+    BLOCK_GENERATIONS_WANTED = 256, /* open: also send the descriptor of the worker's table of generations */
     BLOCK_GUESS = 1 << 11, /* fill, with BLOCK_AHEAD: -CV_NO_SPACE if the file would displace data that is in use */
     /* read, fill: the reader has jumped here, and wants few bytes. From a distant store, a read gets its bytes ahead of
      * their chunk. A fill then returns -EAGAIN, and the client sends such a read instead. */
     BLOCK_RANDOM = 1 << 9,
-    BLOCK_HOST_COPY = 1 << 12,  /* read, fill: fetch a copy from the block's owner. -CV_NO_SPACE if it cannot be kept */
-    BLOCK_WANTS_SIZE = 1 << 13, /* open, only from 0.5: the client heeds the padding in the response */
+    BLOCK_HOST_COPY = 1 << 12, /* read, fill: fetch a copy from the block's owner. -CV_NO_SPACE if it cannot be kept */
+    /* Open, only from clients of 0.5: the client heeds the field `padding` of the response. */
+    BLOCK_WANTS_SIZE = 1 << 13,
     BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the client checks the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the client has the block open, so this is no new use of it */
     BLOCK_PATIENT = 1 << 24,       /* read, fill: -CV_STORE_WORKS while a long fetch advances; the client retries */
@@ -33,17 +34,17 @@ enum block_request_flag {
 #define BLOCK_GENERATIONS       16384u
 #define BLOCK_GENERATIONS_BYTES (BLOCK_GENERATIONS * sizeof(uint32_t))
 
-/* block_space: how */
+/* The values of block_space.how. */
 enum block_space { BLOCK_ALLOCATE = 1, BLOCK_PUNCH = 2, BLOCK_ZERO = 3 };
 
-/* block_release: flags */
+/* The bits of block_release.flags. */
 enum block_release_flag {
     BLOCK_RELEASE_OTHERS = 1, /* also release every file that is not in `held`, since responses were lost */
 };
 
 /* The flags of responses. */
 enum block_response_flag {
-    BLOCK_CRC_UNITS = 1, /* read: crcs of units instead of one of the data */
+    BLOCK_CRC_UNITS = 1, /* read: the response has a CRC for each 64 KiB unit, instead of one for all data */
     BLOCK_SEGMENT = 2,   /* open: many blocks share the file */
     BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
     /* read: no data. Many hosts read this block, so request it from the worker `home`, with BLOCK_HOST_COPY. */
@@ -51,13 +52,13 @@ enum block_response_flag {
     BLOCK_AT_HAND = 16, /* read: the worker did not wait for a store or another worker, so the time is its own */
 };
 
-/* block_keep: verdict */
+/* The values of block_keep's verdict. */
 enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
 /* A worker queries so many peers for a clean block, the first in the block's order, before it fetches from the store. */
 #define BLOCK_PEERS_QUERIED 3u
 
-#define TWINS_MAX 4u /* in an origin_response */
+#define TWINS_MAX 4u /* the most files with the same content that an origin_response names */
 
 /* The verdicts of blocks_check. GIVEN_UP: the block was written under a grant of an earlier incarnation, which
  * cv-journal force-new-cluster has lost. The worker keeps the block, but reports it as damaged. SAVED: the file was
@@ -75,5 +76,6 @@ enum block_state_flag {
     BLOCK_DAMAGED = 32,
 };
 
-/* block_fill: a flag of an open, which only checks the object. -EINPROGRESS: a distant store has begun to send it. */
+/* A flag of block_fill, sent when a file is opened: only check the object. -EINPROGRESS: a distant store has begun
+ * to send it. */
 #define BLOCK_CHECK_ONLY (1u << 25)

@@ -13,4 +13,4 @@
 /* The leader replaces READDIR_EARLY by this flag when it has imported EARLY_PAGE_NAMES, and runs the request again. */
 #define READDIR_EARLY_IMPORTED 0x800u
 
-#define EARLY_PAGE_NAMES 1000u /* GDAL reads so many at each open */
+#define EARLY_PAGE_NAMES 1000u /* names in an early page: GDAL reads so many at each open */

@@ -27,7 +27,7 @@ static inline const char *freeze_state_name(uint8_t state)
 enum freeze_versions {
     FREEZE_NO_VERSIONS,
     FREEZE_VERSIONS, /* files have the ids of their versions */
-    FREEZE_HISTORY,  /* and listings show the bucket as of a time */
+    FREEZE_HISTORY,  /* files have version ids, and listings show the bucket as of one time */
 };
 
 /* In the step to FROZEN, and never stored: some file has no id. The set then counts as one without versions. The other files keep theirs. */

@@ -25,7 +25,7 @@ enum job_state {
     JOB_STATES
 };
 
-/* A load makes another pass over its files when the cache may have lost some meanwhile. */
+/* A load makes another pass over its files when the cache may have lost some during the last one. */
 enum job_pass_kind {
     JOB_PASS_WORK,
     JOB_PASS_MEND,  /* the workers have changed: fetch what is missing */
@@ -35,7 +35,7 @@ enum job_pass_kind {
 enum job_flag {
     JOB_RECURSIVE = 1,
     JOB_TWO_ENDS = 2, /* the spec has `from` and `to` */
-    JOB_STORES = 4,   /* one of them is a URI: only administrators may let workers open it */
+    JOB_STORES = 4,   /* an end is a URI: only administrators may let workers open it */
     JOB_DRY_RUN = 8,
     JOB_DELETE = 16,
     JOB_CHECKSUM = 32,
@@ -60,7 +60,7 @@ enum job_action {
 #define JOB_PAGE_NOTES      0x10000u
 #define JOB_PAGE_NOTE_COUNT 40u
 #define JOB_NOTE_PATH_MAX   1100u
-#define JOB_WHY_SIZE        480u /* of a reason, with its final zero */
+#define JOB_WHY_SIZE        480u /* the size of a failure's reason, with its final zero */
 #define JOB_THREADS_MAX     256u
 
 static inline bool job_has_ended(const struct rec_job *j)
@@ -73,6 +73,6 @@ static inline bool job_needs_driver(const struct rec_job *j)
     return !job_has_ended(j) && j->state != JOB_PAUSED;
 }
 
-/* These return "unknown" for the values of a newer version. */
+/* Return the name of a kind or a state, or "unknown" for the values of a newer version. */
 const char *job_kind_name(uint8_t kind);
 const char *job_state_name(uint8_t state);

@@ -11,13 +11,13 @@
 /* A lease ends this long after the last response that came with it, or earlier when its session stops renewing. */
 #define LEASE_TERM_MS 30000u
 
-/* session_renew.listens */
+/* The values of session_renew.listens. */
 enum listens {
     LISTENS_FILES = 1,  /* the client listens to changes of the files that it has open */
-    LISTENS_LEASES = 2, /* and to changes of everything that responses have shown it */
+    LISTENS_LEASES = 2, /* the client also listens to changes of everything that responses have shown it */
 };
 
-/* notice.kind */
+/* The values of notice.kind. */
 enum notice_kind {
     NOTICE_INODE = 1, /* attributes or layout of the inode changed; version: of its content now;
                            * name ".": it is a directory, and its mode, owner, group or ACL may have changed */
@@ -25,8 +25,8 @@ enum notice_kind {
     NOTICE_ALL = 3,   /* anything may have changed, and all leases have ended; version 1: except those of catalogs */
     NOTICE_WRITE_LEASE = 4,    /* another writer of the inode waits for our write lease; version 1: a copy does */
     NOTICE_GIVE_BACK = 5,      /* a client waits for this delegation; inode 0: for all. The leader repeats the notice */
-    NOTICE_CATALOG = 6,        /* as NOTICE_INODE, of an inode that catalogs may have */
-    NOTICE_CATALOG_NAME = 7,   /* and the inode may have lost its name */
+    NOTICE_CATALOG = 6,        /* like NOTICE_INODE, for an inode that catalogs may have */
+    NOTICE_CATALOG_NAME = 7,   /* like NOTICE_CATALOG, and the inode may have lost its name */
     NOTICE_CATALOG_RECALL = 8, /* give back the group that begins with `inode`; version: a bit for each of its inodes */
     NOTICE_CATALOG_ATIMES = 9, /* name: pairs of an inode and its new access time */
 };

@@ -5,7 +5,7 @@
 
 enum link_role { LINK_FOLLOWER = 1, LINK_PRECANDIDATE, LINK_CANDIDATE, LINK_LEADER };
 
-/* The types of log entries. Only BATCH carries changes of the namespace. */
+/* The types of log entries. Only a BATCH entry carries changes of the namespace. */
 enum link_entry_type {
     LINK_NOOP = 1,
     LINK_BATCH = 2,
@@ -20,9 +20,9 @@ enum link_unfit {
     LINK_FIT = 0,
     LINK_UNFIT_STOPS = 1,  /* the master stops or restarts; its lease is over */
     LINK_UNFIT_DISK = 2,   /* the file system of its database is nearly full; it leads if nobody else can */
-    LINK_UNFIT_DAMAGE = 3, /* it cannot read all of its database; likewise */
-    LINK_UNFIT_SLOW = 4,   /* the disk of its database is slow; likewise */
-    LINK_UNFIT_HUNG = 5,   /* that disk hangs: even a master with one of the lesser troubles is preferred */
+    LINK_UNFIT_DAMAGE = 3, /* the master cannot read all of its database; it leads if nobody else can */
+    LINK_UNFIT_SLOW = 4,   /* the disk of the master's database is slow; it leads if nobody else can */
+    LINK_UNFIT_HUNG = 5,   /* the database's disk hangs: even a master with one of the lesser troubles is preferred */
 };
 
 /* link_credit.disk_low: the journal's report of full disks. */
@@ -31,7 +31,7 @@ enum link_disk_flag {
     LINK_DISK_JOURNAL = 2, /* the journal's disk is nearly full */
 };
 
-/* link_admin.flags, also raft_admin's. */
+/* The bits of link_admin.flags and raft_admin.flags. */
 enum link_admin_flag {
     LINK_ADMIN_JOURNAL_ONLY = 1, /* add: a voter without a master */
     LINK_ADMIN_FORCE = 2,        /* demote, remove: also when less than two full voters are left */
@@ -39,5 +39,5 @@ enum link_admin_flag {
 
 #define LINK_HEALTH_MS     100
 #define LINK_APPLIED_BYTES (4u << 20)
-#define LINK_PAYLOAD_MAX   (4u << 20) /* of one proposal */
-#define LINK_STATE_VERSION 1          /* link_attach.state_version: of the payloads the master understands */
+#define LINK_PAYLOAD_MAX   (4u << 20) /* the largest payload of one proposal */
+#define LINK_STATE_VERSION 1 /* link_attach.state_version: the version of the payloads that the master understands */

@@ -6,4 +6,5 @@
  * extents. Older masters ignore it. */
 #define READDIR_LAYOUTS 0x200u
 
-#define LISTED_LAYOUT_FILE_BYTES (16u << 20) /* LocatedStatus.java has the same */
+/* A file of this size counts as large; LocatedStatus.java repeats the number. */
+#define LISTED_LAYOUT_FILE_BYTES (16u << 20)

@@ -37,31 +37,32 @@ struct wire_desc;
 struct wire_field {
     const char *name;
     enum wire_kind kind;
-    uint16_t offset;                       /* in the struct */
-    const struct wire_desc *(*nest)(void); /* WIRE_REC and WIRE_LIST: of the record */
+    uint16_t offset; /* the field's offset in the struct */
+    /* For WIRE_REC and WIRE_LIST: returns the description of the nested record. */
+    const struct wire_desc *(*nest)(void);
 };
 
 struct wire_desc {
     const char *name;
     uint16_t type; /* MSG: its number; REC: 0 */
-    uint16_t size; /* of the struct */
+    uint16_t size; /* the size of the struct */
     uint16_t field_count;
     const struct wire_field *fields;
 };
 
-/* Bytes wire_encode() will append. */
+/* Returns the number of bytes that wire_encode() will append. */
 size_t wire_size(const struct wire_desc *d, const void *record);
 
-/* Write the record to p, which holds at least wire_size() bytes; returns the end. */
+/* Writes the record to p, which holds at least wire_size() bytes; returns the end. */
 uint8_t *wire_put(const struct wire_desc *d, const void *record, uint8_t *p);
 
-/* Append the record to b. Errors: -ENOMEM; -CV_FRAME_TOO_BIG. */
+/* Appends the record to b. Errors: -ENOMEM; -CV_FRAME_TOO_BIG. */
 int wire_encode(const struct wire_desc *d, const void *record, struct buf *b);
 
-/* Read a record that fills n bytes. Errors: -CV_BAD_MESSAGE. On error *record is zeroed. */
+/* Decodes a record that fills n bytes. Errors: -CV_BAD_MESSAGE. On error *record is zeroed. */
 int wire_decode(const struct wire_desc *d, const void *p, size_t n, void *record);
 
-/* Append a record with its length, as an element of a list. Errors: as wire_encode. */
+/* Appends a record with its length, as an element of a list. Errors: as wire_encode. */
 int wire_list_append(const struct wire_desc *d, const void *record, struct buf *b);
 
 static inline struct wire_list wire_list_of(const struct buf *b, uint32_t count)
@@ -69,14 +70,14 @@ static inline struct wire_list wire_list_of(const struct buf *b, uint32_t count)
     return (struct wire_list){b->p, (uint32_t)b->n, count};
 }
 
-/* Take the first record off the list. Returns false at the end and when what is left is malformed (then
- * list->count is still > 0). */
+/* Takes the first record off the list. Returns false at the end and when what is left is malformed (then list->count
+ * is still > 0). */
 bool wire_list_next(const struct wire_desc *d, struct wire_list *list, void *record);
 
-/* For a log or a dump: "lookup{parent=1 name="a"}". Appends to b. */
+/* Appends the record to b as text for a log or a dump: lookup{parent=1 name="a"}. */
 int wire_print(const struct wire_desc *d, const void *record, struct buf *b);
 
-/* The description of a message type, or NULL. */
+/* Returns the description of a message type, or NULL. */
 const struct wire_desc *message_desc(uint16_t type);
 
 /* Returns the name of a message in metrics and logs, such as "lookup", or "unknown". See message_labels.def. */
@@ -143,8 +144,8 @@ enum message_type {
 #undef NEST
 #undef LIST
 
-/* Walk a list; e is the decoded record. Stops at the first malformed one (decoders check lists whole, so a decoded
- * list has none). */
+/* Iterates over a list; e is the decoded record. Stops at the first malformed one (decoders check lists whole, so a
+ * decoded list has none). */
 #define rec_for_each(name, e, list_)                                                                                   \
     for (struct {                                                                                                      \
              struct wire_list rest;                                                                                    \

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-/* op_head.flags */
+/* The bits of op_head.flags. */
 enum op_flag {
     OP_DURABLE = 1,     /* respond when a majority has all that the result depends on, in any ack mode: fsync, O_SYNC */
     OP_FRESH = 2,       /* use the store's current names, whatever max_staleness allows */
@@ -36,7 +36,7 @@ enum op_flag {
 /* rename.flags, beside those of renameat2(2). */
 #define RENAME_IF_SAME 0x10000u
 
-/* setattr.valid: which fields are meant. Numbers as in FUSE. */
+/* The bits of setattr.valid, which select the fields to set. Numbers as in FUSE. */
 enum setattr_valid {
     SETATTR_MODE = 1,
     SETATTR_UID = 2,
@@ -46,71 +46,71 @@ enum setattr_valid {
     SETATTR_MTIME = 32,
     SETATTR_ATIME_NOW = 128, /* with SETATTR_ATIME: the master's time */
     SETATTR_MTIME_NOW = 256,
-    SETATTR_FLAGS = 1 << 16, /* ours: INODE_IMMUTABLE and INODE_APPEND become as in flags */
+    SETATTR_FLAGS = 1 << 16, /* not in FUSE: sets INODE_IMMUTABLE and INODE_APPEND from setattr.flags */
     SETATTR_ALL = 16 + 32 + 8 + 4 + 2 + 1 + 128 + 256 + SETATTR_FLAGS,
 };
 
 /* attr.flags: a store may have more names in this directory. INODE_LISTING_PARTIAL, INODE_LISTING_UNKNOWN. */
 #define ATTR_INCOMPLETE (32u | 64u)
-/* attr.flags, beside enum inode_flag: it belongs to an attachment that takes no writes. */
+/* attr.flags, beside enum inode_flag: the inode belongs to an attachment that takes no writes. */
 #define ATTR_READ_ONLY 0x80000000u
-/* Changes of names, and closing a written file, wait for the store (writeback_wait). So does fsync. */
+/* attr.flags: Changes of names, and closing a written file, wait for the store (writeback_wait). So does fsync. */
 #define ATTR_CLOSE_SAVES 0x40000000u
 #define ATTR_FSYNC_SAVES 0x20000000u
-/* A change of names is acknowledged only after the store has it. */
+/* attr.flags: A change of names is acknowledged only after the store has it. */
 #define ATTR_STORE_FIRST 0x08000000u
 
 /* The flags that only say how content is kept: INODE_HAS_EXTENTS, INODE_HAS_INLINE, INODE_DIRTY, INODE_LOCAL_ATTRS, INODE_COUNTED. */
 #define ATTR_OF_CONTENT (2u | 4u | 16u | 128u | 256u)
-#define ATTR_WRITTEN    (2u | 4u | 16u) /* of those: it has written blocks, inline content, or unsaved changes */
+#define ATTR_WRITTEN    (2u | 4u | 16u) /* the inode has written blocks, inline content, or unsaved changes */
 
-#define ACCESSED_MAX 128u /* inodes one accessed may name */
+#define ACCESSED_MAX 128u /* the most inodes in one MSG accessed */
 
 #define TRASH_PAGE        250u /* entries of the trash that one request deals with */
 #define TRASH_KEEP_MAX_MS (3650ull * 24 * 3600 * 1000)
 
-/* readdir.flags */
+/* The bits of readdir.flags. */
 enum readdir_flag {
-    READDIR_ATTR = 1, /* with attributes */
-    READDIR_TAGS = 2, /* with READDIR_ATTR: and tags */
+    READDIR_ATTR = 1, /* return the attributes of each entry */
+    READDIR_TAGS = 2, /* with READDIR_ATTR: also return each entry's ETag */
 };
 
-/* compare.flags */
+/* The bits of compare.flags. */
 enum compare_flag {
     COMPARE_TAKE = 1,  /* import the differences from the store */
-    COMPARE_KNOWN = 2, /* only if the directory was listed before */
+    COMPARE_KNOWN = 2, /* compare only if the directory was listed before */
     COMPARE_FORGET =
         4, /* no request to the store: forget the directory's files that are not open. They count as gone; listed is 0 */
 };
 
-/* store_change.what */
+/* The values of store_change.what. */
 enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_UNSAVED, STORE_LEFT_OUT, STORE_CHANGES };
 #define COMPARE_NAMED 2000u
 
-#define FORGET_NAMES_MAX 500u /* in one MSG forget, or one page of forget_scan */
+#define FORGET_NAMES_MAX 500u /* the most names in one MSG forget, or in one page of forget_scan */
 
 #define INLINE_MAX 4096 /* bytes of a written file that the inode's inline row holds */
 
-/* layout.flags */
+/* The bits of layout.flags. */
 enum layout_flag {
     LAYOUT_READ_ONLY = 1,  /* the attachment is read-only */
     LAYOUT_PREFETCH = 256, /* a reader may prefetch speculatively: BLOCK_GUESS */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
-    LAYOUT_COUNTED = 4, /* the holes of its extents are known */
+    LAYOUT_COUNTED = 4, /* the holes of the layout's extents are known */
     LAYOUT_SPILLS =
         1024, /* the file outgrows the cache. Readers keep no descriptor, since a worker frees nothing of an open file */
 };
 
-/* write_commit.valid */
+/* The bits of write_commit.valid. */
 enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMIT_INLINE = 8, COMMIT_CLOSE = 16 };
-/* write_commit.failure. FAILED: a write failed, and the writer has not repeated it. MENDED: since the last FAILED, it
- * has. */
+/* write_commit.failure. FAILED: a write failed, and the writer has not repeated it. MENDED: the writer has repeated
+ * it since the last FAILED. */
 enum commit_failure { COMMIT_FAILED = 1, COMMIT_MENDED };
 /* write_commit.finalize. FINALIZES: the handle has finished this version. LOST: its writes were lost with a mount's daemon. */
 enum commit_finalization { COMMIT_FINALIZES = 1, COMMIT_LOST };
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 
-/* attachment.mode */
+/* The values of attachment.mode. */
 enum attachment_mode {
     ATTACHMENT_CACHE = 1,   /* the store is authoritative */
     ATTACHMENT_FS = 2,      /* the cluster is authoritative; the store holds a copy */
@@ -119,20 +119,21 @@ enum attachment_mode {
 
 /* attachment.ack_mode: when the changes in the attachment are acknowledged. */
 enum attachment_ack {
-    ATTACHMENT_ACK_CLUSTER = 0, /* as master.ack_mode says */
+    ATTACHMENT_ACK_CLUSTER = 0, /* the attachment follows master.ack_mode */
     ATTACHMENT_ACK_QUORUM = 1,
     ATTACHMENT_ACK_LOCAL = 2,
     ATTACHMENT_ACK_APPLIED = 3,
 };
 
-/* attachment.flags, attachment_remove.flags */
+/* The bits of attachment.flags and attachment_remove.flags. */
 enum attachment_flag {
-    ATTACHMENT_WRITABLE = 1,        /* cache: writes go through */
+    ATTACHMENT_WRITABLE = 1,        /* in mode cache: writes go through to the store */
     ATTACHMENT_CHECK = 2,           /* attachment_add: preflight only, change nothing */
     ATTACHMENT_FORCE = 4,           /* attachment_remove: even if some data is only in the cluster */
     ATTACHMENT_WRITEBACK = 8,       /* changes are written back to the store. Never set by version 0.1 */
     ATTACHMENT_TRASH_IN_CACHE = 16, /* only the master sets it: the trash keeps no file whose bytes are in the store */
 };
 
-/* worker_duty, and the row of a worker. One that drains serves what it has and gets no new written blocks. */
+/* The duty of a worker, in MSG worker_duty and in its row. A worker that drains serves its data, but gets no new
+ * written blocks. */
 enum worker_duty { WORKER_SERVING = 0, WORKER_DRAINING = 1, WORKER_REMOVED = 2 };

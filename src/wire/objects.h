@@ -13,9 +13,11 @@
 #define TAG_IMPLICIT "-"
 /* The tag of a directory for which another program has written the object "dir/". */
 #define TAG_MARKED "/"
-/* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has that tag. An older master ignores it. */
+/* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has TAG_IMPLICIT. An older
+ * master ignores it. */
 #define OP_IF_IMPLICIT (1u << 28)
-/* Of an unlink_same: -CV_CONFLICT if the file is open. With either flag, also if the directory has a quota or a key. */
+/* op_head.flags of an unlink_same: -CV_CONFLICT if the file is open. With either flag, also if the directory has a
+ * quota or a key. */
 #define OP_IF_UNUSED (1u << 30)
 
 /* readdir.flags, with READDIR_TAGS: the tags are those of OBJECT_XATTR. */
@@ -35,9 +37,9 @@
 
 #define ATTR_UNLISTED  64u         /* attr.flags: no name of this directory has been imported */
 #define ATTR_PUBLISHES 0x04000000u /* attr.flags: its attachment writes back, and takes MSG publish */
-#define ATTR_IN_BUCKET 0x02000000u /* and its store has objects with headers, and no real directories */
+#define ATTR_IN_BUCKET 0x02000000u /* attr.flags: the inode's store has objects with headers, and no real directories */
 
-/* op_head.flags. An older master ignores them. */
+/* Further bits of op_head.flags, which an older master ignores. */
 #define OP_MAY_BE_OLD  (1u << 25) /* the bucket will check the condition that follows, so a listing may have any age */
 #define OP_QUERY_STORE (1u << 26) /* lookup with --rw: query the store for this one name */
 /* As S3 does: an unlink deletes whatever the key holds, and neither it nor a mkdir makes an object for a directory. A publish takes
@@ -54,13 +56,13 @@ enum key_condition {
     KEY_ANY,
     KEY_ABSENT,
     KEY_SAME,
-    /* KEY_ABSENT, but a check may do where the store cannot enforce it: worker/writeback/writeback_condition.c. */
+    /* Like KEY_ABSENT, but a check may do where the store cannot enforce it: worker/writeback/writeback_condition.c. */
     KEY_NOT_FOUND,
 };
 
-/* publish.flags */
+/* The bits of publish.flags. */
 enum publish_flag {
     PUBLISH_KEEPS = 1, /* the file gets the owner, permissions and user.* attributes of the one that it replaces */
-    PUBLISH_LIKE = 2,  /* or those of `source` */
+    PUBLISH_LIKE = 2,  /* the file gets the owner, permissions and user.* attributes of `source` */
 };
 #define PUBLISH_DEPTH_MAX 32u /* directories that one publish makes */

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* quota_set.flags */
+/* The bits of quota_set.flags. */
 enum quota_flag {
     QUOTA_BYTES = 1, /* set bytes_limit */
     QUOTA_FILES = 2,
@@ -30,7 +30,7 @@ struct quota_headroom {
 #define DELEGATION_QUOTAS_MAX     256u
 #define DELEGATION_HEADROOM_BYTES 24u
 
-/* layout.size_limit of a file that counts with so many bytes. */
+/* Returns layout.size_limit for a file that counts with so many bytes. */
 static inline uint64_t quota_size_limit(uint64_t bytes, uint64_t headroom)
 {
     return headroom == QUOTA_ENDLESS ? 0 : bytes + headroom / QUOTA_SHARE + 1;

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#define RECORD_KEY_MAX   255 /* bytes; a key has at least one */
+#define RECORD_KEY_MAX   255 /* the longest key in bytes; a key has at least one */
 #define RECORD_VALUE_MAX 65536
 
 /* KIND(name, code). Codes are stored: they are retired, never reused. */
@@ -31,7 +31,7 @@ enum record_kind {
     RECORD_KINDS_(KIND)
 #undef KIND
 };
-#define RECORD_KINDS_MAX 16 /* codes are below it */
+#define RECORD_KINDS_MAX 16 /* all codes of kinds are below this number */
 
 /* if_revision of a change is the revision that the record must have, or one of these. */
 #define RECORD_ANY    0ull

@@ -4,49 +4,54 @@
 
 #include <stdbool.h>
 
-#define REPLICAS_MAX           3u /* that a user may request */
+#define REPLICAS_MAX           3u /* the most replicas that a user may request */
 #define REPLICA_BATCH_MAX      256u
 #define REPLICAS_FOUND_MAX     512u
 #define STALE_ROWS_PER_MESSAGE 1024u
 
-/* write_grant.flags */
+/* The bits of write_grant.flags. */
 enum grant_flag {
     GRANT_MARKS = 1,     /* the writer marks replicas stale and rows unsettled. Others get one replica of a new block */
     GRANT_OVERWRITE = 2, /* the writer will overwrite bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4,     /* first_block gets a new epoch, so that workers refuse a write that is still on its way */
     GRANT_ANNOUNCES = 8, /* the writer changes no byte below the size without GRANT_IN_PLACE */
-    GRANT_IN_PLACE = 16, /* it will change such bytes, in any granted block, until it yields its write lease */
-    GRANT_QUOTAS = 64,   /* the writer obeys layout.size_limit. Others get no block that begins beyond a quota */
-    GRANT_WAITS = 128,   /* the deadlines of its writes count from the last CV_STORE_WORKS */
+    /* The writer will change bytes below the size, in any granted block, until it yields its write lease. */
+    GRANT_IN_PLACE = 16,
+    GRANT_QUOTAS = 64, /* the writer obeys layout.size_limit. Others get no block that begins beyond a quota */
+    GRANT_WAITS = 128, /* the deadlines of the writer's writes count from the last CV_STORE_WORKS */
 };
 
-/* replica_stale.flags */
+/* The bits of replica_stale.flags. */
 enum stale_flag {
     STALE_UNSYNCED =
-        1, /* fsync: they also become stale in all unsettled rows, and every other row needs another replica */
+        /* For fsync: the workers also become stale in all unsettled rows, and every other row needs another replica. */
+    1,
     STALE_REBOOTED =
-        2, /* one has lost writes: refuse if a block has another version, since it may have been the source of a copy */
+        /* A worker has lost writes: refuse if a block has another version, since that worker may have been the
+         * source of a copy. */
+    2,
     STALE_READ = 4, /* the sender has not tried the other replicas: refuse unless one of them is up */
 };
 
 enum replica_cause { REPLICA_INTERRUPTED = 1, REPLICA_DAMAGED = 2, REPLICA_MISSING = 3 };
 
-/* block_sums: a chunk that only the under file system has; one that cannot be read. Hashes are above these. */
+/* Special checksums in block_sums: a chunk that only the under file system has, and a chunk that cannot be read.
+ * Real hashes are above these. */
 enum chunk_sum { SUM_BASE = 0, SUM_DAMAGED = 1 };
 
 enum repair_state {
     REPAIR_DUE,
-    REPAIR_WRITER,      /* waits until the file is closed */
-    REPAIR_WORKER,      /* waits until a worker is back, or out */
+    REPAIR_WRITER,      /* the repair waits until the file is closed */
+    REPAIR_WORKER,      /* the repair waits until a worker is back, or out */
     REPAIR_NO_SPACE,    /* no worker on another host takes data */
     REPAIR_UNREACHABLE, /* no replica responds */
 };
 
 enum repair_flag {
     REPAIR_SHORT = 1, /* the block has fewer replicas than it should */
-    REPAIR_LONE = 2,  /* only one of them responds */
-    REPAIR_OPEN = 4,  /* its writers have to pause for the copy */
+    REPAIR_LONE = 2,  /* only one of the block's replicas responds */
+    REPAIR_OPEN = 4,  /* the block's writers have to pause for the copy */
 };
 
-#define SCRUB_KEY   "scrub"   /* of the record of the kind REPLICAS that holds a scrub_order */
-#define DEFAULT_KEY "default" /* of the one that says that the cluster began with replicas */
+#define SCRUB_KEY   "scrub"   /* the key of the REPLICAS record that holds a scrub_order */
+#define DEFAULT_KEY "default" /* the key of the REPLICAS record that says the cluster began with replicas */

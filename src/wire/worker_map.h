@@ -10,10 +10,10 @@
 #define WORKER_MAP_PARTS        64
 #define WORKER_MAP_DIGEST_BYTES (WORKER_MAP_PARTS * 8)
 
-/* REC worker: avoid. Readers try such a worker after the others. */
+/* The values of worker.avoid. Readers try such a worker after the others. */
 enum worker_avoid {
-    WORKER_AVOID_LEAVING = 1, /* it is in maintenance, or drains */
-    WORKER_AVOID_SICK = 2,    /* it is slow or fails: other workers do not copy from its cache either */
+    WORKER_AVOID_LEAVING = 1, /* the worker is in maintenance, or drains */
+    WORKER_AVOID_SICK = 2,    /* the worker is slow or fails: other workers do not copy from its cache either */
 };
 
 static inline unsigned worker_map_part(uint64_t worker)

@@ -4,11 +4,12 @@
 
 #include <stdint.h>
 
-#define WRITEBACK_LARGE_BYTES (4u << 20)          /* later renames and removals wait for the upload of such a file */
+#define WRITEBACK_LARGE_BYTES (4u << 20) /* later renames and removals wait for the upload of a file of this size */
 #define WRITEBACK_STAGING     ".curvine-staging-" /* the prefix of objects that wait for their final key */
-#define WRITEBACK_TEMP_PREFIX ".curvine-new-"  /* a checkpoint arrives under such a name before it replaces another */
-#define WRITEBACK_PROGRAM     "cv-worker sync" /* of the session in which a worker reads what it uploads */
-#define WRITEBACK_EARLY_ID    "early:" /* stands before the id of an upload whose parts may differ from the file */
+#define WRITEBACK_TEMP_PREFIX ".curvine-new-" /* a checkpoint arrives under such a name before it replaces another */
+/* The program name of the session in which a worker reads the files that it uploads. */
+#define WRITEBACK_PROGRAM  "cv-worker sync"
+#define WRITEBACK_EARLY_ID "early:" /* stands before the id of an upload whose parts may differ from the file */
 
 enum writeback_step { WRITEBACK_UPLOAD = 1, WRITEBACK_COPY, WRITEBACK_DELETE };
 
@@ -22,8 +23,9 @@ enum writeback_task_flag {
     WRITEBACK_IF_MISSING = 16, /* the expected object is as good as a new one */
     WRITEBACK_MAY_MOVE = 32, /* the previous object has the content, and its key is not needed: a store may rename it */
     WRITEBACK_HELD = 64,     /* changes of the file wait until the worker has copied their blocks */
-    WRITEBACK_CARRIED = 128, /* with --rw, its directory moves, and that replaces no object */
-    WRITEBACK_SEGMENTS = 1 << 20, /* the file spills: a new staged object consists of segments (ufs/ufs_segments.h) */
+    WRITEBACK_CARRIED = 128, /* with --rw: the file moves with its directory, and that replaces no object */
+    /* The file outgrows the cache: a new staged object consists of segments (ufs/ufs_segments.h). */
+    WRITEBACK_SEGMENTS = 1 << 20,
     WRITEBACK_REPLACES = 1 << 21, /* the directory at the key is one that a user has removed or renamed */
 };
 
@@ -39,7 +41,7 @@ enum writeback_change {
 };
 
 enum writeback_outcome {
-    WRITEBACK_RUNNING = 1, /* renews the lease */
+    WRITEBACK_RUNNING = 1, /* the task still runs, and renews its lease */
     WRITEBACK_READ,        /* queries whether the bytes that were read are still the file's; renews nothing */
     WRITEBACK_DONE,
     WRITEBACK_NOT_DONE, /* no attempt has changed the key, and no upload is open */
@@ -54,19 +56,20 @@ enum writeback_wait_flag {
 };
 
 enum writeback_requester {
-    REQUESTER_WAITS,   /* waits for the uploads of other files only */
-    REQUESTER_WILLING, /* the upload of its own file would help it */
-    REQUESTER_IDLE,    /* and may begin: all its writes are committed, and it writes no more without a new grant */
-    REQUESTER_MOVES,   /* as idle as that, but for the move of its block */
+    REQUESTER_WAITS,   /* the writer waits only for the uploads of other files */
+    REQUESTER_WILLING, /* the upload of the writer's own file would help it */
+    /* That upload may begin: the writer has committed all writes, and writes no more without a new grant. */
+    REQUESTER_IDLE,
+    REQUESTER_MOVES, /* like REQUESTER_IDLE, but the writer waits for the move of its block */
 };
 
 enum writeback_outlook {
     OUTLOOK_NONE,      /* no attachment writes back */
     OUTLOOK_PAST,      /* no upload will free space, but workers may not yet know of the last ones */
     OUTLOOK_OTHERS,    /* uploads of other files will free space */
-    OUTLOOK_THIS_FILE, /* the upload of this file will */
+    OUTLOOK_THIS_FILE, /* the upload of this file will free space */
     OUTLOOK_SPILLED,   /* the upload of this file has freed space */
-    OUTLOOK_MOVE,      /* its block can move to another worker */
+    OUTLOOK_MOVE,      /* the refused block can move to another worker */
     OUTLOOK_MOVED,
 };
 
@@ -75,20 +78,22 @@ enum writeback_pause { WRITEBACK_PAUSED = 1, WRITEBACK_RESTORED };
 enum writeback_command {
     WRITEBACK_PAUSE = 1,
     WRITEBACK_RESUME,
-    WRITEBACK_SAVE_OPEN,       /* upload the files that are open for writing, as they are now. inode: only that one */
-    WRITEBACK_RETRY,           /* inode */
-    WRITEBACK_RETRY_OVERWRITE, /* inode: ours replaces the object of another program, or goes although a write failed */
-    WRITEBACK_FLUSH,           /* somebody waits for all finalized files, so delay none of them */
-    WRITEBACK_FLUSH_PART, /* the same for one path, so the logs elsewhere keep their delay. inode: a log at that path, or 0 */
+    WRITEBACK_SAVE_OPEN, /* upload the files that are open for writing, as they are now. inode: only that one */
+    WRITEBACK_RETRY,     /* retry the upload of `inode` */
+    /* Retry `inode`, and replace another program's object, or upload although a write has failed. */
+    WRITEBACK_RETRY_OVERWRITE,
+    WRITEBACK_FLUSH, /* somebody waits for all finalized files, so delay none of them */
+    /* Like WRITEBACK_FLUSH for one path: logs elsewhere keep their delay. inode: a log at that path, or 0. */
+    WRITEBACK_FLUSH_PART,
 };
 
 enum orphan_keys_command {
     ORPHAN_KEYS_LIST = 1,
-    ORPHAN_KEYS_CHECK,  /* sends no request to the store */
-    ORPHAN_KEYS_DELETE, /* each only while it has its listed identity */
+    ORPHAN_KEYS_CHECK,  /* only check the keys, without a request to the store */
+    ORPHAN_KEYS_DELETE, /* delete each key, but only while it has its listed identity */
 };
 #define ORPHAN_KEYS_PER_PAGE   500u
-#define ORPHAN_KEYS_PER_DELETE 32u /* in one request */
+#define ORPHAN_KEYS_PER_DELETE 32u /* the most keys in one ORPHAN_KEYS_DELETE */
 
 enum writeback_state { WRITEBACK_WAITING = 1, WRITEBACK_OPEN, WRITEBACK_ACTIVE, WRITEBACK_BLOCKED };
 
@@ -109,10 +114,10 @@ enum writeback_reason {
     REASON_BLOCKED_KEY,
     REASON_CLASH,
     REASON_FENCE,
-    REASON_RENAME, /* the entry stands for all keys below it */
+    REASON_RENAME, /* a directory is renamed, and the entry stands for all keys below it */
     REASON_OLD_FILES,
     REASON_OLD_MARKER,
-    REASON_READER, /* only in the list of kept files */
+    REASON_READER, /* a reader needs the object; appears only in the list of kept files */
 };
 
 /* Returns a text that follows "waits for", or NULL for an unknown reason. */

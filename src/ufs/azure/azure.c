@@ -53,8 +53,8 @@ static const struct bucket_code codes[] = {
     {"DirectoryIsNotEmpty", -ENOTEMPTY},
     {"DirectoryNotEmpty", -ENOTEMPTY},
     {"PathConflict", -ENOTDIR},
-    {"CannotVerifyCopySource", -EOPNOTSUPP}, /* such as behind a firewall: then we send the bytes */
-    {"APINotImplemented", -EOPNOTSUPP},      /* Azurite */
+    {"CannotVerifyCopySource", -EOPNOTSUPP}, /* for example behind a firewall: we then send the bytes ourselves */
+    {"APINotImplemented", -EOPNOTSUPP},      /* from the emulator Azurite */
     {0},
 };
 
@@ -123,7 +123,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     }
 }
 
-/* The folder "a" appears as the marker "a/", and not as an object "a". */
+/* Translates the response for a folder: the folder "a" appears as the marker "a/", and not as an object "a". */
 static void translate_folder(struct bucket_job *j)
 {
     const char *key = bucket_request_key(j);
@@ -165,7 +165,8 @@ static bool on_response(struct bucket_job *j)
 
 /* ---- opening ---- */
 
-/* `host` is the host of CONTAINER@ACCOUNT.dfs.core.windows.net, or only the account. */
+/* Derives the account and the endpoint. `host` is the host of CONTAINER@ACCOUNT.dfs.core.windows.net, or only the
+ * account. */
 static int take_host(struct ufs *u, const char *host, struct buf *endpoint, char *message, size_t size)
 {
     const char *rest = strchrnul(host, '.'), *given = ufs_param(u, "account");
@@ -193,7 +194,7 @@ static int take_place(struct ufs *u, struct bucket *b, char *message, size_t siz
                           "'%s' is no container: expected az://CONTAINER/PREFIX or "
                           "abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX",
                           b->name);
-    sprintf(u->root + n, "/%s", u->prefix); /* without the host */
+    sprintf(u->root + n, "/%s", u->prefix); /* the root leaves out the host */
     int r = host ? take_host(u, host, &endpoint, message, size) : 0;
     if (r < 0 || (r = azure_take_connection_string(u, message, size)) < 0)
         return r;

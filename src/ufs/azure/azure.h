@@ -21,14 +21,14 @@
 #define AZURE_ACL    "x-ms-acl"
 #define AZURE_OWNER  "x-ms-owner"
 #define AZURE_GROUP  "x-ms-group"
-#define AZURE_RIGHTS "cv_rights" /* metadata: see azure_rights.c */
+#define AZURE_RIGHTS "cv_rights" /* the metadata entry that records a blob's owner and ACL: see azure_rights.c */
 
 struct azure {
     struct bucket bucket;
     uint8_t key[KEYS_KEY_MAX]; /* the account key, decoded */
     size_t key_n;
-    bool knows_folders; /* bucket.has_folders is settled */
-    bool refuses_tags;  /* learned */
+    bool knows_folders; /* the value of bucket.has_folders is final */
+    bool refuses_tags;  /* the service has refused a request with tags */
 };
 
 static inline struct azure *azure_of(const struct bucket_job *j)
@@ -56,7 +56,7 @@ static inline bool azure_is_action(const char *query)
 
 extern const struct bucket_dialect azure_dialect;
 
-/* For struct ufs_ops. */
+/* The driver's functions for struct ufs_ops. */
 void azure_stat(struct ufs *u, struct ufs_op *op, struct text key);
 void azure_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive);
 void azure_write(struct ufs *u, struct ufs_op *op);
@@ -65,12 +65,12 @@ int azure_request(struct bucket_write *x);
 int azure_written(struct bucket_write *x, int result);
 bool azure_follows_up(struct bucket_write *x);
 
-/* Add to the request the rights that x->description has. */
+/* Adds to the request the rights that x->description has. */
 void azure_rights_record(struct bucket_write *x);
 /* After a HEAD of an unfinished blob: x->description gets its metadata, and those recorded rights that it lacks. */
 void azure_rights_recall(struct bucket_write *x);
-/* The first requests the ACL of the parent folder. After the response, the second prints the ACL that a new folder gets
- * there. */
+/* azure_rights_fetch_parent() requests the ACL of the parent folder. After the response, azure_rights_of_child()
+ * prints the ACL that a new folder gets there. */
 void azure_rights_fetch_parent(struct bucket_write *x);
 void azure_rights_of_child(const struct bucket_write *x, struct buf *acl);
 bool azure_rights_are_due(const struct bucket_write *x);
@@ -82,6 +82,6 @@ uint64_t azure_time_ns(const char *date); /* parses an HTTP date; 0: invalid */
 void azure_list_query(const struct bucket_job *j, struct buf *query);
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
 
-/* Fill in the parameters that connection_string stands for. Errors of both: -EINVAL with a message; -ENOMEM. */
+/* Fills in the parameters that connection_string stands for. Errors of both: -EINVAL with a message; -ENOMEM. */
 int azure_take_connection_string(struct ufs *u, char *message, size_t size);
 int azure_open_keys(struct ufs *u, struct azure *a, char *message, size_t size);

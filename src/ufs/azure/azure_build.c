@@ -22,7 +22,8 @@ static void sign_text(const struct azure *a, const struct buf *text, char out[SI
     EVP_EncodeBlock((unsigned char *)out, digest, sizeof(digest));
 }
 
-/* The service sorts names as Windows does: it skips hyphens, and '_' comes before digits. */
+/* Returns the sort weight of the next character of a header's name. The service sorts names as Windows does: it
+ * skips hyphens, and '_' comes before digits. */
 static int next_weight(const char **name)
 {
     *name += strspn(*name, "-");
@@ -107,7 +108,8 @@ static void print_source_sas(const struct bucket_write *x, struct buf *url)
     ufs_print_field(url, "sig", signature);
 }
 
-/* The service reads the source as any client would, so the request's own signature does not count for it. */
+/* Adds the source of a copy, with its own authorization. The service reads the source as any client would, so the
+ * request's own signature does not count for it. */
 static int add_source(const struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
@@ -125,7 +127,7 @@ static int add_source(const struct bucket_write *x)
     return url.n > SOURCE_URL_MAX ? -EOPNOTSUPP : 0;
 }
 
-/* Only the Data Lake endpoint has the actions on ACLs. */
+/* Prints the endpoint of a request. Only the Data Lake endpoint has the actions on ACLs. */
 static void print_base(struct bucket_job *j, const char *query)
 {
     const char *base = bucket_of(j)->place.base, *blob = strstr(base, ".blob.");

@@ -26,7 +26,8 @@ static void release(struct bucket_call *call)
     buf_fini(&call->query);
 }
 
-/* Not all credentials may query the account. Then the first listing shows its kind. */
+/* Handles the response to the query of the account's kind. Not all credentials may query the account. Then the first
+ * listing shows its kind. */
 static void on_account(struct bucket_job *j)
 {
     if (j->http.result < 0 || web_is_passing(&j->http)) {

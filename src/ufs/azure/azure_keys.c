@@ -18,7 +18,7 @@
 
 struct principal {
     const char *authority, *tenant, *client;
-    const char *secret, *certificate_file, *token_file; /* the first one that is set authenticates */
+    const char *secret, *certificate_file, *token_file; /* the first of these three that is set authenticates */
 };
 
 static int assert_by_certificate(struct keys_fetch *f, const struct principal *p, const char *url, struct buf *ret)
@@ -85,7 +85,8 @@ static const char *parameter_or(const struct keys_fetch *f, const char *name, co
     return *ufs_param(f->u, name) ? ufs_param(f->u, name) : keys_environment(variable);
 }
 
-/* A host's secret goes only to the authority in that host's environment, never to one from the parameters. */
+/* Fetches a token for the principal in the environment. A host's secret goes only to the authority in that host's
+ * environment, never to one from the parameters. */
 static int fetch_by_environment(struct keys_fetch *f, struct ufs_keys *ret)
 {
     const char *source = ufs_param(f->u, "credentials");
@@ -107,7 +108,7 @@ static int fetch_by_environment(struct keys_fetch *f, struct ufs_keys *ret)
                    : sign_in(f, &p, ret);
 }
 
-/* App Service and Container Apps name their own address. */
+/* Fetches a token for the host's managed identity. App Service and Container Apps name their own address. */
 static int fetch_managed_identity(struct keys_fetch *f, struct ufs_keys *ret)
 {
     const char *service = keys_environment("IDENTITY_ENDPOINT"), *secret = keys_environment("IDENTITY_HEADER");
@@ -192,7 +193,7 @@ static int take_key(struct ufs *u, struct azure *a, const char *key, char *messa
     return 0;
 }
 
-/* Users paste the token, the token after a '?', or the whole URL. */
+/* Parses a shared access signature. Users paste the token, the token after a '?', or the whole URL. */
 static int take_sas(struct azure *a, const char *sas, char *message, size_t size)
 {
     sas = strchr(sas, '?') ? strchr(sas, '?') + 1 : sas;

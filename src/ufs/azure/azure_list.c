@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* List Blobs: the query and the response. */
+/* Builds the query of Azure's List Blobs, and parses its response. */
 #include <stdio.h>
 #include <time.h>
 
@@ -68,7 +68,7 @@ static void take_property(struct reader *rd, const char *name, const struct xml_
     }
 }
 
-/* A folder is shown as a marker would be. */
+/* Adds a blob or prefix to the page. A folder is shown as a marker would be. */
 static int take_entry(struct reader *rd, bool prefix)
 {
     if (!rd->name.n)

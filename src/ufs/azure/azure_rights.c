@@ -9,7 +9,7 @@
 #include "ufs/azure/azure.h"
 
 #define DEFAULT   "default:"
-#define USUAL_ACL "user::rwx,group::r-x,other::---" /* of a folder: 0777 with the umask 0027 */
+#define USUAL_ACL "user::rwx,group::r-x,other::---" /* the default ACL of a folder: 0777 with the umask 0027 */
 
 /* After refusals, the rights are given up in this order. */
 static const char *const rights[] = {AZURE_OWNER, AZURE_GROUP, AZURE_ACL};
@@ -66,8 +66,8 @@ void azure_rights_request(struct bucket_write *x)
             bucket_headers_add(&c->headers, "%s", line);
 }
 
-/* Only a superuser can change the owner, and an owner can choose only among their own groups. So after a refusal we
- * request less, but always the ACL. */
+/* Handles the response to setting a blob's rights. Only a superuser can change the owner, and an owner can choose
+ * only among their own groups. So after a refusal we request less, but always the ACL. */
 int azure_rights_written(struct bucket_write *x, int result)
 {
     const struct bucket_job *j = x->job;

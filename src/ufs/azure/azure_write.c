@@ -38,7 +38,7 @@ static bool is_ascii(const char *s)
     return !*s;
 }
 
-/* A name must be an identifier of C#, and unique in any case. */
+/* Adds a metadata entry. A name must be an identifier of C#, and unique in any case. */
 static bool add_entry(struct bucket_headers *h, const char *entry)
 {
     const size_t n = strspn(entry, UFS_ALPHANUMERIC "_");
@@ -69,7 +69,7 @@ static bool add_tags(struct bucket_write *x, const char *tags)
     return true;
 }
 
-/* Returns false if a blob cannot hold the line. */
+/* Adds a line of a description to the request. Returns false if a blob cannot hold the line. */
 static bool add_line(struct bucket_write *x, const char *line, bool only_metadata)
 {
     struct bucket_headers *h = &x->call.headers;
@@ -107,7 +107,7 @@ static bool is_upload_id(const char *id)
     return strspn(id, "0123456789abcdef") == ID_DIGITS && id[ID_DIGITS] == ':' && ufs_is_word(id);
 }
 
-/* 64 letters and digits are valid Base64, so the id needs no encoding. */
+/* Formats the id of a block. 64 letters and digits are valid Base64, so the id needs no encoding. */
 static void block_id(const struct ufs_write *w, const char *etag, uint32_t number, char out[BLOCK_ID_BYTES])
 {
     snprintf(out, BLOCK_ID_BYTES, "%.*s%.*s%0*u", ID_DIGITS, w->upload_id.p, UFS_MD5_DIGITS, etag, NUMBER_DIGITS,
@@ -148,7 +148,7 @@ static void request_block_list(struct bucket_write *x)
     }
     ufs_print(&x->call.before, "</BlockList>");
     bucket_headers_add(&x->call.headers, "content-type: application/xml");
-    /* The scope of its blocks. */
+    /* The commit names the encryption scope of the upload's blocks. */
     bucket_headers_set(&x->description, BUCKET_KMS_KEY, x->w->upload_id.p + ID_DIGITS + 1);
     add_description(x, false);
     azure_rights_record(x);
@@ -157,7 +157,7 @@ static void request_block_list(struct bucket_write *x)
 struct blocks {
     const struct ufs_write *w;
     struct ufs_part *read;                    /* the block that is being parsed; NULL: it belongs to another upload */
-    struct ufs_part parts[UFS_PARTS_MAX + 1]; /* by number */
+    struct ufs_part parts[UFS_PARTS_MAX + 1]; /* indexed by the part's number */
     bool repeated[UFS_PARTS_MAX + 1];         /* the block was sent with different bytes, in an unknown order */
 };
 
@@ -194,8 +194,9 @@ static int emit_blocks(struct bucket_write *x)
 
 /* ---- aborts ---- */
 
-/* Delete Blob also takes a blob that has only uncommitted blocks. Only a write drops those of a committed one. That
- * would change its ETag under its readers, and bill a new version. So those blocks stay, and the abort says so. */
+/* Builds the next request of an abort. Delete Blob also takes a blob that has only uncommitted blocks. Only a write
+ * drops those of a committed one. That would change its ETag under its readers, and bill a new version. So those
+ * blocks stay, and the abort says so. */
 static int request_abort(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -208,7 +209,7 @@ static int request_abort(struct bucket_write *x)
     } else if (x->step != DROP_BLOCKS) {
         c->kind = (struct bucket_kind_row){"GET", UFS_LIST};
         ufs_print(&c->query, "blocklisttype=%s&comp=blocklist", x->step == COUNT_BLOCKS ? "uncommitted" : "all");
-    } else { /* a blob that somebody has committed meanwhile fails this condition */
+    } else { /* a blob that somebody has committed since the check fails this condition */
         c->kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
         bucket_headers_add(&c->headers, "if-unmodified-since: Sat, 01 Jan 2000 00:00:00 GMT");
     }
@@ -308,7 +309,7 @@ static void request_folder(struct bucket_write *x)
     bucket_headers_add(&c->headers, "if-none-match: *");
 }
 
-/* A renamed folder brings its own ACL. */
+/* Returns whether the write needs the ACL of the parent folder. A renamed folder brings its own ACL. */
 static bool needs_parents_acl(const struct bucket_write *x)
 {
     return x->w->replaces && !x->w->previous.n && !x->token.n && *bucket_headers_value(&x->job->seen, AZURE_ACL);
@@ -320,7 +321,7 @@ static int folder_written(struct bucket_write *x, int result)
         return result;
     if (x->step == CHECK_PARENT) {
         azure_rights_of_child(x, &x->token);
-        x->step = CHECK_FOLDER; /* for its ETag */
+        x->step = CHECK_FOLDER; /* the check gets the folder's ETag */
         return BUCKET_SEND;
     }
     if (x->step == CHECK_FOLDER && result == 0)
@@ -330,7 +331,7 @@ static int folder_written(struct bucket_write *x, int result)
     else if (x->step == FIRST && (result == -CV_STALE_IDENTITY || x->job->http.status == 409))
         x->step = CHECK_FOLDER;
     else if (result == -CV_STALE_IDENTITY && x->w->kind == UFS_WRITE_MKDIR)
-        return BUCKET_VERIFY; /* our own earlier attempt, or a later change of another program */
+        return BUCKET_VERIFY; /* the cause is our own earlier attempt, or a later change by another program */
     else
         return result;
     return BUCKET_SEND;
@@ -425,7 +426,8 @@ int azure_request(struct bucket_write *x)
     return BUCKET_SEND;
 }
 
-/* Without a hierarchical namespace, a directory may have a folder of Hadoop's beside its marker, and both must go. */
+/* Returns whether a write needs further requests. Without a hierarchical namespace, a directory may have a folder of
+ * Hadoop's beside its marker, and both must go. */
 bool azure_follows_up(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;

@@ -30,7 +30,7 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
     if (root && bucket_wants_entries(j))
         j->kind = BUCKET_STAT_LIST;
-    j->recursive = op->as_of_ns; /* a prefix would prove nothing */
+    j->recursive = op->as_of_ns; /* for a past time, a listed prefix would not prove that a directory existed */
     if (!root && op->seek == UFS_SEEK_DIRECTORY)
         bucket_job_seek_directory(j);
     else
@@ -135,7 +135,7 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
     return 0;
 }
 
-/* Amazon's directory buckets neither sort their keys nor take start-after. */
+/* Applies the parameter `order`. Amazon's directory buckets neither sort their keys nor take start-after. */
 static int take_order(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
     const char *order = ufs_param(u, "order");

@@ -37,23 +37,24 @@ struct bucket {
     struct bucket_place place;
     struct keyring keys;
     struct bucket_times times;
-    char remark[80]; /* for the user who attaches the bucket */
+    char remark[80]; /* a remark for the user who attaches the bucket */
     bool opaque_etags;
-    bool append_only; /* the parameter of that name */
+    bool append_only; /* the attachment parameter append_only */
     bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */
     bool canned_acls; /* see bucket_protection_note_canned_acl() */
     /* Properties of the service, known or learned from its responses. */
     bool has_folders;   /* a directory is an object without a final '/', so listings are not in the order of keys */
-    bool any_order;     /* order=any */
+    bool any_order;     /* the attachment has the parameter order=any */
     bool found_order;   /* a page had more sorted keys in a row than chance explains */
     bool found_folders; /* another program has left folders beside the markers */
     bool first_version; /* the service has only version 1 of S3's listing API */
-    bool needs_md5;     /* with every body: the service encrypts with a KMS, or locks objects */
-    bool refuses_md5;   /* Content-MD5; the header with a CRC32 takes its place */
+    bool needs_md5;     /* every body needs an MD5: the service encrypts with a KMS, or locks objects */
+    bool refuses_md5;   /* the service refuses Content-MD5; the header with a CRC32 takes its place */
     bool bare_etags;    /* If-Match of a write must have no quotes */
     bool no_tags;       /* objects have no tags except those that a HEAD counts */
     bool no_acls;       /* objects have no ACLs that need a separate request */
-    unsigned refuses_conditions; /* a bit for each enum ufs_write_kind */
+    /* The kinds of writes whose conditions the service refuses, a bit for each enum ufs_write_kind. */
+    unsigned refuses_conditions;
 };
 
 enum { BUCKET_PASSES = 1, BUCKET_BAD_KEYS = 2 };
@@ -61,7 +62,7 @@ enum { BUCKET_PASSES = 1, BUCKET_BAD_KEYS = 2 };
 /* An error that a service names. A list ends with an empty row. */
 struct bucket_code {
     const char *code;
-    int result; /* 0: by the status */
+    int result; /* our error code; 0: the HTTP status decides */
     unsigned flags;
     const char *advice; /* may be NULL */
 };
@@ -71,17 +72,17 @@ struct bucket_dialect {
     /* Sets the place, the keys and the known properties of the service. b->name is the URI's authority. */
     int (*open)(struct ufs *u, struct bucket *b, char *message, size_t size);
 
-    /* Fill j->url and j->headers, and sign. j->http has method and body. Errors: -ENOMEM. */
+    /* Fills j->url and j->headers, and signs the request. j->http has method and body. Errors: -ENOMEM. */
     int (*build)(struct bucket_job *j);
     /* Receives a header of the response, and adds the object's properties to j->seen. */
     void (*header)(struct bucket_job *j, struct text name, struct text value);
     /* Runs when a request has ended. Sets j->code and j->said, and translates j->http into the response that S3 would
      * give. Returns true if it has sent the request again. */
     bool (*on_response)(struct bucket_job *j);
-    /* Fill and sort a page. Errors: -CV_BAD_MESSAGE it is no listing; -ENOMEM. */
+    /* Fills and sorts a page. Errors: -CV_BAD_MESSAGE the document is no listing; -ENOMEM. */
     int (*read_page)(struct bucket_job *j, struct text document, struct bucket_page *page);
     const struct bucket_code *codes;
-    const char *(*permission)(const struct bucket_job *j); /* advice after 401 or 403 */
+    const char *(*permission)(const struct bucket_job *j); /* returns the advice for a 401 or 403 */
 
     /* Both return an enum bucket_next (bucket_write.h) or an error. request() fills x->call for a write's next request. */
     int (*request)(struct bucket_write *x);
@@ -99,7 +100,7 @@ struct bucket_dialect {
     bool has_conditions;                   /* every service of this API enforces conditions as they are sent */
     bool copies_tags;                      /* a copy keeps the tags without a request */
     bool describes_at_end;                 /* an upload in parts gets its description when it is completed */
-    bool has_first_version;                /* of listings */
+    bool has_first_version;                /* the API also has version 1 of listings */
     bool lists_start_key;                  /* a listing begins with the key that it was given, not after it */
     bool lists_metadata;                   /* read_page() calls bucket_page_describe() */
     bool lists_no_history;                 /* a listing has only the current version of each object */
@@ -107,7 +108,7 @@ struct bucket_dialect {
     bool has_generations;                  /* j->generation identifies an object, not the ETag */
 };
 
-/* For struct ufs_ops. */
+/* The driver's functions for struct ufs_ops. */
 int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text authority, char *message, size_t size);
 void bucket_close(struct ufs *u);
 void bucket_check(struct ufs *u, struct ufs_op *op);

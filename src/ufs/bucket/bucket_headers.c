@@ -36,7 +36,7 @@ const char *bucket_headers_next(const struct bucket_headers *h, const char *line
     return at < h->lines.n ? first + at : NULL;
 }
 
-/* name may be a whole line. */
+/* `name` may also be a whole line "name: value". */
 const char *bucket_headers_value(const struct bucket_headers *h, const char *name)
 {
     size_t n = strcspn(name, ":");

@@ -12,24 +12,24 @@
 #define BUCKET_ACL        "x-amz-acl"
 #define BUCKET_GRANT      "x-amz-grant-"
 #define BUCKET_CHECKSUM   "x-amz-checksum-"
-#define BUCKET_MD5        "cv-content-md5" /* of a whole object, where the writer must set it */
+#define BUCKET_MD5        "cv-content-md5" /* the MD5 of a whole object, where the writer must set it */
 #define BUCKET_UNFINISHED "cv-unfinished"  /* the remaining steps of the object's write, in its dialect's terms */
 
 /* Lines "name: value", a zero after each. */
 struct bucket_headers {
     struct buf lines;
     unsigned count;
-    bool incomplete; /* of a response: the object has metadata that is not here */
+    bool incomplete; /* in a response: the object has further metadata that the service did not send */
 };
 
 void bucket_headers_add(struct bucket_headers *h, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void bucket_headers_clear(struct bucket_headers *h);
-/* The line after this one; the first after NULL; NULL after the last. */
+/* Returns the line after `line`, or the first if `line` is NULL. Returns NULL after the last. */
 const char *bucket_headers_next(const struct bucket_headers *h, const char *line);
-/* Returns "" if the header is missing. */
+/* Returns the value of a header, or "" if it is missing. */
 const char *bucket_headers_value(const struct bucket_headers *h, const char *name);
 
-void bucket_headers_set(struct bucket_headers *h, const char *name, const char *value); /* "": remove it */
+void bucket_headers_set(struct bucket_headers *h, const char *name, const char *value); /* "" removes the header */
 void bucket_headers_remove(struct bucket_headers *h, const char *name);
 
 static inline const char *bucket_line_value(const char *line)

@@ -54,7 +54,8 @@ void bucket_job_end_later(struct bucket_job *j, int result)
     loop_post(j->op->ufs->loop, &j->failure);
 }
 
-/* A service that does not know a header may sign without it, and blame the secret key. */
+/* Returns whether the refusal blames the signature. A service that does not know a header may sign without it, and
+ * blame the secret key. */
 static bool blames_signature(const struct bucket_job *j)
 {
     return strcmp(j->code, "SignatureDoesNotMatch") == 0;
@@ -185,7 +186,7 @@ static int check_fit(struct bucket_job *j)
         return -CV_STALE_IDENTITY;
     }
     j->misfit = true;
-    /* Some services replace the content before the ETag. For a moment, only the size then shows the change. */
+    /* Some services replace the content before the ETag. For a moment, only the size shows the change. */
     if (other_size && !q->weak_etag) {
         snprintf(q->error, sizeof(q->error), "the object has another size than it had");
         return -CV_STALE_IDENTITY;
@@ -365,7 +366,8 @@ static int found_nothing(struct bucket_job *j)
     return -ENOENT;
 }
 
-/* Content-Length is optional in the response to a HEAD. Without it, a GET of a range shows the object's size. */
+/* Repeats a stat as a GET of one byte. Content-Length is optional in the response to a HEAD. Without it, a GET of a
+ * range shows the object's size. */
 static int stat_by_range(struct bucket_job *j)
 {
     j->op->entry = bucket_job_entry(j, 0);
@@ -485,7 +487,7 @@ static int on_failure(struct bucket_job *j)
     if (j->kind == BUCKET_CHECK_OBJECT && (q->status == 404 || q->status == 403))
         return found_nothing(j); /* keys that may only list get 403 for a missing object */
     if (j->kind == BUCKET_STAT && j->op->attributes && q->status == 400)
-        return -EACCES; /* such as an object that is encrypted with a key of its owner */
+        return -EACCES; /* for example, the object is encrypted with a key of its owner */
     if (j->kind == BUCKET_STAT_RANGE && q->status == 416 && q->range_total <= 0)
         return 0; /* no byte 0, so the object is empty; the HEAD gave the rest */
     switch (q->status) {
@@ -505,7 +507,8 @@ static int on_failure(struct bucket_job *j)
     }
 }
 
-/* A service may send "200 OK" before it has done the work, and then never send the result. */
+/* Checks that a successful response has its result. A service may send "200 OK" before it has done the work, and
+ * then never send the result. */
 static void check_whole(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
@@ -544,7 +547,7 @@ static void on_response(struct ufs_http_request *q)
     if (!ok && worth_retrying(j) && bucket_job_retry(j))
         return bucket_keep_refusal(j);
     if (!ok && doubts_keys(j)) {
-        bucket_explain(j); /* now, because the response is gone when the keyring replies */
+        bucket_explain(j); /* explain now, because the response is gone when the keyring replies */
         if (keyring_refused(&bucket_of(j)->keys, &j->keys))
             return;
     }

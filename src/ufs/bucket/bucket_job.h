@@ -29,23 +29,23 @@ const struct bucket_kind_row *bucket_kind_of(const struct bucket_job *j);
 enum bucket_need {
     BUCKET_NEEDED,   /* the write fails */
     BUCKET_OPTIONAL, /* a fallback exists, so a declined request gets few attempts */
-    BUCKET_TEST,     /* few attempts, whatever the failure */
+    BUCKET_TEST,     /* the request is a test, which gets few attempts whatever the failure */
 };
 
 /* A request of a write. The job signs, sends and retries it, and the write interprets the response. */
 struct bucket_call {
     struct bucket_kind_row kind;
-    const char *bucket, *key; /* NULL: the job's. key "": the bucket itself */
-    struct buf query;         /* encoded, in ascending order */
+    const char *bucket, *key; /* NULL: those of the job. key "": the bucket itself */
+    struct buf query;         /* the encoded query, with its parameters in ascending order */
     struct bucket_headers headers;
     struct ufs_body *body;
     struct buf before, after; /* sent around the body, or in its place */
-    struct buf path;          /* encoded; empty: that of the key */
+    struct buf path;          /* the encoded path; empty: that of the key */
     enum bucket_need need;
     bool slow;
-    bool anonymous;                      /* sent without credentials */
-    bool copies;                         /* the service reads the write's source */
-    const char *last_tag;                /* a complete response has this tag; NULL: no document */
+    bool anonymous;       /* sent without credentials */
+    bool copies;          /* the service reads the write's source */
+    const char *last_tag; /* the XML tag that a complete response has; NULL: the response has no document */
     void (*again)(struct bucket_job *j); /* sends in place of a plain retry; may be NULL */
     void (*on_response)(struct bucket_job *j);
     void (*release)(struct bucket_call *call); /* runs when the job ends */
@@ -55,7 +55,7 @@ struct bucket_call {
 struct bucket_growth {
     bool appendable;
     uint64_t created_ns;
-    char version[64]; /* the store's id; "": it keeps no versions */
+    char version[64]; /* the store's version id; "": it keeps no versions */
 };
 
 /* Sets e->version as attachment/object_growth.h says, if its old bytes are guaranteed. */
@@ -69,13 +69,13 @@ struct bucket_job {
     char *key; /* whole key in the bucket; of listings the prefix */
     size_t key_n;
     bool cancelled, in_flight, waiting;
-    bool wants_names;    /* check: a key must exist below the prefix */
-    bool redirected;     /* to another region, once */
+    bool wants_names;    /* in a check: a key must exist below the prefix */
+    bool redirected;     /* the job has followed a redirect to another region, which it does only once */
     bool probes_reason;  /* a HEAD was refused without a reason, so a GET of one byte fetches it */
-    int64_t object_size; /* GET: of the expected object; -1: any */
+    int64_t object_size; /* in a GET: the size of the expected object; -1: any */
     bool range_seen;     /* the response's range was compared with the requested one */
     bool accepts_gzip;   /* a response did not match the object, so the service may have unpacked it */
-    bool misfit;         /* the current response does not match */
+    bool misfit;         /* the current response does not match the requested object */
     bool lacks_result;   /* "200 OK" came without the call's last tag */
     unsigned attempts;
     char refusal[200]; /* why the attempt before this one failed, with advice */
@@ -83,29 +83,29 @@ struct bucket_job {
     struct loop_timer timer;
     struct loop_job failure; /* ends an operation that could not start, in a later iteration */
     struct ufs_http_request http;
-    struct buf url, secret_url; /* as messages show it; as it is sent, if that differs */
+    struct buf url, secret_url; /* the URL as messages show it, and as it is sent if that differs */
     struct buf response;        /* the response's body, unless that is the object's content */
-    char code[64], said[1024];  /* of a refusal */
+    char code[64], said[1024];  /* the error code and the message of the service's refusal */
     char generation[24];
     bool is_folder;       /* the response describes a directory */
     bool requests_folder; /* the marker "a/" stands for the folder "a", although the bucket has markers */
-    uint64_t patience_ns; /* from its start to its deadline */
-    struct bucket_headers headers, seen; /* those sent; the object's properties from the response */
+    uint64_t patience_ns; /* the time from the job's start to its deadline */
+    struct bucket_headers headers, seen; /* the request's headers; the object's properties from the response */
     struct bucket_call *call;
-    /* get */
-    char if_match[80];     /* etag the object must have; "" any */
+    /* The state of a GET. */
+    char if_match[80];     /* the ETag that the object must have; "": any */
     uint64_t offset, left; /* the range that remains to be read */
-    bool may_have_grown;   /* within op->version. No If-Match is sent then */
+    bool may_have_grown;   /* the object may have grown within op->version, so no If-Match is sent */
     struct bucket_growth growth;
-    /* list */
+    /* The state of a listing. */
     struct bucket_page page;
     struct ufs_level *level;        /* takes the entries in place of op->each; may be NULL */
     struct bucket_times_run *times; /* fetches the times of the page's entries */
-    bool timed;                     /* the page has its times, as far as they exist */
+    bool timed;                     /* the page's entries have their times, as far as those exist */
     char *from;                     /* the listing begins after this key; NULL: at the start */
     char *after, *token;            /* the key after which the next page begins; the continuation token */
     uint32_t max, given;
-    uint32_t idle_pages;      /* in a row, that brought no key */
+    uint32_t idle_pages;      /* pages in a row that brought no key */
     uint64_t pages, landmark; /* pages that had keys; the hash of an earlier page, to detect a cycle */
     bool old_token;           /* the token is from an earlier call, and may have expired */
     bool recursive;
@@ -131,7 +131,7 @@ int bucket_job_seek_directory(struct bucket_job *j);
 /* Ends the operation and frees the job. No request may be in flight. */
 void bucket_job_end(struct bucket_job *j, int result);
 
-/* The same in a later iteration of the loop. */
+/* Like bucket_job_end(), but in a later iteration of the loop. */
 void bucket_job_end_later(struct bucket_job *j, int result);
 
 /* Sends the request again after a pause. Returns false if the attempts or the time have run out. */
@@ -139,7 +139,7 @@ bool bucket_job_retry(struct bucket_job *j);
 /* Returns whether the last response says that the service cannot or will not execute such a request. Throttling, a
  * broken connection, expired keys and the state of an object do not count. */
 bool bucket_job_is_declined(const struct bucket_job *j);
-/* The object that the last response describes. */
+/* Returns the object that the last response describes. */
 struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size);
 
 /* Processes a complete page of a listing. Returns 1 if the next page must be requested.
@@ -153,12 +153,12 @@ bool bucket_wants_entries(const struct bucket_job *j);
 
 /* Writes the reason of a refusal and its remedy into the operation's message. */
 void bucket_explain(struct bucket_job *j);
-/* Alibaba names the missing action in an element of its own. Append that to j->said. */
+/* Appends the missing action to j->said. Alibaba names it in a separate XML element. */
 void bucket_note_denied_action(struct bucket_job *j, struct text document);
 /* Saves the explanation of a refusal. The deadline may end the next attempt, and a timeout alone would hide the cause. */
 void bucket_keep_refusal(struct bucket_job *j);
 
-/* The dialect's row for j->code; an empty one if it has none. */
+/* Returns the dialect's row for j->code, or an empty row if it has none. */
 const struct bucket_code *bucket_code_of(const struct bucket_job *j);
 
 static inline const char *bucket_url(const struct bucket_job *j)
@@ -169,13 +169,13 @@ static inline const char *bucket_url(const struct bucket_job *j)
 /* Notes that a job of many requests has made progress, which resets its attempts and its deadline. */
 void bucket_job_progress(struct bucket_job *j);
 
-/* These describe the job's next request. */
+/* The functions below describe the job's next request. */
 bool bucket_is_listing(const struct bucket_job *j);
 unsigned bucket_page_keys(const struct bucket_job *j);
 const char *bucket_request_bucket(const struct bucket_job *j);
 const char *bucket_request_version(const struct bucket_job *j); /* "": the current one */
 const char *bucket_request_key(const struct bucket_job *j);     /* "": the request is for the bucket itself */
-/* Add the range and If-Match of a read, or the headers of a call, to j->headers. range: the name of that header. */
+/* Adds the range and If-Match of a read, or the headers of a call, to j->headers. range: the name of that header. */
 void bucket_request_headers(struct bucket_job *j, const char *range);
 /* Points j->http.headers at the lines of j->headers. */
 void bucket_request_point(struct bucket_job *j);

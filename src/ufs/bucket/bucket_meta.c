@@ -33,21 +33,21 @@ static const struct convention {
     const char *name;
     enum meaning meaning;
 } conventions[] = {
-    /* Curvine, rclone, s3fs */
+    /* The names of Curvine, rclone and s3fs. */
     {"mtime", TIME},
     {"mode", MODE},
     {"uid", UID},
     {"gid", GID},
-    /* gcsfuse */
+    /* The names of gcsfuse. */
     {"gcsfuse_mtime", TIME},
     {"gcsfuse_symlink_target", TARGET},
-    /* gsutil, gcloud storage */
+    /* The names of gsutil and gcloud storage. */
     {"goog-reserved-file-mtime", TIME},
     {"goog-reserved-posix-mode", MODE},
     {"goog-reserved-posix-uid", UID},
     {"goog-reserved-posix-gid", GID},
     {"goog-reserved-file-is-symlink", IS_SYMLINK},
-    /* blobfuse */
+    /* The names of blobfuse. */
     {"is_symlink", IS_SYMLINK},
 };
 
@@ -181,7 +181,8 @@ static bool has_type(unsigned long mode)
     return mode <= UINT16_MAX && (S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode));
 }
 
-/* rclone writes octal and s3fs decimal, both without a prefix. The type bits show which it is. */
+/* Parses a recorded mode. rclone writes octal and s3fs decimal, both without a prefix. The type bits show which it
+ * is. */
 static uint32_t mode_parse(const char *s)
 {
     char *end;
@@ -276,7 +277,7 @@ struct draft {
     unsigned left_out;
 };
 
-/* Some services count the prefix of each name. */
+/* Returns the size of the metadata, as the service counts it. Some services count the prefix of each name. */
 static size_t metadata_bytes(const struct bucket_headers *h, bool with_prefix)
 {
     size_t n = 0;
@@ -342,7 +343,8 @@ static bool has_same_content(const struct ufs_write *w)
            (w->attributes.description.n && !w->attributes.new_content);
 }
 
-/* New content loses the set-ID bits, as on a disk. A symlink stays one, even where it is shown as a file. */
+/* Returns whether the new object keeps the old mode unchanged. New content loses the set-ID bits, as on a disk. A
+ * symlink stays one, even where it is shown as a file. */
 static bool keeps_mode(const struct ufs_write *w, uint32_t old)
 {
     if (!w->attributes.mode || (S_ISLNK(old) && has_same_content(w)))
@@ -357,7 +359,7 @@ static bool is_inherited(const char *line, const struct ufs_write *w, struct tex
     const char *value = strchr(line, ':') + strlen(": ");
     if (ufs_begins(line, BUCKET_META "cv-write:"))
         return false;
-    if (ufs_begins(line, BUCKET_META "md5chksum:")) /* rclone's, of the old content */
+    if (ufs_begins(line, BUCKET_META "md5chksum:")) /* rclone's checksum describes the old content */
         return has_same_content(w);
     const struct convention *c = convention_of(line);
     switch (c ? c->meaning : NO_MEANING) {
@@ -374,11 +376,12 @@ static bool is_inherited(const char *line, const struct ufs_write *w, struct tex
     if (ufs_begins(line, "content-encoding:") && !has_same_content(w) && !w->from.key.n) /* all bytes are new */
         return strcmp(value, "gzip") == 0 && start.n >= 2 && memcmp(start.p, "\x1f\x8b", 2) == 0;
     if (ufs_begins(line, "content-type:") && strcmp(value, UNKNOWN_TYPE) == 0)
-        return false; /* write_type() decides */
+        return false; /* write_type() decides about the content type */
     return ufs_begins(line, BUCKET_META) || describes_content(line);
 }
 
-/* Readers take mode, uid and gid together. An object without them gets none, unless a program has set one. */
+/* Adds the mode and the owners. Readers take mode, uid and gid together. An object without them gets none, unless a
+ * program has set one. */
 static void write_mode_and_owners(struct draft *d)
 {
     const struct ufs_attributes *a = &d->w->attributes;
@@ -416,7 +419,8 @@ static void write_time(struct draft *d, bool needed)
         bucket_headers_add(d->h, BUCKET_META "mtime: %s", text);
 }
 
-/* Programs write a file under a temporary name first. So an object of ours without a type gets one from its next name. */
+/* Adds the content type. Programs write a file under a temporary name first. So an object of ours without a type
+ * gets one from its next name. */
 static void write_type(struct draft *d)
 {
     const struct ufs_write *w = d->w;

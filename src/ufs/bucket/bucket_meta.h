@@ -18,7 +18,7 @@
 /* Keeps a header of a response if it describes the object. `name` is in S3's terms. */
 void bucket_meta_note(struct bucket_headers *seen, struct text name, struct text value);
 
-/* The same for an entry of metadata, in a store that keeps the case of their names. */
+/* Like bucket_meta_note(), for an entry of metadata in a store that keeps the case of their names. */
 void bucket_meta_note_entry(struct bucket_headers *seen, struct text name, struct text value);
 
 /* Appends the object's description (ufs_write.h) to `out`. */
@@ -26,18 +26,18 @@ void bucket_meta_describe(const struct bucket_headers *seen, struct buf *out);
 /* Parses a description into headers. Errors: -EINVAL a line is no header, or there are too many. */
 int bucket_meta_parse(struct text description, struct bucket_headers *ret);
 
-/* Set entry->storage_class, entry->tag, entry->unfinished and entry->metadata. */
+/* Sets entry->storage_class, entry->tag, entry->unfinished and entry->metadata. */
 void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry);
 
 /* Returns the target of a symlink whose object is empty, or "" if the content is the target. */
 const char *bucket_meta_target(const struct bucket_headers *seen);
 
-/* Append the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */
+/* Appends the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */
 void bucket_meta_read_xattrs(const struct bucket_headers *seen, struct buf *list);
 
 struct bucket_meta_rules {
-    size_t bytes;      /* of metadata that the service allows in all */
-    bool rfc3339;      /* the form of mtime that rclone reads there */
+    size_t bytes;      /* the most metadata that the service allows for one object */
+    bool rfc3339;      /* write mtime in RFC 3339, the form that rclone reads at this service */
     bool trims;        /* leave out inherited entries that do not fit */
     struct text start; /* the first bytes of the content, if they are loaded */
 };
@@ -48,8 +48,8 @@ struct bucket_meta_rules {
 void bucket_meta_write(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old,
                        const struct bucket_meta_rules *rules);
 
-/* With keys of a KMS, an ETag is not the content's MD5. */
+/* Returns whether the object is encrypted with a key of a KMS. Its ETag is then not the content's MD5. */
 bool bucket_meta_hides_md5(const struct bucket_headers *seen);
 
-/* "1700000000.25", "1700000000", "-1.5" or "2023-11-14T22:13:20.25Z" as a time of store_time.h; 0: no time. */
+/* Parses "1700000000.25", "1700000000", "-1.5" or "2023-11-14T22:13:20.25Z" into a time of store_time.h. 0: no time. */
 uint64_t bucket_time_parse(struct text value);

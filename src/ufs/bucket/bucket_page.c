@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "ufs/bucket/bucket_meta.h"
 
-#define ENTRIES_MAX 16384 /* services give 1000 */
+#define ENTRIES_MAX 16384 /* the most entries of a page; services give 1000 */
 
 void bucket_page_entry_fini(struct bucket_page_entry *e)
 {

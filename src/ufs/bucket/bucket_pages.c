@@ -22,7 +22,8 @@
 #include "ufs/bucket/bucket_job.h"
 
 #define IDLE_PAGES_MAX 1000
-#define ORDERED_RUN    12 /* shuffled keys are sorted by chance once in 12! = 479 million times */
+/* So many sorted keys in a row prove order: shuffled keys do that once in 479 million times. */
+#define ORDERED_RUN 12
 
 static bool requests_first_version(const struct bucket_job *j)
 {
@@ -56,7 +57,8 @@ static int fail_without_progress(struct bucket_job *j)
     return -CV_BAD_MESSAGE;
 }
 
-/* Tokens may differ while the pages repeat. Brent's algorithm detects such a cycle. */
+/* Returns whether the listing repeats its pages. Tokens may differ while the pages repeat. Brent's algorithm detects
+ * such a cycle. */
 static bool goes_in_circles(struct bucket_job *j, struct text last)
 {
     const uint64_t hash = hash_bytes(0, last.p, last.n);
@@ -127,8 +129,8 @@ static bool goes_back(const struct bucket_job *j)
     return false;
 }
 
-/* A directory's listing switches to by_levels at the first sign of disorder, since the name of an object depends on its
- * neighbours. */
+/* Checks that the page is in order. A directory's listing switches to by_levels at the first sign of disorder, since
+ * the name of an object depends on its neighbours. */
 static int check_order(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);
@@ -189,8 +191,8 @@ static int emit_entries(struct bucket_job *j, const struct bucket_page_entry *en
     return 0;
 }
 
-/* A prefix without keys is a typing mistake, or the key of an object. Prepares a HEAD that checks the latter, and
- * returns 1. */
+/* Checks why a prefix has no keys. A prefix without keys is a typing mistake, or the key of an object. Prepares a
+ * HEAD that checks the latter, and returns 1. */
 static int search_for_object(struct bucket_job *j)
 {
     j->key[--j->key_n] = '\0'; /* remove the final slash */
@@ -206,7 +208,7 @@ static bool has_key(const struct bucket_job *j)
     return false;
 }
 
-/* An indirect entry is wrong without its HEAD. */
+/* Returns whether the page holds all entries of the directory. An indirect entry is wrong without its HEAD. */
 static bool is_whole_directory(const struct bucket_job *j)
 {
     for (size_t i = 0; i < j->page.count; i++)
@@ -224,7 +226,7 @@ static int after_last_page(struct bucket_job *j)
     if (!(bucket_of(j)->has_folders || bucket_of(j)->found_folders) || j->op->seek != UFS_SEEK_DIRECTORY || !j->key_n)
         return -ENOENT;
     j->requests_folder = true;
-    j->kind = BUCKET_STAT; /* an empty folder is not below itself */
+    j->kind = BUCKET_STAT; /* an empty folder does not appear in its own listing */
     return 1;
 }
 
@@ -251,7 +253,7 @@ int bucket_take_page(struct bucket_job *j)
         return bucket_wants_entries(j) && is_whole_directory(j) ? emit_entries(j, entries, count) : 0;
     }
     if (page->more && (page->token.n ? repeats_token(j) : !is_later(j, last) && !is_later(j, ufs_text(&page->marker))))
-        return prepare_next_page(j, ufs_string(&page->token), last); /* the same page again */
+        return prepare_next_page(j, ufs_string(&page->token), last); /* request the same page again */
     int r = j->kind == BUCKET_LIST ? check_order(j) ?: emit_entries(j, entries, count) : 0;
     if (r)
         return r < 0 ? r : 0;
@@ -261,7 +263,7 @@ int bucket_take_page(struct bucket_job *j)
         return after_last_page(j);
     if (j->level && j->level->count_max && j->level->count >= j->level->count_max)
         return -E2BIG;
-    /* A level emits no name before it has all, and a page may have only old versions. */
+    /* A listing by levels emits no name before it has all, and a page of versions may have only old ones. */
     if (j->level || j->op->as_of_ns)
         bucket_job_progress(j);
     const bool full = j->max && j->given + bucket_of(j)->dialect->lists_start_key >= j->max;

@@ -20,7 +20,7 @@ void bucket_place_fini(struct bucket_place *p)
     *p = (struct bucket_place){0};
 }
 
-/* The first match counts. */
+/* The partitions of AWS. The first row that matches a region counts. */
 static const struct partition {
     const char *region_prefix, *domain, *dualstack_domain;
 } partitions[] = {{"cn-", ".amazonaws.com.cn", ".api.amazonwebservices.com.cn"},
@@ -68,7 +68,8 @@ static const char *aws_domain_of(const char *host, size_t n)
     return NULL;
 }
 
-/* curl omits the scheme's default port from the header Host, so the signature must omit it, too. */
+/* Returns the length of the host without a default port. curl omits the scheme's default port from the header Host,
+ * so the signature must omit it, too. */
 static size_t without_own_port(const char *host, size_t n, bool https)
 {
     const char *port = https ? ":443" : ":80";

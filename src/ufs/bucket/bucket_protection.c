@@ -9,7 +9,7 @@
 #include "ufs/ufs_url.h"
 #include "ufs/ufs_xml.h"
 
-#define TEXT_BYTES 1025 /* of a tag's name or value, or of a grantee */
+#define TEXT_BYTES 1025 /* the size of a tag's name or value, or of a grantee */
 
 static bool is(const char *a, const char *b)
 {
@@ -57,7 +57,7 @@ static int add_tag(struct buf *out, struct text name, struct text value)
     return r ? r : url_encode(value, false, out);
 }
 
-/* "a=b c,d=" becomes "a=b%20c&d=". */
+/* Encodes a list of tags: "a=b c,d=" becomes "a=b%20c&d=". */
 static int encode_tags(const char *list, struct buf *out)
 {
     int r = 0;
@@ -249,7 +249,8 @@ static bool copy_headers(struct bucket_headers *h, const struct bucket_headers *
     return h->count > before;
 }
 
-/* AWS reports AES256 for every object, so a parameter overrides that. It does not override an object's own KMS key. */
+/* Adds the encryption headers. AWS reports AES256 for every object, so a parameter overrides that. It does not
+ * override an object's own KMS key. */
 static void write_encryption(struct bucket_headers *h, const struct ufs *u, const struct bucket_headers *old,
                              enum bucket_origin origin)
 {
@@ -312,7 +313,8 @@ static void write_rest(struct bucket_headers *h, struct ufs_change *c, const str
     }
 }
 
-/* Accounts mean nothing in another service, and a copy makes nothing public. Only a private object stays as it is. */
+/* Adds the ACL of a copy from another service. Accounts mean nothing in another service, and a copy makes nothing
+ * public. Only a private object stays as it is. */
 static void write_foreign_acl(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old)
 {
     for (const char *line = NULL; (line = bucket_headers_next(old, line));) {

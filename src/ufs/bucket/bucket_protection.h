@@ -16,7 +16,7 @@ enum bucket_origin {
     BUCKET_GIVEN,         /* the writer has described the new object */
 };
 
-/* A list ends with an empty row. */
+/* A name of S3, and the service's name for the same thing. A list ends with an empty row. */
 struct bucket_name {
     const char *s3, *own;
 };
@@ -29,14 +29,15 @@ struct bucket_names {
 /* Takes S3's name or the service's, and returns the service's. NULL: the service has none. */
 const char *bucket_translate(const struct bucket_name *names, const char *name);
 
-/* Check the parameters. Errors: -EINVAL with a message; -ENOMEM. */
+/* Validates the attachment's parameters for encryption, class, tags and ACL. Errors: -EINVAL with a message;
+ * -ENOMEM. */
 int bucket_protection_check(const struct ufs *u, const struct bucket_names *names, char *message, size_t size);
 
 /* Add the response to GetObjectTagging or GetObjectAcl to `old`, as the headers of a write. They return false for any
  * other document. */
 bool bucket_protection_note_tags(struct bucket_headers *old, struct text document);
 bool bucket_protection_note_acl(struct bucket_headers *old, struct text document);
-/* For OSS, which has only canned ACLs, and gives an object without one that of its bucket. */
+/* The variant for OSS, which has only canned ACLs, and gives an object without one that of its bucket. */
 bool bucket_protection_note_canned_acl(struct bucket_headers *old, struct text document);
 
 /* Prints the XML document that sets these tags. `tags` has the syntax of x-amz-tagging. */
@@ -45,7 +46,8 @@ void bucket_protection_print_tags(struct buf *out, const char *element, const ch
 /* Returns why such a write would lose something, and the remedy, or NULL if the write is safe. */
 const char *bucket_protection_refusal(const struct ufs *u, const struct bucket_headers *old, enum bucket_origin origin);
 
-/* copies: the request is CopyObject, which keeps the tags by itself. */
+/* Adds the headers for encryption, class, tags and ACL to a write. copies: the request is CopyObject, which keeps
+ * the tags by itself. */
 void bucket_protection_write(struct bucket_headers *h, struct ufs_change *c, const struct bucket_names *names,
                              const struct bucket_headers *old, enum bucket_origin origin, bool copies);
 

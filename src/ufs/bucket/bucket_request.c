@@ -48,9 +48,10 @@ const char *bucket_request_version(const struct bucket_job *j)
     return version && !object_grows(text_of(version)) && !j->call && !bucket_is_listing(j) ? version : "";
 }
 
-/* Azure gives a blob a new version id for every write but an append ("Blob versioning" in its manual). It promises nothing
- * like that of the creation time. That time has whole seconds, so it identifies a blob only after that second has ended:
- * until then, another blob with the same time may replace it. The blob's last write or the response's date proves that end. */
+/* Sets the version of an append blob. Azure gives a blob a new version id for every write but an append ("Blob
+ * versioning" in its manual). It promises nothing like that of the creation time. That time has whole seconds, so it
+ * identifies a blob only after that second has ended: until then, another blob with the same time may replace it.
+ * The blob's last write or the response's date proves that end. */
 void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e)
 {
     const uint64_t seen_ns = max(e->identity.mtime_ns, (uint64_t)j->http.date_s * NS_PER_S);

@@ -15,14 +15,14 @@
 #include "base/log.h"
 #include "ufs/bucket/bucket_job.h"
 
-#define HEADS_MAX       32 /* at a time */
+#define HEADS_MAX       32 /* HEAD requests in flight at once */
 #define SETTLE_S        5
-#define WAYS            32u   /* in a table that is half full, one set in 8,000 overflows */
+#define WAYS            32u   /* entries in a set: in a table that is half full, one set in 8,000 overflows */
 #define HOST_BYTES_EACH 4096u /* the table takes up to a 128th of the memory, or 32 MiB */
 
 /* The cached metadata of one version of an object. Each set has WAYS adjacent entries, and a new one evicts the oldest. */
 struct bucket_time {
-    uint64_t hash; /* 0: free */
+    uint64_t hash; /* 0: the entry is free */
     struct ufs_metadata metadata;
 };
 
@@ -56,7 +56,8 @@ static uint64_t hash_of(const struct bucket_page_entry *e)
     uint64_t hash = hash_bytes(e->entry.identity.size, e->key, e->key_n);
     hash = hash_bytes(hash, e->entry.identity.etag, strlen(e->entry.identity.etag));
     hash = hash_bytes(hash, &e->entry.identity.mtime_ns,
-                      sizeof(uint64_t)); /* the upload time, since the ETag may not cover the metadata */
+                      /* The hash includes the upload time, since the ETag may not cover the metadata. */
+                      sizeof(uint64_t));
     return hash ? hash : 1;
 }
 
@@ -96,7 +97,7 @@ static void grow(struct bucket_times *t)
     *t = larger;
 }
 
-/* Without memory, the next listing repeats the HEAD. */
+/* Caches an object's metadata. If memory runs out, the next listing repeats the HEAD. */
 static void cache_metadata(struct bucket_job *j, struct bucket_time one)
 {
     struct bucket_times *t = &bucket_of(j)->times;
@@ -150,7 +151,8 @@ static void fail_page(struct bucket_times_head *h, int r)
     h->run->next = h->run->count;
 }
 
-/* A time may be missing. Missing permissions would open a private file to everybody, so the listing fails. */
+/* Handles the result of one HEAD. A time may be missing. Missing permissions would open a private file to everybody,
+ * so the listing fails. */
 static void head_end(struct bucket_times_head *h, int r)
 {
     struct bucket_times_run *run = h->run;

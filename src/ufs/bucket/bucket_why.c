@@ -65,7 +65,7 @@ static const char *advice_of(const struct bucket_job *j, char *buffer, size_t si
                : "";
 }
 
-/* The service's text gets all the space that the advice leaves. */
+/* Formats the message of a refusal. The service's text gets all the space that the advice leaves. */
 static void describe(const struct bucket_job *j, char *out, size_t size)
 {
     const struct ufs_http_request *q = &j->http;

@@ -75,7 +75,7 @@ static void end_write(struct bucket_write *x, int result)
     struct ufs_op *op = x->job->op;
     if (result == 0) {
         op->bytes = x->w->size;
-        /* Otherwise the message reports parts that remain. */
+        /* Only a successful abort keeps its message, which reports the parts that remain. */
         if (x->w->kind != UFS_WRITE_ABORT || x->job->http.status != 200)
             op->message[0] = '\0';
     }
@@ -110,7 +110,8 @@ static bool can_send_condition(const struct bucket_write *x)
     return ufs_is_absent(w->expect) ? w->kind != UFS_WRITE_DELETE : *w->expect->etag != '\0';
 }
 
-/* With UFS_ENFORCES_CREATE, the dialect guards the write with a special header. */
+/* Returns whether an atomic write would go without its condition. With UFS_ENFORCES_CREATE, the dialect guards it
+ * with a special header. */
 static bool lacks_guard(const struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
@@ -225,7 +226,8 @@ static bool head_failed(struct bucket_job *j)
     return true;
 }
 
-/* Ceph compares If-Match with the ETag without its quotes, and so refuses a condition that holds. */
+/* Returns whether a retry with an unquoted ETag may succeed. Ceph compares If-Match with the ETag without its
+ * quotes, and so refuses a condition that holds. */
 static bool may_want_bare_etag(const struct bucket_write *x)
 {
     return x->verdict == -CV_STALE_IDENTITY && x->sends_condition && !x->job->dialect->has_conditions &&
@@ -308,7 +310,8 @@ static bool is_firm(const struct bucket_job *j)
     return j->http.result == 0 && !web_is_passing(&j->http) && !(bucket_code_of(j)->flags & BUCKET_PASSES);
 }
 
-/* A response that repeats a correct CRC would prove nothing. If the service is busy or silent, the next upload tests again. */
+/* Handles the response to a part with a wrong CRC. A response that repeats a correct CRC would prove nothing. If the
+ * service is busy or silent, the next upload tests again. */
 static void on_crc_tested(struct bucket_write *x, int r)
 {
     struct bucket_job *j = x->job;
@@ -321,7 +324,8 @@ static void on_crc_tested(struct bucket_write *x, int r)
     end_write(x, 0);
 }
 
-/* A service may check CRCs, and still want an MD5, or refuse parts with a CRC that BEGIN did not announce. */
+/* Returns whether the CRC may have caused the refusal. A service may check CRCs, and still want an MD5, or refuse
+ * parts with a CRC that BEGIN did not announce. */
 static bool may_dislike_crc(const struct bucket_write *x, int r)
 {
     const struct bucket_job *j = x->job;
@@ -344,7 +348,7 @@ static void on_refused(struct bucket_write *x, int r)
         j->op->ufs->abilities |= UFS_DISLIKES_CRC;
         stat_after_write(x, -CV_UPLOAD_GONE); /* the uploader begins again */
     } else if (r == -CV_UFS_FAILED && j->http.status == 400 && x->body.wants_md5 && !*x->md5) {
-        bucket_of(j)->needs_md5 = true; /* as a bucket with a default retention does */
+        bucket_of(j)->needs_md5 = true; /* a bucket with a default retention demands an MD5 */
         ufs_body_load(&x->body, 0, on_loaded, x);
     } else if (r == -EFBIG && x->origin == BUCKET_OTHER_SERVICE && !x->trims) {
         x->trims = true;
@@ -424,8 +428,8 @@ static void on_stat_before(struct bucket_job *j)
         end_write(x, -CV_STALE_IDENTITY);
 }
 
-/* A server that refuses a condition may hang up while we still send the body, and its response is lost each time. So after a broken
- * connection we check the object with a HEAD. */
+/* Makes one attempt at the write. A server that refuses a condition may hang up while we still send the body, and
+ * its response is lost each time. So after a broken connection we check the object with a HEAD. */
 static void attempt_write(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
@@ -469,8 +473,8 @@ static void get_document(struct bucket_write *x, const char *query, void (*on_re
     bucket_job_send(x->job);
 }
 
-/* A service may lack tags or ACLs, and keys may lack the right to read them. Then the write continues, unless it is
- * known to need them. Returns false if the write has ended. */
+/* Handles the response with an object's tags or ACL. A service may lack tags or ACLs, and keys may lack the right to
+ * read them. Then the write continues, unless it is known to need them. Returns false if the write has ended. */
 static bool take_document(struct bucket_write *x, bool needed, bool (*note)(struct bucket_headers *, struct text),
                           bool *unsupported)
 {
@@ -499,8 +503,8 @@ static void on_anonymous_stat(struct bucket_job *j)
     on_inherited(x);
 }
 
-/* Where an object would get its bucket's ACL, a private one could turn public. Keys that may not read the ACL can still find out whether
- * anybody may read the object. */
+/* Handles the response with the previous object's ACL. Where an object would get its bucket's ACL, a private one
+ * could turn public. Keys that may not read the ACL can still find out whether anybody may read the object. */
 static void on_acl(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);
@@ -558,7 +562,7 @@ static void on_previous_stat(struct bucket_job *j)
     x->key_is_checked = x->origin == BUCKET_SAME_PLACE && strcmp(x->from_key, j->key) == 0 && found_is(j, x->w->expect);
     x->inherited = j->seen;
     j->seen = (struct bucket_headers){0};
-    bucket_of(j)->no_tags |= has_tags(x); /* so this service counts them in a HEAD, which not every service does */
+    bucket_of(j)->no_tags |= has_tags(x); /* this service counts tags in a HEAD, which not every service does */
     if (!(copies && j->dialect->copies_tags) && (has_tags(x) || !bucket_of(j)->no_tags))
         get_document(x, j->dialect->tags_query, on_tags);
     else

@@ -7,37 +7,37 @@
 enum bucket_next {
     BUCKET_DONE,
     BUCKET_SEND,   /* send the call that was filled, or the next one */
-    BUCKET_VERIFY, /* done, if the key then holds our object */
+    BUCKET_VERIFY, /* the write is done if a HEAD of the key then finds our object */
 };
 
 struct bucket_write {
     struct bucket_call call;
     struct bucket_job *job;
     struct ufs_write *w;
-    char *from_bucket, *from_key;          /* of the source or the previous object; one allocation */
-    struct bucket_headers description;     /* of the new object */
-    struct bucket_headers inherited;       /* of the source or the previous object */
-    char md5[BASE64_BYTES(UFS_MD5_BYTES)]; /* of the body; "": not known yet */
-    char crc[BASE64_BYTES(4)];             /* its CRC32, in place of that; "": none */
+    char *from_bucket, *from_key;          /* the bucket and key of the source or the previous object; one allocation */
+    struct bucket_headers description;     /* the headers of the new object */
+    struct bucket_headers inherited;       /* the headers of the source or the previous object */
+    char md5[BASE64_BYTES(UFS_MD5_BYTES)]; /* the MD5 of the body; "": not known yet */
+    char crc[BASE64_BYTES(4)];             /* the body's CRC32, in place of the MD5; "": none */
     bool has_trailer;                      /* the CRC follows the body */
     bool sends_condition;                  /* w->expect goes with the request */
     bool tries_bare_etag;
     enum bucket_origin origin;
-    /* The dialect's, from one request to the next. */
+    /* The dialect's state from one request to the next. */
     unsigned step;
     bool is_written; /* the object exists; further requests only follow up */
     struct buf token, names;
 
-    /* Private. */
+    /* The fields below are private. */
     unsigned has;
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct bucket_headers replaced; /* the previous object, if the writer has described the new one */
-    char start[2];                  /* of the body */
+    char start[2];                  /* the first bytes of the body */
     unsigned damaged, follow_ups;
     bool trims;
     bool key_is_checked;  /* the last request was a HEAD of the key, and found the expected object */
-    bool omits_condition; /* after a 501, which may have had another cause */
+    bool omits_condition; /* the request goes without its condition after a 501, which may have had another cause */
     int verdict;          /* the result, unless the last HEAD shows otherwise */
 };
 

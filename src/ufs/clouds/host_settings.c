@@ -17,7 +17,7 @@ struct search {
     struct host_settings *found;
 };
 
-/* For each cloud, in the order of its SDK. */
+/* The sources of each cloud's credentials, in the order of its SDK. */
 static const struct {
     const char *cloud, *variable, *credentials;
 } sources[] = {
@@ -75,7 +75,8 @@ static void add(struct search *s, const char *name, const char *value)
     h->count++;
 }
 
-/* Without an address of the token service, a web identity's token goes to the store's endpoint. The SDK never sends it there. */
+/* Returns whether a web identity's token would go to the store. Without an address of the token service, a web
+ * identity's token goes to the store's endpoint. The SDK never sends it there. */
 static bool token_goes_to_store(const struct search *s, const struct aws_profile *p)
 {
     const char *variable, *endpoint = value_of(s, "endpoint");

@@ -12,7 +12,7 @@
 #define HOST_SETTINGS_MAX 3
 
 struct host_settings {
-    struct ufs_param params[HOST_SETTINGS_MAX]; /* they borrow from this struct */
+    struct ufs_param params[HOST_SETTINGS_MAX]; /* the parameters borrow from this struct */
     unsigned count;
     char values[HOST_SETTINGS_MAX][512];
 };
@@ -20,5 +20,5 @@ struct host_settings {
 /* Returns whether a parameter of this name says who sends the requests. */
 bool ufs_param_is_credential(const char *name);
 
-/* Find the settings that `given` lacks. Given keys may belong to any service, so they get no endpoint. */
+/* Finds the settings that `given` lacks. Given keys may belong to any service, so they get no endpoint. */
 void host_settings_find(const char *uri, const struct ufs_param *given, unsigned count, struct host_settings *ret);

@@ -20,7 +20,8 @@ const char *ufs_google_api(const char *credentials, const char *credentials_json
     return is_of_host(credentials) || *credentials_json ? "native" : "s3";
 }
 
-/* Attachments with a pair of keys have always used the S3 API, so that stays their default. */
+/* Returns the default API of a bucket. Attachments with a pair of keys have always used the S3 API, so that stays
+ * their default. */
 static const char *usual_api(const struct ufs *u)
 {
     const char *source = ufs_param(u, "credentials");

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens a file:// store, and reads it. A get checks the identity again after the last byte: a file may change meanwhile. */
+/* Opens a file:// store, and reads it. A get checks the identity again after the last byte: a file may change during
+ * the read. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -19,7 +20,7 @@ static int add_xattr(void *list, const char *name, struct text value)
     return 0;
 }
 
-/* A file that we may not read shows no xattrs. */
+/* Appends a file's xattrs to the list. A file that we may not read shows no xattrs. */
 static void read_xattrs(int dir_fd, const char *name, struct buf *list)
 {
     int fd cleanup(closep) = file_beneath(dir_fd, name, O_RDONLY | O_NONBLOCK | O_NOFOLLOW, 0);
@@ -251,11 +252,11 @@ static int add_name(struct file_job *j, int dir_fd, const char *name)
     struct buf xattrs cleanup(buf_fini) = {0};
     char *target cleanup(freep) = NULL, key[PATH_MAX + NAME_MAX];
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
-        return errno == ENOENT ? 0 : -errno; /* gone meanwhile */
+        return errno == ENOENT ? 0 : -errno; /* the entry was deleted during the listing */
     if (S_ISLNK(st.st_mode)) {
         snprintf(key, sizeof(key), "%s%s", j->key, name);
         int r = file_read_target(j->root, key, dir_fd, name, &target);
-        /* Deleted or replaced meanwhile: treat it as a link that leads out. */
+        /* A link that was deleted or replaced during the listing counts as one that leads out of the store. */
         if (r < 0 && r != -ENOENT && r != -EINVAL)
             return r;
     }

@@ -34,8 +34,9 @@ static void set_xattrs(struct file_write *x, bool has_previous)
     }
 }
 
-/* No file may become set-ID on the store's host, so a file keeps only those of these bits that are in `had`. Unless we
- * are root, we keep our own access. Only root can change the owner, so a refused owner is no error. */
+/* Sets a file's mode and owners. No file may become set-ID on the store's host, so a file keeps only those of these
+ * bits that are in `had`. Unless we are root, we keep our own access. Only root can change the owner, so a refused
+ * owner is no error. */
 static int set_mode_and_owners(int fd, const struct ufs_attributes *a, unsigned unchanged, mode_t had)
 {
     bool directory = S_ISDIR(a->mode), ours = geteuid() != 0;
@@ -59,7 +60,8 @@ static int inherit_user_xattr(void *arg, const char *name, struct text value)
     return 0;
 }
 
-/* Without its ACL, the mask in the mode would become the rights of the group. */
+/* Copies one xattr of the previous file if it is an ACL or a security label. Without its ACL, the mask in the mode
+ * would become the rights of the group. */
 static int inherit_acl(void *arg, const char *name, struct text value)
 {
     struct file_write *x = arg;
@@ -88,7 +90,7 @@ static int open_previous(struct file_write *x)
     return take_fd(fd);
 }
 
-/* An ACL or a mode may take away our right to set attributes, so they come last. */
+/* An ACL or a mode may take away our right to set attributes, so those two are set last. */
 int file_finish(struct file_write *x)
 {
     const struct ufs_attributes *a = &x->w->attributes;
@@ -101,7 +103,7 @@ int file_finish(struct file_write *x)
     if (x->w->kind != UFS_WRITE_MKDIR)
         file_set_tag(x->fd, x->w->tag);
     if (r == 0 && previous >= 0) {
-        fremovexattr(x->fd, ACCESS_ACL); /* the file has inherited these from its directory */
+        fremovexattr(x->fd, ACCESS_ACL); /* the file has inherited an ACL from its directory */
         fremovexattr(x->fd, DEFAULT_ACL);
         r = file_each_xattr(previous, inherit_acl, x);
     }

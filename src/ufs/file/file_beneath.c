@@ -8,11 +8,11 @@
 
 #include "ufs/file/file_job.h"
 
-#define LINKS_MAX 40 /* as in the kernel */
+#define LINKS_MAX 40 /* the most symlinks in one path, as in the kernel */
 
-/* The directories on the way stay open, so ".." leads back even if one is moved meanwhile. */
+/* The state of a path walk. The directories on the way stay open, so ".." leads back even if one is moved. */
 struct walk {
-    int fds[PATH_MAX / 2]; /* the first is the caller's */
+    int fds[PATH_MAX / 2]; /* the open directories; the first belongs to the caller */
     unsigned depth, links;
     char text[2 * PATH_MAX], *rest; /* the rest of the path lies at the end, so a link's target fits before it */
 };
@@ -73,7 +73,8 @@ int file_walk_beneath(int dir_fd, const char *path, int flags, mode_t mode)
     return r;
 }
 
-/* A seccomp filter may return any error. A kernel that has the call refuses this size with E2BIG. */
+/* Returns whether openat2(2) works. A seccomp filter may return any error. A kernel that has the call refuses this
+ * size with E2BIG. */
 static bool has_openat2(void)
 {
     return syscall(SYS_openat2, -1, "", &(struct open_how[2]){[1] = {~0ull, ~0ull, ~0ull}},

@@ -58,7 +58,8 @@ void file_job_end(struct file_job *j, const char *what, int result)
     ufs_finish(op, result);
 }
 
-/* Pipes, sockets and devices cannot be opened through a mount. */
+/* Returns whether the type is a file, a directory or a symlink. Pipes, sockets and devices cannot be opened through
+ * a mount. */
 static bool is_known(const struct stat *st)
 {
     return S_ISREG(st->st_mode) || S_ISDIR(st->st_mode) || S_ISLNK(st->st_mode);

@@ -28,7 +28,7 @@ struct file_job {
     struct ufs_metered request;
     bool cancelled;
     char *key;
-    struct ufs_identity want; /* of get */
+    struct ufs_identity want; /* the identity that a get expects */
     bool has_want;
     uint64_t offset, left;
     int root, fd; /* root: the store's directory */
@@ -39,37 +39,39 @@ struct file_job {
     bool has_acl;
     struct stat st;
     uint64_t tag;
-    char *target;      /* stat: of a symlink */
-    struct buf xattrs; /* stat: of a file or directory */
+    char *target;      /* in a stat: the target of a symlink */
+    struct buf xattrs; /* in a stat: the xattrs of a file or directory */
     struct ufs_level *level;
 };
 
 struct file_job *file_job_new(struct ufs_op *op, struct text key);
-/* Run work(j) on a file thread, with j->root open. */
+/* Runs work(j) on a file thread, with j->root open. */
 void file_job_work(struct file_job *j, int (*work)(void *job), void (*done)(struct io_op *, int));
 void file_job_end(struct file_job *j, const char *what, int result);
 
-/* An operation counts as one request. */
+/* Begins to meter an operation, which counts as one request. */
 void file_request_begin(struct ufs *u, struct ufs_metered *request, enum ufs_verb verb);
 void file_request_end(const struct ufs *u, struct ufs_metered *request, int result);
 
-/* Each operation opens the store by its path, since the directory may have been renamed or replaced. Returns a descriptor.
- * Errors: -CV_UNREACHABLE, with op->message. */
+/* Opens the store's directory. Each operation does that by its path, since the directory may have been renamed or
+ * replaced. Returns a descriptor. Errors: -CV_UNREACHABLE, with op->message. */
 int file_open_root(struct ufs_op *op, const char *path);
-/* Returns a descriptor, or -errno. */
+/* Opens a path without leaving dir_fd. Returns a descriptor, or -errno. */
 int file_beneath(int dir_fd, const char *path, uint64_t flags, uint64_t mode);
-/* The same, component by component, for kernels before 5.6. */
+/* Like file_beneath(), but component by component, for kernels before 5.6. */
 int file_walk_beneath(int dir_fd, const char *path, int flags, mode_t mode);
 void file_identity_of(const struct stat *st, struct ufs_identity *ret);
 void file_version_of(const struct stat *st, char ret[UFS_VERSION_SIZE]); /* attachment/change_stamp.h */
 void file_entry_of(const struct stat *st, struct ufs_entry *ret);
 int file_read_target(int root, const char *key, int at, const char *name, char **ret);
 
-/* A write's tag is an extended attribute, where the file system has them. It is valid until the file's mtime changes. */
+/* Stores a write's tag with the file. A write's tag is an extended attribute, where the file system has them. It is
+ * valid until the file's mtime changes. */
 void file_set_tag(int fd, uint64_t tag);
 uint64_t file_tag(int dir_fd, const char *path, const struct stat *st);
 
-/* Stops at the first error of each(). A file system without extended attributes has none. */
+/* Calls each() for every extended attribute. Stops at the first error of each(). A file system without extended
+ * attributes has none. */
 int file_each_xattr(int fd, int (*each)(void *arg, const char *name, struct text value), void *arg);
 
 void file_write(struct ufs *u, struct ufs_op *op);

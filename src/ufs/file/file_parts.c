@@ -131,7 +131,7 @@ int file_parts_abort(struct file_write *x)
     int dir cleanup(closep) = open_upload(x->root, x->w->upload_id.p, name);
     if (dir < 0)
         return dir == -CV_UPLOAD_GONE ? 0 : dir;
-    int r = delete_name(dir, "data", NULL); /* first, so that no further part can begin */
+    int r = delete_name(dir, "data", NULL); /* the data goes first, so that no further part can begin */
     r = r ? r : each_name(dir, delete_name, NULL);
     return r == 0 && unlinkat(x->root, name, AT_REMOVEDIR) < 0 && errno != ENOENT ? -errno : r;
 }
@@ -151,7 +151,7 @@ static int check_parts(const struct file_write *x)
     return ftruncate(x->fd, (off_t)size) < 0 ? -errno : 0;
 }
 
-/* For a key that is on another file system than the top of the store. */
+/* Completes an upload by copying, for a key that is on another file system than the top of the store. */
 static int complete_by_copy(struct file_write *x)
 {
     int data cleanup(closep) = take_fd(x->fd);

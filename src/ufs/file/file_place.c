@@ -9,7 +9,7 @@
 #include "base/random.h"
 #include "ufs/file/file_write.h"
 
-#define COPY_BYTES (64ull << 20) /* between two checks for cancellation */
+#define COPY_BYTES (64ull << 20) /* bytes that are copied between two checks for cancellation */
 
 static int open_directory(int root, char *path, size_t n)
 {
@@ -101,14 +101,14 @@ int file_write_all(int fd, const void *p, size_t n, uint64_t offset)
     return 0;
 }
 
-/* Returns how many bytes it has copied. */
+/* Copies a part of the range, and returns how many bytes it has copied. */
 static ssize_t copy_some(int from, int to, uint64_t offset, uint64_t n)
 {
     loff_t in = (loff_t)offset, out = in;
     ssize_t k = copy_file_range(from, &in, to, &out, min(n, (uint64_t)COPY_BYTES), 0);
     if (k >= 0 || (errno != EXDEV && errno != EOPNOTSUPP && errno != EINVAL))
         return k < 0 ? -errno : k;
-    void *piece cleanup(freep) = malloc(PIECE_BYTES); /* between two file systems */
+    void *piece cleanup(freep) = malloc(PIECE_BYTES); /* between two file systems, the bytes pass through a buffer */
     if (!piece)
         return -ENOMEM;
     k = pread(from, piece, min(n, (uint64_t)PIECE_BYTES), (off_t)offset);
@@ -127,7 +127,8 @@ int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n)
     return 0;
 }
 
-/* An NFS server that lost its response to a link refuses the repetition. x->st: the file that was linked. */
+/* Returns whether the key already is a link to our file. An NFS server that lost its response to a link refuses the
+ * repetition. x->st: the file that was linked. */
 static bool is_linked(const struct file_write *x)
 {
     struct stat st;
@@ -135,7 +136,7 @@ static bool is_linked(const struct file_write *x)
            st.st_ino == x->st.st_ino;
 }
 
-/* NFS has no RENAME_NOREPLACE, but link() fails if the name exists. */
+/* Moves a file without replacing another. NFS has no RENAME_NOREPLACE, but link() fails if the name exists. */
 static int move_by_link(struct file_write *x, int dir, const char *name)
 {
     int r = linkat(dir, name, x->parent, x->name, 0) < 0 ? -errno : 0;

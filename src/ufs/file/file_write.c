@@ -53,7 +53,7 @@ static bool has_identity(const struct stat *st, const struct ufs_identity *ident
     return ufs_expected(identity, &now);
 }
 
-/* A whole copy takes from its source the attributes that the write does not set. */
+/* Fills in a copy's attributes. A whole copy takes from its source the attributes that the write does not set. */
 static void inherit(struct ufs_write *w, const struct ufs_entry *from)
 {
     struct ufs_attributes *a = &w->attributes;
@@ -147,7 +147,7 @@ static bool is_source(const struct file_write *x)
     return ufs_is_source(&x->w->from, &now);
 }
 
-/* A file keeps its identity, which shows a rename that has already happened. */
+/* Returns whether the rename has already happened. A file keeps its identity, which shows that. */
 static bool was_renamed(struct file_write *x)
 {
     int fd cleanup(closep) = file_beneath(x->root, x->path, O_PATH | O_NOFOLLOW, 0);
@@ -169,7 +169,7 @@ static int rename_key(struct file_write *x)
     return r >= 0 && fsync(dir) < 0 ? -errno : r;
 }
 
-/* The body, if a kind has one, is written between its two steps. */
+/* The two steps of each kind of write. The body, if the kind has one, is written between them. */
 static const struct row {
     int (*first)(struct file_write *x);
     int (*last)(struct file_write *x);

@@ -25,14 +25,14 @@ struct file_write {
     struct ufs_body body;
     struct ufs_metered request;
     _Atomic bool cancelled;
-    int root, parent, upload;    /* directories: the store's, the key's, the upload's */
-    int fd;                      /* receives the bytes */
-    uint64_t position;           /* of the body in fd */
+    int root, parent, upload;    /* open directories: the store's, the key's parent, the upload's */
+    int fd;                      /* the file that receives the bytes */
+    uint64_t position;           /* the offset in `fd` at which the body is written */
     char *path;                  /* the key without a final '/' */
-    const char *name;            /* its last name */
+    const char *name;            /* the last component of `path` */
     char aside[FILE_NAME_BYTES]; /* a temporary name in parent, deleted at the end; "": none */
     bool foreign_write;          /* ATTRIBUTES: the file has other content than expected */
-    struct stat st;              /* of the result */
+    struct stat st;              /* the status of the written file */
     struct buf found;            /* for the caller: an upload's id, struct ufs_part, or struct file_upload */
 };
 
@@ -53,25 +53,25 @@ int file_sweep(int dir);
 
 /* Returns a descriptor of the path's parent directory, and sets *ret_name to the last component. */
 int file_open_parent(int root, char *path, bool make, const char **ret_name);
-/* Open x->parent and check the condition. FILE_DONE: an earlier run of this write has succeeded. */
+/* Opens x->parent and checks the condition. FILE_DONE: an earlier run of this write has succeeded. */
 int file_check_key(struct file_write *x);
 void file_name_aside(struct file_write *x);
 /* Opens x->fd as a new, hidden file. */
 int file_open_aside(struct file_write *x);
-/* Copy a range to the same place in x->fd. */
+/* Copies a range to the same place in x->fd. */
 int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n);
-/* Rename dir/name to the key, if the condition still holds. */
+/* Renames dir/name to the key, if the condition still holds. */
 int file_move_in(struct file_write *x, int dir, const char *name);
 /* Runs file_finish() and file_move_in() for the file of file_open_aside(). */
 int file_publish(struct file_write *x);
 int file_write_all(int fd, const void *p, size_t n, uint64_t offset);
 
 void file_times_of(const struct ufs_attributes *a, struct timespec ret[2]);
-/* Give the new file x->fd its attributes and what it inherits, and sync it. */
+/* Gives the new file x->fd its own and its inherited attributes, and syncs it. */
 int file_finish(struct file_write *x);
 /* For ufs_write.replaces: removes the "user." attributes of x->fd, and resets its ACLs to those of a new directory. */
 int file_reset_directory(struct file_write *x);
 /* Sets only the attributes of x->fd that have changed, and syncs it. */
 int file_set_changed(struct file_write *x);
-/* UFS_WRITE_ATTRIBUTES, with x->parent open. */
+/* Executes UFS_WRITE_ATTRIBUTES. x->parent must be open. */
 int file_set_attributes(struct file_write *x);

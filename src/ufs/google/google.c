@@ -26,8 +26,8 @@ static void list_query(const struct bucket_job *j, struct buf *query)
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));
 }
 
-/* Google allows one write a second to each name ("Quotas & limits"). Only the message distinguishes that from a
- * bucket's limits. */
+/* Returns whether a throttling response concerns one name. Google allows one write a second to each name ("Quotas &
+ * limits"). Only the message distinguishes that from a bucket's limits. */
 static bool limits_one_name(struct text refusal)
 {
     return xml_has(refusal, "object mutation") || xml_has(refusal, "change requests to the object");
@@ -89,7 +89,7 @@ static const struct bucket_code codes[] = {
     {0},
 };
 
-/* For these errors, only the message shows the cause. */
+/* The errors whose cause only the message shows. */
 static const struct {
     int status;
     const char *words, *code;
@@ -117,7 +117,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
         snprintf(j->generation, sizeof(j->generation), TEXT_FMT, TEXT_ARG(value));
 }
 
-/* Errors are JSON, except that a download is refused in plain text. */
+/* Parses an error response. Errors are JSON, except that a download is refused in plain text. */
 static void read_error(struct bucket_job *j)
 {
     const struct text text = ufs_text(&j->http.text);
@@ -135,7 +135,8 @@ static void read_error(struct bucket_job *j)
     snprintf(j->code, sizeof(j->code), "%s", !*code && j->http.status == 403 ? "forbidden" : code);
 }
 
-/* The project's teams and the owner are in nearly every ACL. A copy elsewhere loses nothing with them. */
+/* Removes the default grants from an object's ACL. The project's teams and the owner are in nearly every ACL. A copy
+ * elsewhere loses nothing with them. */
 static void remove_usual_grants(const json_t *object)
 {
     json_t *acl = json_object_get(object, "acl");

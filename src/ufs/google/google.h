@@ -19,7 +19,7 @@ extern const struct bucket_name google_acls[];
 int google_request(struct bucket_write *x);
 int google_written(struct bucket_write *x, int result);
 
-/* Append "/b/BUCKET/o/KEY". */
+/* Appends "/b/BUCKET/o/KEY". */
 void google_print_object(struct buf *path, const char *bucket, const char *key);
 /* Returns the generation for a condition. An ETag of another form gives a generation that no object has. */
 const char *google_generation(const char *etag);
@@ -28,9 +28,9 @@ struct ufs_entry google_entry(const json_t *object);
 void google_describe(const json_t *object, struct bucket_headers *ret);
 /* Builds the JSON resource of a new object. c records the lines that the resource cannot hold. */
 json_t *google_resource(const struct bucket_headers *description, struct ufs_change *c);
-/* Returns NULL if the document is no listing. */
+/* Parses a listing. Returns NULL if the document is no listing. */
 json_t *google_parse_listing(struct text document);
 int google_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
 
-/* Errors: -EINVAL with a message; -ENOMEM. */
+/* Sets up the bucket's credentials. Errors: -EINVAL with a message; -ENOMEM. */
 int google_open_keys(struct ufs *u, struct bucket *b, char *message, size_t size);

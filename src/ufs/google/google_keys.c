@@ -9,7 +9,7 @@
 
 #define TOKEN_URL        "https://oauth2.googleapis.com/token"
 #define STORAGE_SCOPE    "https://www.googleapis.com/auth/devstorage.full_control"
-#define IAM_SCOPE        "https://www.googleapis.com/auth/iam" /* to act as another account */
+#define IAM_SCOPE        "https://www.googleapis.com/auth/iam" /* the OAuth scope for acting as another account */
 #define ASSERTION_LIFE_S 3600
 
 static int post_form(struct keys_fetch *f, const char *url, const struct buf *form, struct ufs_keys *ret)
@@ -64,7 +64,7 @@ static int fetch_subject(struct keys_fetch *f, const json_t *source, struct buf 
     return keys_of_whom(r, "the url of credential_source", f->why, sizeof(f->why));
 }
 
-/* Workload identity federation: RFC 8693. */
+/* Fetches a token by workload identity federation (RFC 8693). */
 static int of_external_account(struct keys_fetch *f, const json_t *c, const char *scope, struct ufs_keys *ret)
 {
     const json_t *source = json_object_get(c, "credential_source");
@@ -193,7 +193,8 @@ static int fetch_of_instance(struct keys_fetch *f, struct ufs_keys *ret)
                        ret);
 }
 
-/* A user who attaches a bucket must not be able to make the daemons read an arbitrary file and send it away. */
+/* Validates credentials that are given as a parameter. A user who attaches a bucket must not be able to make the
+ * daemons read an arbitrary file and send it away. */
 static int check_given(const char *given, char *message, size_t size)
 {
     json_t *c cleanup(json_decrefp) = NULL;

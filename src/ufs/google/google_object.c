@@ -6,7 +6,7 @@
 #include "base/object_header.h"
 #include "ufs/google/google.h"
 
-#define ODD_METADATA "x-goog-metadata" /* as JSON: the entries that no header can hold */
+#define ODD_METADATA "x-goog-metadata" /* holds, as JSON, the metadata entries that no header can hold */
 
 static const struct bucket_name properties[] = {
     {"content-type:", "contentType"},         {"content-encoding:", "contentEncoding"},
@@ -111,7 +111,7 @@ static int read_versioning(struct text document)
     return json_is_true(json_object_get(json_object_get(bucket, "versioning"), "enabled")) ? 0 : -EOPNOTSUPP;
 }
 
-/* Each generation records from when until when it was the live one. */
+/* Returns whether this generation was the live one at op->as_of_ns. Each generation records that period. */
 static bool was_live(const json_t *object, struct ufs_op *op)
 {
     const uint64_t created_ns = ufs_time_ns(keys_member(object, "timeCreated"));
@@ -159,7 +159,7 @@ int google_read_page(struct bucket_job *j, struct text document, struct bucket_p
 
 static bool set_role(json_t *object, const char *role, const char *entities)
 {
-    if (strchr(entities, '"')) /* grantees of S3 */
+    if (strchr(entities, '"')) /* quoted names are grantees of S3 */
         return false;
     bool ok = json_object_get(object, "acl") || json_object_set_new(object, "acl", json_array()) == 0;
     for (size_t n; ok && *entities; entities += n + (entities[n] == ' ')) {
@@ -170,7 +170,8 @@ static bool set_role(json_t *object, const char *role, const char *entities)
     return ok;
 }
 
-/* Returns false if an object cannot hold the line. Encryption and a canned ACL go into the query instead. */
+/* Adds a line of a description to the object's resource. Returns false if an object cannot hold the line. Encryption
+ * and a canned ACL go into the query instead. */
 static bool set_line(json_t *object, const char *line)
 {
     json_t *metadata = json_object_get(object, "metadata");

@@ -55,7 +55,8 @@ static void print_parts_prefix(const struct bucket_write *x, struct buf *out)
         ufs_print(out, "%.*s-", ID_DIGITS, id_of(x));
 }
 
-/* The ETag of a part is its generation, or "MD5:GENERATION" if it was listed. NULL: it has none. */
+/* Returns the generation of a part. The ETag of a part is its generation, or "MD5:GENERATION" if it was listed.
+ * NULL: it has none. */
 static const char *generation_of(const struct ufs_part *part)
 {
     const char *colon = strchr(part->etag, ':'), *digits = colon ? colon + 1 : part->etag;
@@ -75,8 +76,8 @@ static uint64_t hash_of_parts(const struct ufs_write *w, unsigned level, uint64_
     return hash;
 }
 
-/* Level 0 has the parts. Above it, a name also identifies the joined parts, because an earlier attempt may have had
- * others. */
+/* Prints the key of a part. Level 0 has the parts. Above it, a name also identifies the joined parts, because an
+ * earlier attempt may have had others. */
 static void print_part(const struct bucket_write *x, unsigned level, uint32_t number, struct buf *out)
 {
     print_parts_prefix(x, out);
@@ -87,7 +88,7 @@ static void print_part(const struct bucket_write *x, unsigned level, uint32_t nu
 
 /* ---- requests ---- */
 
-/* Takes ownership of json. */
+/* Prints a JSON value, and takes ownership of it. */
 static void print_json(struct buf *out, json_t *json)
 {
     char *text cleanup(freep) = json_dumps(json, JSON_COMPACT);
@@ -111,7 +112,7 @@ static void add_condition(struct bucket_write *x)
                         ufs_is_absent(x->w->expect) ? "0" : google_generation(x->w->expect->etag));
 }
 
-/* Each method has its own names for the two parameters. */
+/* Builds the resource of the new object. Each API method has its own names for the parameters kms_key and acl. */
 static json_t *new_object(struct bucket_write *x, const char *kms_key, const char *acl)
 {
     add_condition(x);
@@ -231,7 +232,8 @@ static struct group group_of(const struct bucket_write *x)
     return (struct group){level, 0, count, true};
 }
 
-/* A late request may bring back a part that we have replaced, so a source names its generation. */
+/* Adds a source to a Compose. A late request may bring back a part that we have replaced, so a source names its
+ * generation. */
 static void add_source(const struct bucket_write *x, json_t *sources, unsigned level, const struct ufs_part *part)
 {
     const char *generation = generation_of(part);
@@ -241,7 +243,7 @@ static void add_source(const struct bucket_write *x, json_t *sources, unsigned l
         log_fatal(-ENOMEM, "build a request");
 }
 
-/* The previous object may have changed or gone since the upload began. */
+/* Builds the resource of the final object. The previous object may have changed or gone since the upload began. */
 static json_t *new_composite(struct bucket_write *x)
 {
     struct bucket_headers *d = &x->description;
@@ -283,8 +285,8 @@ static void list_parts(struct bucket_write *x)
     ufs_print_field(&x->call.query, "pageToken", ufs_string(&x->token));
 }
 
-/* Each name in x->names follows a zero. They are deleted from last to first, so the upload stays listed until all its
- * parts are gone. */
+/* Returns the next leftover part to delete. Each name in x->names follows a zero. They are deleted from last to
+ * first, so the upload stays listed until all its parts are gone. */
 static const char *last_leftover(const struct bucket_write *x)
 {
     return (const char *)memrchr(x->names.p, '\0', x->names.n) + 1;
@@ -319,7 +321,7 @@ int google_request(struct bucket_write *x)
 
 /* ---- responses ---- */
 
-/* `rest` is the item's name after the listed prefix. */
+/* Handles one item of a listing of parts. `rest` is the item's name after the listed prefix. */
 static int take_item(struct bucket_write *x, const json_t *item, const char *rest)
 {
     const struct ufs_write *w = x->w;
@@ -338,7 +340,7 @@ static int take_item(struct bucket_write *x, const json_t *item, const char *res
         return 0;
     struct ufs_part part = {(uint32_t)strtoul(rest, NULL, 10), e.identity.size};
     const char *base64 = keys_member(item, "md5Hash");
-    uint8_t md5[UFS_MD5_BYTES + 2]; /* with the padding */
+    uint8_t md5[UFS_MD5_BYTES + 2]; /* two more bytes for the padding of Base64 */
     const int digits = BASE64_BYTES(UFS_MD5_BYTES) - 1;
     if (strlen(base64) == (size_t)digits && EVP_DecodeBlock(md5, (const uint8_t *)base64, digits) > 0) {
         ufs_md5_hex(md5, part.etag);
@@ -399,7 +401,8 @@ static int check_size(const struct bucket_write *x)
     return (uint64_t)x->job->http.length == x->w->size ? BUCKET_DONE : -CV_BAD_CHECKSUM;
 }
 
-/* Sources that are gone may have been joined by an attempt whose response was lost. If not, the last Compose fails. */
+/* Handles the response to a Compose. Sources that are gone may have been joined by an attempt whose response was
+ * lost. If not, the last Compose fails. */
 static int composed(struct bucket_write *x, int r)
 {
     if (!group_of(x).last && (r == 0 || r == -ENOENT)) {
@@ -413,7 +416,7 @@ static int composed(struct bucket_write *x, int r)
     return BUCKET_SEND;
 }
 
-/* A copy to another class, place or key takes several requests. */
+/* Handles the response to a Rewrite. A copy to another class, place or key takes several requests. */
 static int rewritten(struct bucket_write *x)
 {
     json_t *response cleanup(json_decrefp) = json_loadb(ufs_string(&x->job->response), x->job->response.n, 0, NULL);

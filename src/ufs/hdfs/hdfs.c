@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "ufs/hdfs/hdfs_job.h"
 
-#define BLOCK_BYTES (128ull << 20) /* each part ends a block, so it has the usual size of one */
+#define BLOCK_BYTES (128ull << 20) /* each part ends an HDFS block, so a part has the usual block size */
 
 static void end(struct hdfs_job *j, int r)
 {
@@ -49,7 +49,7 @@ struct hdfs_get {
     struct hdfs_job job;
     struct ufs_identity identity;
     uint64_t began_at; /* the offset of the last OPEN */
-    int result;        /* of that OPEN; `message` explains it */
+    int result;        /* the result of the last OPEN; `message` explains it */
     char message[sizeof(((struct ufs_op *)0)->message)];
 };
 
@@ -66,7 +66,8 @@ static int on_piece(struct web_job *web, const void *p, size_t n)
 
 static void continue_read(struct hdfs_get *g);
 
-/* HttpFS sends no length, so a broken read may look like the end of the file. */
+/* Handles the check of the file after a read. HttpFS sends no length, so a broken read may look like the end of the
+ * file. */
 static void on_read_checked(struct hdfs_job *j, int r)
 {
     struct hdfs_get *g = container_of(j, struct hdfs_get, job);
@@ -136,14 +137,15 @@ struct hdfs_listing {
     char after[NAME_MAX + 1];
 };
 
-/* Without a level it is the check of an attachment, and one batch is enough. */
+/* Handles one batch of a listing. Without a level, the listing only checks an attachment, and one batch is enough. */
 static void on_listed(struct hdfs_job *j, int r)
 {
     struct hdfs_listing *l = container_of(j, struct hdfs_listing, job);
     const json_t *list = hdfs_statuses(j->json);
     const char *last = hdfs_text(json_array_get(list, json_array_size(list) - 1), "pathSuffix");
     bool more = r == 0 && j->level && hdfs_number(json_object_get(j->json, "DirectoryListing"), "remainingEntries");
-    if (j->web.http.status == 400 && strcmp(j->operation, "LISTSTATUS") != 0) { /* before Hadoop 2.9 */
+    /* Hadoop before 2.9 has no listing in batches */
+    if (j->web.http.status == 400 && strcmp(j->operation, "LISTSTATUS") != 0) {
         hdfs_call(j, "LISTSTATUS", j->key, on_listed);
     } else if (more && *last && strncmp(last, l->after, NAME_MAX) != 0) {
         snprintf(l->after, sizeof(l->after), "%s", last);
@@ -172,7 +174,7 @@ static void hdfs_check(struct ufs *u, struct ufs_op *op)
 
 /* ---- opening and closing ---- */
 
-/* The port of an hdfs:// URI is that of Hadoop's RPC, which we do not speak. */
+/* Adds a NameNode's address. The port of an hdfs:// URI is that of Hadoop's RPC, which we do not speak. */
 static bool add_node(struct hdfs *h, char *node, bool tls, bool rpc_port)
 {
     char *url = h->nodes[h->node_count++], *colon = strrchr(node, ':');

@@ -7,7 +7,7 @@
 
 /* ---- reading the previous file ---- */
 
-/* A cluster may have extended attributes switched off. */
+/* Handles the previous file's xattrs. A cluster may have extended attributes switched off. */
 static void on_xattrs(struct hdfs_job *j, int r)
 {
     hdfs_write_of(j)->xattrs = r == 0 ? json_incref(j->json) : NULL;

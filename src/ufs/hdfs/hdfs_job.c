@@ -18,7 +18,8 @@ static const struct {
     {"", "PUT", UFS_PUT},
 };
 
-/* A row matches by a word in the exception's name. -EAGAIN means to retry, perhaps at another NameNode. */
+/* Maps Java exceptions to errors. A row matches by a word in the exception's name. -EAGAIN means to retry, perhaps
+ * at another NameNode. */
 static const struct exception {
     const char *word;
     int result;
@@ -59,7 +60,8 @@ static struct ufs_http *build(struct web_job *web)
         i++;
     web->verb = operations[i].verb;
     web->http.method = operations[i].method;
-    web->http.headers[web->http.header_count++] = "content-type: application/octet-stream"; /* HttpFS insists */
+    /* HttpFS insists on this content type */
+    web->http.headers[web->http.header_count++] = "content-type: application/octet-stream";
     web->http.headers[web->http.header_count++] = "x-xsrf-header: curvine";
     web->http.once = j->guarded;
     j->node = h->active;
@@ -87,7 +89,7 @@ static struct exception meaning_of(const struct ufs_http_request *q, const char 
         return (struct exception){.result = q->result,
                                   .advice = q->connected ? "" : "it must be the HTTP port: 9870, or 14000 of HttpFS"};
     if (strcmp(name, "SecurityException") == 0 && (strstr(text, "StandbyException") || strstr(text, "InvalidToken")))
-        name = text; /* SecurityException wraps these */
+        name = text; /* SecurityException wraps the real exception, which its text names */
     if (strstr(text, "is not a directory"))
         name = "ParentNotDirectory";
     for (size_t i = 0; i < array_size(exceptions); i++)
@@ -101,7 +103,8 @@ static struct exception meaning_of(const struct ufs_http_request *q, const char 
                                   *name || q->status >= 500 ? "" : "this is no answer of WebHDFS: check the port"};
 }
 
-/* Each NameNode is tried once before the first pause. An append that may have begun is never repeated. */
+/* Schedules a retry, if one is allowed. Each NameNode is tried once before the first pause. An append that may have
+ * begun is never repeated. */
 static bool try_again(struct hdfs_job *j)
 {
     struct hdfs *h = hdfs_of(j);
@@ -148,8 +151,8 @@ static void on_parsed(struct io_op *io, int result)
         call_end(j, result);
 }
 
-/* A DataNode checks the token before it takes a byte, but it may query the NameNode again later. So an append is not
- * repeated. */
+/* Returns whether the token was refused and the call may be repeated. A DataNode checks the token before it takes a
+ * byte, but may query the NameNode again later. So an append is not repeated. */
 static bool has_bad_token(const struct hdfs_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;

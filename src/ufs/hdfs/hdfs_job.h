@@ -21,11 +21,11 @@
 
 #define HDFS_NODES_MAX  8
 #define HDFS_URL_BYTES  300
-#define HDFS_NAME_BYTES 128 /* of a user or group */
+#define HDFS_NAME_BYTES 128 /* the size of a user's or group's name */
 
 struct hdfs {
     struct ufs_http *pool;
-    struct keyring keys; /* session_token: the delegation token */
+    struct keyring keys; /* its session_token is the delegation token */
     char nodes[HDFS_NODES_MAX][HDFS_URL_BYTES];
     unsigned node_count, active;
     bool no_owners; /* learned: we may not change the owners of files */
@@ -34,21 +34,21 @@ struct hdfs {
 /* One operation on HDFS. It is the first member of the operation's state. */
 struct hdfs_job {
     struct web_job web;
-    char *key;                        /* without a final '/' */
+    char *key;                        /* the operation's key, without a final '/' */
     void (*fini)(struct hdfs_job *j); /* may be NULL */
-    /* The next call. */
+    /* The parameters of the next call. */
     const char *path;
     struct buf query;
     struct ufs_body *body;
-    uint64_t offset, left; /* OPEN */
+    uint64_t offset, left; /* the range of an OPEN */
     void (*then)(struct hdfs_job *j, int result);
     bool guarded;
     const char *operation;
     unsigned node, nodes_tried, guarded_attempts;
-    /* Its response, parsed on a file thread: looking up an owner may block. */
+    /* The call's response, which is parsed on a file thread, because looking up an owner may block. */
     struct io_op io;
     json_t *json;
-    struct ufs_entry entry;  /* of GETFILESTATUS */
+    struct ufs_entry entry;  /* the result of a GETFILESTATUS */
     struct ufs_level *level; /* receives the names of a listing; may be NULL */
 };
 
@@ -61,31 +61,35 @@ keys_fetch_fn hdfs_fetch_token;
 
 void hdfs_write(struct ufs *u, struct ufs_op *op);
 
-/* Give e the xattrs or the target in a response to GETXATTRS. They borrow from texts, which is empty before. Errors: -ENOMEM. */
+/* Gives e the xattrs or the target in a response to GETXATTRS. They borrow from texts, which is empty before.
+ * Errors: -ENOMEM. */
 int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts);
-/* The same for each entry of the listing's level. Then the listing ends. */
+/* Like hdfs_describe(), for each entry of the listing's level. Then the listing ends. */
 void hdfs_describe_level(struct hdfs_job *listing);
 
-/* `size` is that of the struct that embeds the job. */
+/* Allocates the job of an operation. `size` is that of the struct that embeds the job. */
 void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size);
-/* Add "&name=value" to the next call. */
+/* Adds "&name=value" to the next call. */
 void hdfs_argument(struct hdfs_job *j, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Call an operation on a path below the prefix; path stays until then() runs. A failure is in the operation's message. */
+/* Calls an operation on a path below the prefix; path stays until then() runs. A failure is in the operation's
+ * message. */
 void hdfs_call(struct hdfs_job *j, const char *operation, const char *path, void (*then)(struct hdfs_job *, int));
-/* For a call that follows a check of the key. Instead of a retry, then() gets -EAGAIN after the pause, and checks again. */
+/* Like hdfs_call(), for a call that follows a check of the key. Instead of a retry, then() gets -EAGAIN after the
+ * pause, and checks again. */
 void hdfs_call_guarded(struct hdfs_job *j, const char *operation, const char *path,
                        void (*then)(struct hdfs_job *, int));
 
 /* Returns the array of FileStatus in a listing, or NULL if the response is no listing. */
 json_t *hdfs_statuses(const json_t *response);
-/* These return "" and 0 for a missing member. */
+/* Return a text or a number of a JSON object: "" or 0 if the member is missing. */
 const char *hdfs_text(const json_t *object, const char *name);
 uint64_t hdfs_number(const json_t *object, const char *name);
-/* Take j->json into j->entry and j->level. Blocks. Errors: -CV_BAD_MESSAGE, -ENOMEM. */
+/* Parses j->json into j->entry and j->level. Blocks. Errors: -CV_BAD_MESSAGE, -ENOMEM. */
 int hdfs_take_statuses(struct hdfs_job *j);
-/* This host's names of the owners, or their numbers. Blocks. */
+/* Writes this host's names of the owners, or else their numbers. May block. */
 void hdfs_owner_names(const struct ufs_attributes *a, char user[HDFS_NAME_BYTES], char group[HDFS_NAME_BYTES]);
 /* Copies one attribute from the response to GETXATTRS, or "" if it is missing. */
 void hdfs_xattr(const json_t *response, const char *name, char *out, size_t size);
-/* Returns the write's tag from that response. A tag is valid while the file has the identity that its write left. */
+/* Returns the write's tag from a response to GETXATTRS. A tag is valid while the file has the identity that its
+ * write left. */
 uint64_t hdfs_tag(const json_t *response, const struct ufs_identity *identity);

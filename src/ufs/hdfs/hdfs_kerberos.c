@@ -7,11 +7,12 @@
 #include "base/error.h"
 #include "ufs/hdfs/hdfs_job.h"
 
-#define USUAL_LIFE_S 3600 /* if the NameNode reports none. A token that expires earlier is replaced when refused */
-#define ROUNDS       20   /* over all NameNodes, while none is active */
+/* A token's lifetime if the NameNode reports none. One that expires earlier is replaced when refused. */
+#define USUAL_LIFE_S 3600
+#define ROUNDS       20 /* rounds over all NameNodes while none is active */
 #define ROUND_US     500000
 
-/* Errors: -EAGAIN this NameNode is not active. */
+/* Makes one request with Kerberos. Errors: -EAGAIN this NameNode is not active. */
 static int call(struct keys_fetch *f, const char *method, const struct buf *url, json_t **ret)
 {
     struct keys_request q = {method,
@@ -40,7 +41,7 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
                                                                                                           : -EACCES;
 }
 
-/* Only a renewal reports when a token expires. */
+/* Returns the token's expiry. Only a renewal reports when a token expires. */
 static int64_t expiry_of(struct keys_fetch *f, const char *node, const char *token)
 {
     struct buf url cleanup(ufs_wipe) = {0};

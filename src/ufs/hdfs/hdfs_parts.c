@@ -14,7 +14,7 @@
 
 #define KEY_NAME   "user.curvine.key"
 #define PART_PATH  "%s/%05u"
-#define JOIN_BYTES 4000 /* of paths in one URL */
+#define JOIN_BYTES 4000 /* the most bytes of paths in one CONCAT URL */
 
 static bool is_id(const char *s)
 {
@@ -81,7 +81,7 @@ void hdfs_parts_list(struct hdfs_write *x)
 
 static void on_joined(struct hdfs_job *j, int r)
 {
-    hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED); /* the result, if the file has not grown */
+    hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED); /* this error is the result if the file has not grown */
     hdfs_parts_join(hdfs_write_of(j));
 }
 

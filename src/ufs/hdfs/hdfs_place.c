@@ -70,7 +70,8 @@ void hdfs_next(struct hdfs_job *j, int result)
 
 /* ---- content and attributes ---- */
 
-/* We keep our own access, and the right to write until the extended attributes are set. */
+/* Returns the mode for the new file. We keep our own access, and the right to write until the extended attributes
+ * are set. */
 static unsigned mode_of(const struct hdfs_write *x, bool while_writing)
 {
     uint32_t mode = x->w->attributes.mode;
@@ -92,7 +93,7 @@ static bool stays(const struct hdfs_write *x, enum ufs_attribute attribute)
     return x->in_place && x->w->attributes.unchanged & attribute;
 }
 
-/* A refusal of an attribute does not fail the write. */
+/* Handles the response to setting an attribute. A refusal of an attribute does not fail the write. */
 static void on_attribute(struct hdfs_job *j, int r)
 {
     hdfs_next(j, r == -EACCES ? 0 : r);
@@ -103,7 +104,7 @@ void hdfs_set_time(struct hdfs_write *x)
     int64_t ms = store_time_ns(x->w->attributes.mtime_ns) / (int64_t)NS_PER_MS;
     if (!x->w->attributes.mtime_ns || stays(x, UFS_TIME))
         return hdfs_next(&x->job, 0);
-    hdfs_argument(&x->job, "modificationtime", "%" PRId64, max(ms, (int64_t)0)); /* HDFS has no earlier times */
+    hdfs_argument(&x->job, "modificationtime", "%" PRId64, max(ms, (int64_t)0)); /* HDFS has no times before 1970 */
     hdfs_call(&x->job, "SETTIMES", x->file, on_attribute);
 }
 
@@ -200,7 +201,8 @@ static void on_owners_named(struct io_op *io, int result)
     struct hdfs_write *x = container_of(io, struct hdfs_write, job.io);
     if (result < 0 || x->job.web.cancelled)
         return hdfs_next(&x->job, result);
-    const unsigned unchanged = x->w->attributes.unchanged; /* their names need not be known on this host */
+    /* The names of unchanged owners need not be known on this host. */
+    const unsigned unchanged = x->w->attributes.unchanged;
     if (!stays(x, UFS_UID))
         hdfs_argument(&x->job, "owner", "%s", unchanged & UFS_UID ? hdfs_text(x->previous, "owner") : x->user);
     if (!stays(x, UFS_GID))
@@ -228,7 +230,7 @@ static void on_key_tag(struct hdfs_job *j, int r)
     hdfs_next(j, r);
 }
 
-/* A rename onto a directory would move the file into it. */
+/* Handles the check of the key before the rename. A rename onto a directory would move the file into it. */
 static void on_key(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

@@ -23,7 +23,7 @@ static void remove_next(struct hdfs_job *j, int r)
     hdfs_next(j, r);
 }
 
-/* A cluster may have extended attributes switched off. */
+/* Handles the list of the directory's xattrs. A cluster may have extended attributes switched off. */
 static void on_xattrs(struct hdfs_job *j, int r)
 {
     hdfs_write_of(j)->listing = r == 0 ? json_incref(j->json) : NULL;

@@ -11,7 +11,7 @@
 #include "ufs/hdfs/hdfs_job.h"
 
 #define NOBODY       65534
-#define LOOKUP_BYTES 65536 /* a group comes with all its members */
+#define LOOKUP_BYTES 65536 /* the buffer for looking up an owner: a group comes with all its members */
 
 /* The last name that was looked up: the files of a directory mostly have one owner. */
 struct owner {

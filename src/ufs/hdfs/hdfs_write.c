@@ -8,8 +8,8 @@
 
 #define STAGES_MAX 16
 
-/* The temporary file lies beside the key, so that it inherits the group and the ACL of its directory. A symlink becomes
- * a file that holds its target, which UFS_SYMLINK_XATTR repeats. */
+/* Chooses the name of the temporary file. The temporary file lies beside the key, so that it inherits the group and
+ * the ACL of its directory. A symlink becomes a file that holds its target, which UFS_SYMLINK_XATTR repeats. */
 static void name_aside(struct hdfs_write *x)
 {
     const char *key = x->job.key, *slash = strrchr(key, '/');
@@ -48,7 +48,8 @@ static void on_swept(struct hdfs_job *j, int r)
         delete_key(hdfs_write_of(j));
 }
 
-/* The leftovers of killed writers must not prevent the deletion of a directory. */
+/* Handles the listing of a directory that is to be deleted. The leftovers of killed writers must not prevent the
+ * deletion of a directory. */
 static void on_content(struct hdfs_job *j, int r)
 {
     const json_t *list = hdfs_statuses(j->json);
@@ -94,7 +95,7 @@ static void delete_key(struct hdfs_write *x)
 
 /* ---- rename ---- */
 
-/* A file keeps its identity, which shows a rename that has already happened. */
+/* Handles the check of the destination. A file keeps its identity, which shows a rename that has already happened. */
 static void on_destination(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

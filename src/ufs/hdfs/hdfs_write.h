@@ -22,18 +22,18 @@ struct hdfs_write {
     struct hdfs_job job;
     struct ufs_op *op;
     struct ufs_write *w;
-    void (*const *stage)(struct hdfs_write *x); /* the next one; NULL ends them */
+    void (*const *stage)(struct hdfs_write *x); /* the next stage; a NULL entry ends the list */
     char *file;                                 /* the path that is written or moved */
     char *other;                                /* the path of the running call, if it is neither key nor file */
     char *upload;                               /* the upload's directory */
-    const char *litter;                         /* is deleted at the end */
+    const char *litter;                         /* a path that is deleted when the write ends */
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct ufs_entry made; /* the last status of `file` */
     json_t *previous, *acl,
-        *xattrs;        /* of the previous file: FileStatus, entries, the response to GETXATTRS; NULL: none */
-    bool in_place;      /* that file is the one that gets the attributes */
-    bool foreign_write; /* and it has other content than expected */
+        *xattrs;        /* The previous file's FileStatus, ACL entries and response to GETXATTRS. NULL: none. */
+    bool in_place;      /* the previous file itself gets the attributes */
+    bool foreign_write; /* the file that is changed in place has other content than expected */
     bool key_exists;
     size_t at; /* the progress of a stage; 0 at its start */
     json_t *listing;
@@ -56,12 +56,12 @@ void hdfs_parts_abort(struct hdfs_write *x);
 void hdfs_parts_list_uploads(struct hdfs_write *x);
 
 void hdfs_stat_previous(struct hdfs_write *x);
-/* For a change in place, this removes the xattrs that do not stay. */
+/* Gives the file the previous one's xattrs. For a change in place, removes those that do not stay. */
 void hdfs_inherit_xattrs(struct hdfs_write *x);
 void hdfs_inherit_acl(struct hdfs_write *x);
 void hdfs_inherit_replication(struct hdfs_write *x);
 
-/* For ufs_write.replaces. */
+/* The stages that reset a directory for ufs_write.replaces. */
 void hdfs_reset_xattrs(struct hdfs_write *x);
 void hdfs_reset_acl(struct hdfs_write *x);
 
@@ -80,7 +80,7 @@ void hdfs_next(struct hdfs_job *j, int result);
 /* Save a call's result and message, and restore them. */
 void hdfs_keep(struct hdfs_write *x, int result);
 int hdfs_restore(struct hdfs_write *x);
-/* Replace *path. Returns it. */
+/* Replaces *path by the formatted text, and returns it. */
 const char *hdfs_path(char **path, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void hdfs_put_xattr(struct hdfs_job *j, const char *path, const struct ufs_xattr *xattr,
                     void (*then)(struct hdfs_job *, int));

@@ -11,35 +11,35 @@
 #include "ufs/ufs_tree.h"
 #include "ufs/web/ufs_web.h"
 
-#define HEADS_MAX 16 /* of one directory at a time */
+#define HEADS_MAX 16 /* HEAD requests in flight at once for one directory */
 
 struct http_store {
     struct ufs_http *pool;
     struct buf base;          /* the URL, with a final '/' and a zero */
-    struct buf authorization; /* the header; empty: none */
-    size_t origin_n;          /* of base, with the '/' after the host */
+    struct buf authorization; /* the Authorization header; empty: none */
+    size_t origin_n;          /* the length of `base` up to and including the '/' after the host */
 };
 
 struct http_head {
     struct ufs_op op;
     struct http_job *of;
-    struct ufs_entry *entry; /* NULL: free */
+    struct ufs_entry *entry; /* the entry that this HEAD describes; NULL: the slot is free */
 };
 
 struct http_job {
     struct web_job web;
     void (*then)(struct http_job *j, int result);
-    /* get */
+    /* The state of a get. */
     struct ufs_identity identity;
     bool identified, checked;
     struct web_range range;
-    /* a directory */
+    /* The state of a directory's listing. */
     struct ufs_level *level; /* NULL: only check that the directory exists */
     size_t names, next;
     struct http_head *heads;
     unsigned running;
     int result;
-    char key[]; /* with a spare byte for a '/' */
+    char key[]; /* has a spare byte for a '/' */
 };
 
 static struct http_job *job_of(struct web_job *web)
@@ -145,7 +145,7 @@ static int explain_failure(struct http_job *j, int result, const char *why)
 
 /* ---- files ---- */
 
-/* The size is UINT64_MAX if the response lacks it. */
+/* Returns the identity that a response shows. The size is UINT64_MAX if the response lacks it. */
 static struct ufs_identity identity_of(const struct ufs_http_request *q)
 {
     struct ufs_identity id = {.mtime_ns = q->mtime_ns,

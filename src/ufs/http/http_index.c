@@ -10,7 +10,7 @@
 
 #define BLANKS         " \t\r\n"
 #define SUM_DIGITS_MIN 32
-#define LINE_BYTES_MAX 16384 /* of a manifest, and of a link */
+#define LINE_BYTES_MAX 16384 /* the longest line of a manifest, and the longest link */
 
 static bool skip(char **p, const char *prefix)
 {
@@ -42,7 +42,8 @@ static void resolve_references(char *s)
     *to = '\0';
 }
 
-/* `url` is decoded. Links with a query are skipped, since they only sort the page. */
+/* Emits the name that a link leads to. `url` is decoded. Links with a query are skipped, since they only sort the
+ * page. */
 static int emit_link(char *link, const char *url, const struct http_names *out)
 {
     resolve_references(link);
@@ -61,7 +62,7 @@ static int emit_link(char *link, const char *url, const struct http_names *out)
     return slash && slash[1] ? 0 : emit_first_name(link, out);
 }
 
-/* The value of href in the text of a tag, or NULL. */
+/* Returns the value of href in the text of a tag, or NULL. */
 static char *link_of(char *tag)
 {
     char *p = (*tag == 'a' || *tag == 'A') && strspn(tag + 1, BLANKS) ? strcasestr(tag, "href") : NULL;
@@ -89,7 +90,7 @@ int http_index_names(char *page, const char *url, const struct http_names *out)
     return r;
 }
 
-/* "SHA256 (PATH) = SUM", as BSD's tools and sha256sum --tag write it. */
+/* Extracts the path from "SHA256 (PATH) = SUM", as BSD's tools and sha256sum --tag write it. */
 static char *untag(char *line)
 {
     char *open = line + strspn(line, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-"),
@@ -112,8 +113,8 @@ static char *path_of(char *line)
     return line;
 }
 
-/* Blanks around a line may come from an editor, or belong to a file's name. Both names are emitted, and a HEAD shows
- * which exists. */
+/* Emits the name in a line of a manifest. Blanks around a line may come from an editor, or belong to a file's name.
+ * Both names are emitted, and a HEAD shows which exists. */
 static int emit_line(char *line, const char *directory, const struct http_names *out)
 {
     char *exact = path_of(line), *start = line + strspn(line, BLANKS), *end = start + strlen(start);

@@ -17,25 +17,25 @@
 #include "ufs/ufs_tree.h"
 #include "ufs/web/ufs_web.h"
 
-/* The Hub limits these requests separately. */
+/* The classes of requests that the Hub limits separately. */
 enum hub_limit { HUB_API, HUB_RESOLVERS, HUB_LIMITS };
 
 struct hub {
     struct ufs_http *pool;
     struct buf base;          /* the endpoint, with a final '/' */
-    size_t origin_n;          /* of base, with the '/' after the host */
-    struct buf authorization; /* the header; empty: none */
-    /* With one repository. */
+    size_t origin_n;          /* the length of `base` up to and including the '/' after the host */
+    struct buf authorization; /* the Authorization header; empty: none */
+    /* The fields below are for a store with one repository. */
     struct hub_repository repository;   /* name "": the store has all repositories */
-    struct buf revision;                /* as the URI has it */
-    char commit[HUB_COMMIT_DIGITS + 1]; /* of the URI or the parameter; "": neither has one */
+    struct buf revision;                /* the revision as the URI has it */
+    char commit[HUB_COMMIT_DIGITS + 1]; /* the commit from the URI or the parameter; "": neither has one */
 
     uint64_t paused_until_ns[HUB_LIMITS];
     struct list resolving; /* gets that request a link from the Hub */
-    struct list links;     /* the least recently used first */
+    struct list links;     /* cached download links, the least recently used first */
     uint32_t link_count;
     struct list listing; /* jobs that request a page of a recursive listing */
-    struct list trees;   /* the least recently used first */
+    struct list trees;   /* cached listings of commits, the least recently used first */
 };
 
 struct hub_job {
@@ -43,29 +43,29 @@ struct hub_job {
     struct hub_key key;                          /* borrows from text */
     void (*step)(struct hub_job *j);             /* prepares and sends a request; runs again for a retry */
     void (*then)(struct hub_job *j, int result); /* runs when the request has ended */
-    struct buf url;                              /* of the next request */
+    struct buf url;                              /* the URL of the next request */
     enum hub_limit limit;
-    /* From the headers of the response. */
+    /* The fields below come from the headers of the response. */
     char error_code[32], error_message[200];
-    struct buf next_query; /* of the next page; empty: there is none */
+    struct buf next_query; /* the query of the next page; empty: there is none */
     bool other_content;    /* the response has another commit or size than the key */
-    /* hub_names.c */
+    /* The state of hub_names.c. */
     struct ufs_level *level; /* NULL: the job looks up key.path */
     struct buf query;
     uint32_t pages;
-    bool has_begun;      /* to follow the recursive listing */
-    uint32_t last_page;  /* of that listing, which the job waits for */
-    uint32_t pages_seen; /* of that listing, at the job's last check */
+    bool has_begun;      /* the job has begun to follow the recursive listing */
+    uint32_t last_page;  /* the page of the recursive listing that the job waits for */
+    uint32_t pages_seen; /* the pages that the recursive listing had at the job's last check */
     bool gated;
     char commit[HUB_COMMIT_DIGITS + 1];
-    /* hub_get.c */
+    /* The state of hub_get.c. */
     struct web_range range;
-    uint64_t size; /* UINT64_MAX: not known */
+    uint64_t size; /* the file's size; UINT64_MAX: not known */
     bool by_link, checked;
     bool wants_range;                 /* the response began far before the range */
     char etag[HUB_SHA256_DIGITS + 1]; /* hub_records.c: the ETag that a get expects; "": any */
-    struct list link;                 /* in hub.resolving or hub.listing, or among the waiters of a job in it */
-    struct list waiters;              /* for its link or page */
+    struct list link;    /* links the job into hub.resolving or hub.listing, or into the waiters of a job there */
+    struct list waiters; /* jobs that wait for this job's link or page */
     char text[];
 };
 
@@ -80,7 +80,7 @@ void hub_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs
 void hub_forget_links(struct hub *h);
 
 /* --- hub_names.c */
-/* With one repository, it gives the commit of the revision as the ETag of op->entry. */
+/* Checks the store. With one repository, the ETag of op->entry becomes the commit of the revision. */
 void hub_check(struct ufs *u, struct ufs_op *op);
 void hub_stat(struct ufs *u, struct ufs_op *op, struct text key);
 void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l);
@@ -103,41 +103,41 @@ struct hub_tree {
     struct hub_repository repository;
     char commit[HUB_COMMIT_DIGITS + 1];
     enum { HUB_TREE_PARTIAL, HUB_TREE_WHOLE, HUB_TREE_GIVEN_UP } state;
-    struct buf query;    /* of its next page */
-    struct buf entries;  /* struct hub_entry *; of a whole tree sorted by directory */
+    struct buf query;    /* the query of the listing's next page */
+    struct buf entries;  /* an array of struct hub_entry *; sorted by directory once the tree is whole */
     uint32_t pages, run; /* pages received; pages that the next job waits for */
 };
 
 struct hub_entry {
     uint64_t size;
-    char id[HUB_SHA256_DIGITS + 1]; /* "": a directory */
+    char id[HUB_SHA256_DIGITS + 1]; /* the hash of the file's content; "": a directory */
     uint32_t name_at;
     char path[];
 };
 
-/* Valid until the next call that makes or fills a tree. NULL: there is none. */
+/* Returns the cached tree of a commit, or NULL. It is valid until the next call that makes or fills a tree. */
 struct hub_tree *hub_tree_find(struct hub *h, const struct hub_repository *r, struct text commit);
-/* Or finds the existing tree. */
+/* Creates the tree of a commit, or finds the existing one. */
 struct hub_tree *hub_tree_make(struct hub *h, const struct hub_repository *r, struct text commit);
-/* Errors: -ENOMEM. */
+/* Adds an entry to a tree. Errors: -ENOMEM. */
 int hub_tree_add(struct hub_tree *t, struct text path, const struct ufs_entry *e);
-/* A page was added. next_query empty: it was the last. A tree that is too large is given up. */
+/* Notes that a page was added, the last one if next_query is empty. A tree that is too large is given up. */
 void hub_tree_end_page(struct hub *h, struct hub_tree *t, struct text next_query);
 void hub_tree_give_up(struct hub_tree *t);
-/* The entries of one directory of a whole tree. Returns how many. */
+/* Finds the entries of one directory of a whole tree. Returns how many. */
 size_t hub_tree_directory(const struct hub_tree *t, struct text directory, struct hub_entry *const **ret);
 void hub_forget_trees(struct hub *h);
 
 /* --- hub_job.c */
-/* HUB_NOTHING also for a repository that is not allowed. It borrows from key and from u. */
+/* Parses a key. A repository that is not allowed also gives HUB_NOTHING. The result borrows from key and from u. */
 struct hub_key hub_key_of(const struct ufs *u, struct text key);
-/* first() runs later, on the loop. */
+/* Creates the job for an operation. first() runs later, on the loop. */
 struct hub_job *hub_job_start(struct ufs_op *op, struct text key, void (*first)(struct hub_job *j));
-/* Begin j->url with the endpoint and the repository: "api/models/ORG/NAME" or "ORG/NAME", as the limit needs it. */
+/* Begins j->url with the endpoint and the repository: "api/models/ORG/NAME" or "ORG/NAME", as the limit needs it. */
 void hub_job_address(struct hub_job *j, enum hub_limit limit);
 /* Requests j->url as soon as the rate limit allows. */
 void hub_job_send(struct hub_job *j, enum ufs_verb verb, void (*then)(struct hub_job *j, int result));
-/* Run j->step again at this time. */
+/* Runs j->step again at the time at_ns. */
 void hub_job_wake(struct hub_job *j, uint64_t at_ns);
 /* Runs j->step again when `requester` has its link or page, or after a second. Returns false if j has no time to wait. */
 bool hub_job_wait_for(struct hub_job *j, struct hub_job *requester);

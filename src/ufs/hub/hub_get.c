@@ -40,7 +40,7 @@ void hub_forget_links(struct hub *h)
         forget_link(h, list_entry(e, struct link, link));
 }
 
-/* Without memory, the next get requests the link again. */
+/* Caches a file's signed link. If memory runs out, the next get requests the link again. */
 static void remember_link(struct hub *h, const char *key, const char *url)
 {
     struct link *old = find_link(h, key), *l = malloc(sizeof(*l) + strlen(key) + 1 + strlen(url) + 1);

@@ -11,7 +11,7 @@
 #include "ufs/ufs_text.h"
 
 #define PAUSE_MAX_S 3600ul
-#define WAIT_NS     NS_PER_S /* then a job that waits for another checks its deadline */
+#define WAIT_NS     NS_PER_S /* after so long, a job that waits for another checks its deadline */
 #define BAD_TOKEN   "Invalid credentials"
 
 static struct hub_job *job_of(struct web_job *web)
@@ -46,7 +46,8 @@ static void pause_for(struct hub_job *j, uint64_t ms)
     *until_ns = max(*until_ns, clock_ns() + ms * NS_PER_MS);
 }
 
-/* "api";r=0;t=55: so many requests are left, for so many seconds (draft-ietf-httpapi-ratelimit-headers). */
+/* Parses a rate limit such as "api";r=0;t=55: so many requests are left, for so many seconds
+ * (draft-ietf-httpapi-ratelimit-headers). */
 static void take_rate_limit(struct hub_job *j, const char *value)
 {
     const char *left = strstr(value, "r="), *seconds = strstr(value, "t=");
@@ -54,7 +55,8 @@ static void take_rate_limit(struct hub_job *j, const char *value)
         pause_for(j, min(strtoul(seconds + strlen("t="), NULL, 10), PAUSE_MAX_S) * 1000);
 }
 
-/* <URL?QUERY>; rel="next". Only the query counts: a mirror may pass on a URL that names the Hub itself. */
+/* Parses the header Link: <URL?QUERY>; rel="next". Only the query counts, because a mirror may pass on a URL that
+ * names the Hub itself. */
 static void take_next_page(struct hub_job *j, struct text value)
 {
     const char *end = memmem(value.p, value.n, "rel=\"next\"", strlen("rel=\"next\""));
@@ -86,7 +88,8 @@ static void on_header(struct ufs_http_request *q, struct text name, struct text 
         take_rate_limit(j, copy);
 }
 
-/* Without a token, the Hub returns 401 for a repository that does not exist. */
+/* Maps the Hub's response to an error code. Without a token, the Hub returns 401 for a repository that does not
+ * exist. */
 static int result_of(const struct hub_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
@@ -123,7 +126,7 @@ static void on_response(struct web_job *web)
     if (web->http.status == 429 && is_at_hub(hub_of(j), &web->url))
         pause_for(j, web->http.retry_after_ms);
     if (r < 0) {
-        j->error_message[strcspn(j->error_message, ".")] = '\0'; /* its first sentence */
+        j->error_message[strcspn(j->error_message, ".")] = '\0'; /* keep only the first sentence */
         web_job_explain(web, *j->error_code ? j->error_code : j->error_message, advice_for(j, r));
     }
     j->then(j, r);
@@ -225,7 +228,8 @@ static void release(struct web_job *web)
     free(j);
 }
 
-/* The parameters may have changed meanwhile, and the job then moves to another struct hub. */
+/* Resumes a job that has waited. If the parameters have changed during the wait, the job moves to another struct
+ * hub. */
 static void resume_job(struct web_job *web)
 {
     struct hub_job *j = job_of(web);
@@ -246,7 +250,7 @@ struct hub_job *hub_job_start(struct ufs_op *op, struct text key, void (*first)(
     j->web.key = j->text;
     j->web.again = resume_job;
     j->key = hub_key_of(op->ufs, (struct text){j->text, key.n});
-    if (*hub_of(j)->repository.name) /* the job may outlive that hub */
+    if (*hub_of(j)->repository.name) /* the job may outlive its struct hub */
         j->key.revision = text_of(memcpy(j->commit, hub_of(j)->commit, sizeof(j->commit)));
     j->step = first;
     list_init(&j->link);

@@ -10,7 +10,7 @@
 
 #define SEPARATOR "--"
 
-/* Takes the start off the text, if it is there. */
+/* Removes the prefix `start` from the text, if it is there. */
 static bool skip(struct text *t, const char *start)
 {
     const uint32_t n = (uint32_t)strlen(start);
@@ -95,7 +95,8 @@ bool hub_repository_is_allowed(const struct hub_repository *r, const char *patte
     return !*patterns;
 }
 
-/* Git allows no ref that begins with a dot. The Hub keeps pull requests and conversions in directories. */
+/* Classifies a name below refs. Git allows no ref that begins with a dot. The Hub keeps pull requests and
+ * conversions in directories. */
 static enum hub_part part_of_ref(struct text name)
 {
     static const char *const directories[] = {"", "refs", "refs/pr", "refs/convert"};

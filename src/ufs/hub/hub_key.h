@@ -14,12 +14,13 @@
 
 #define HUB_COMMIT_DIGITS   40u
 #define HUB_SHA256_DIGITS   64u
-#define HUB_NAME_MAX        96u /* of an organization or a repository */
+#define HUB_NAME_MAX        96u /* the longest name of an organization or a repository */
 #define HUB_DATASET_PREFIX  "datasets/"
 #define HUB_RECORDS_FOLDER  ".records"
 #define HUB_RECORD_REFS     "refs"
 #define HUB_RECORD_ALL_REFS "refs+prs"
-#define HUB_RECORD_DENIAL   "denial" /* empty, unless the attachment may not read the repository's files */
+/* This record is empty, unless the attachment may not read the repository's files. */
+#define HUB_RECORD_DENIAL "denial"
 
 struct hub_repository {
     bool dataset;
@@ -39,21 +40,22 @@ struct hub_key {
         HUB_RECORD,
     } part;
     struct hub_repository repository;
-    struct text revision; /* of a ref: its name; of content: the commit; of a record: WHAT. Borrowed */
-    struct text path;     /* of content: below the commit, without a final slash. Borrowed */
+    struct text revision; /* a ref's name, the commit of content, or a record's WHAT (see above). Borrowed */
+    struct text path;     /* for content: the path below the commit, without a final slash. Borrowed */
 };
 
 /* Returns whether t consists of so many lowercase hex digits. */
 bool hub_is_digest(struct text t, uint32_t digits);
 
-/* "ORG/NAME" or "datasets/ORG/NAME". False: the Hub allows no such name. */
+/* Parses "ORG/NAME" or "datasets/ORG/NAME". Returns false if the Hub allows no such name. */
 bool hub_repository_parse(struct text name, struct hub_repository *ret);
-/* Appends its directory: "models--ORG--NAME". Errors: -ENOMEM. */
+/* Appends the repository's directory: "models--ORG--NAME". Errors: -ENOMEM. */
 int hub_repository_folder(const struct hub_repository *r, struct buf *out);
-/* The inverse. */
+/* Parses a directory's name, as the inverse of hub_repository_folder(). */
 bool hub_repository_of_folder(struct text folder, struct hub_repository *ret);
-/* patterns: names as above, with commas between, in which * and ? match no slash. "": all are allowed. */
+/* Returns whether a repository matches one of the comma-separated patterns, in which * and ? match no slash. With
+ * "", all are allowed. */
 bool hub_repository_is_allowed(const struct hub_repository *r, const char *patterns);
 
-/* A directory's key may have its final slash. */
+/* Splits a key into its parts. A directory's key may have its final slash. */
 struct hub_key hub_key_parse(struct text key);

@@ -8,7 +8,7 @@
 #include "ufs/ufs_text.h"
 #include "attachment/attachment_commit.h"
 
-#define PAGES_MAX 10000 /* of one directory; only a server whose pages repeat has more */
+#define PAGES_MAX 10000 /* the most pages of one directory; only a server whose pages repeat has more */
 #define RUN_MIN   4u    /* pages of a recursive listing that a job waits for; see follow_tree() */
 #define RUN_MAX   16u
 #define NO_HUB    "the answer is not that of a Hub: check the parameter endpoint"
@@ -56,7 +56,8 @@ bool hub_job_lacks_commit(struct hub_job *j)
 
 /* ---- revisions ---- */
 
-/* revision "": the default branch. expand leaves out the names of all files. */
+/* Requests the commit of a revision ("": the default branch). The query's `expand` leaves out the names of all
+ * files. */
 static void request_revision(struct hub_job *j, struct text revision, void (*then)(struct hub_job *, int))
 {
     struct buf name cleanup(buf_fini) = {0};
@@ -106,7 +107,7 @@ static void on_revision(struct hub_job *j, int r)
 
 /* ---- directories of a commit ---- */
 
-/* The directory whose entries the job reads: "" or without a final slash. */
+/* Returns the directory whose entries the job reads: "" or without a final slash. */
 static struct text directory_of(const struct hub_job *j)
 {
     const struct text path = j->key.path;
@@ -114,8 +115,8 @@ static struct text directory_of(const struct hub_job *j)
     return (struct text){path.p, slash ? (uint32_t)(slash - path.p) : 0};
 }
 
-/* The Hub hides the SHA-256 of a gated file from those who may not read it. Returns false if the item is no entry of
- * that directory. */
+/* Parses one item of a listing. The Hub hides the SHA-256 of a gated file from those who may not read it. Returns
+ * false if the item is no entry of that directory. */
 static bool parse_entry(const json_t *item, struct text in, struct text *ret_name, struct ufs_entry *ret)
 {
     const struct text path = member(item, "path"), sha256 = member(json_object_get(item, "lfs"), "oid");
@@ -214,13 +215,14 @@ static void on_tree_page(struct hub_job *j, int r)
     if (!t) {
         j->step = request_page;
     } else if (t->state == HUB_TREE_PARTIAL &&
-               t->pages == j->pages_seen) { /* otherwise the tree was evicted meanwhile */
+               t->pages == j->pages_seen) { /* if the counts differ, the tree was evicted during the request */
         add_page(t, page) < 0 ? hub_tree_give_up(t) : hub_tree_end_page(hub_of(j), t, ufs_text(&j->next_query));
     }
     hub_job_wake(j, 0);
 }
 
-/* Git has no empty directories. So a tree that shows one is not from a recursive listing. */
+/* Fills the job's result from a cached tree. Git has no empty directories. So a tree that shows one is not from a
+ * recursive listing. */
 static void respond_from_tree(struct hub_job *j, const struct hub_tree *t)
 {
     struct hub_entry *const *entries;
@@ -254,9 +256,9 @@ static struct hub_job *lister_for(const struct hub_job *j)
     return NULL;
 }
 
-/* Each job that needs a directory advances the recursive listing by some pages. If that does not finish the listing,
- * the job requests its own directory. So one file of a huge data set costs few requests, and all its directories cost
- * little more than that listing. */
+/* Advances the recursive listing of a commit. Each job that needs a directory advances the recursive listing by some
+ * pages. If that does not finish the listing, the job requests its own directory. So one file of a huge data set
+ * costs few requests, and all its directories cost little more than that listing. */
 static void follow_tree(struct hub_job *j)
 {
     struct hub_tree *t = hub_tree_find(hub_of(j), &j->key.repository, j->key.revision);
@@ -341,7 +343,7 @@ void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l)
 
 /* ---- the check ---- */
 
-/* A mirror need not support this request. */
+/* Handles the response to the access check, which a mirror need not support. */
 static void on_access(struct hub_job *j, int r)
 {
     if (!retries(j))
@@ -365,7 +367,7 @@ static void on_checked_revision(struct hub_job *j, int r)
     j->gated ? hub_job_wake(j, 0) : web_job_end(&j->web, 0);
 }
 
-/* Any refusal but that of the token shows that a server is there. */
+/* Handles the response to whoami. Any refusal but that of the token shows that a server is there. */
 static void on_whoami(struct hub_job *j, int r)
 {
     const int status = j->web.http.status;

@@ -15,7 +15,7 @@
 #include "ufs/ufs_text.h"
 
 #define COMMIT_BYTES (128u << 10)
-#define ATTEMPTS_MAX 2 /* a gateway does without the record of a commit, and its client waits meanwhile */
+#define ATTEMPTS_MAX 2 /* few attempts: a gateway does without the record of a commit, and its client is waiting */
 
 static bool is_of_commit(const struct hub_job *j)
 {
@@ -42,7 +42,8 @@ static void drop_largest(json_t *record)
     json_object_del(record, largest);
 }
 
-/* The content of the file. The gateway lists the files of a commit itself. Errors: -CV_BAD_MESSAGE; -ENOMEM. */
+/* Builds the record's content from the response. The gateway lists the files of a commit itself. Errors:
+ * -CV_BAD_MESSAGE; -ENOMEM. */
 static int take_response(const struct hub_job *j, struct buf *ret)
 {
     json_t *record cleanup(json_decrefp) = json_loadb(ufs_string(&j->web.response), j->web.response.n, 0, NULL);
@@ -63,7 +64,8 @@ static struct ufs_entry entry_of(const struct hub_job *j, const struct buf *cont
     return e;
 }
 
-/* Returns false if the job retries, or has ended. A mirror need not support auth-check. */
+/* Handles the response for a record. Returns false if the job retries, or has ended. A mirror need not support
+ * auth-check. */
 static bool take_content(struct hub_job *j, int r, struct buf *ret)
 {
     if (web_is_passing(&j->web.http) && j->web.attempts < ATTEMPTS_MAX && web_job_retry(&j->web))

@@ -13,10 +13,10 @@
 
 #define EARLY_MAX_S  300u              /* keys are renewed so early, or with a quarter of a short life left */
 #define AGAIN_NS     (2 * NS_PER_S)    /* the pause after a failed fetch; doubled while fetches bring the same keys */
-#define FAULT_NS     (100 * NS_PER_MS) /* doubled for each transient failure in a row */
+#define FAULT_NS     (100 * NS_PER_MS) /* the pause after a transient failure, doubled for each further one in a row */
 #define FAULTS_MAX   4u
 #define VAIN_MAX     4u
-#define REFUSALS_MAX 4u /* of one request: a token service returns a new token each time, even a useless one */
+#define REFUSALS_MAX 4u /* refusals of one request: a token service returns a new token each time, even a useless one */
 
 static void renew(struct loop_timer *timer);
 
@@ -64,7 +64,8 @@ static int fetch_work(void *arg)
     return keys_share_fetch(k->source, &k->fetch, &k->now, &k->response);
 }
 
-/* Besides the faults of a service: a credential_process that hangs, and a host that lacks descriptors or processes. */
+/* Returns whether a fetch may succeed later. That holds for the faults of a service, a credential_process that
+ * hangs, and a host that lacks descriptors or processes. */
 static bool is_transient(int error)
 {
     return error == -CV_UNREACHABLE || error == -ETIMEDOUT || error == -EMFILE || error == -ENFILE || error == -EAGAIN;
@@ -156,7 +157,8 @@ static void fetch_keys(struct keyring *k)
     io_work(k->u->loop, &k->work, fetch_work, k, fetch_done);
 }
 
-/* Keys that nobody has used are left to expire, so that an idle attachment costs its source nothing. */
+/* Renews the keys before they expire. Keys that nobody has used are left to expire, so that an idle attachment costs
+ * its source nothing. */
 static void renew(struct loop_timer *timer)
 {
     struct keyring *k = container_of(timer, struct keyring, renewal);

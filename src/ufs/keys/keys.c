@@ -33,7 +33,7 @@ static int check_keys(struct ufs_keys *k, const char *expires, char *why, size_t
     return -EINVAL;
 }
 
-/* Copy a member that is a string, and wipe jansson's copy. Returns false if it does not fit. */
+/* Copies a member that is a string, and wipes jansson's copy. Returns false if it does not fit. */
 static bool take_member(const json_t *object, const char *name, char *out, size_t size)
 {
     const char *value = json_string_value(json_object_get(object, name));

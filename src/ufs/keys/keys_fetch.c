@@ -16,7 +16,7 @@
 #define SECRET_FILE_MAX 20002u /* the longest token of a web identity, and CR LF */
 #define JSON_FILE_MAX   (1u << 20)
 #define SAID_MAX        1024
-#define USUAL_LIFE_S    600 /* of a token whose service reports no lifetime */
+#define USUAL_LIFE_S    600 /* the lifetime of a token whose service reports none */
 #define LIFE_MAX_S      86400
 #define SIGNATURE_MAX   1024
 
@@ -133,7 +133,8 @@ int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status
     return keys_http(&q, ret_status, ret, f->why, sizeof(f->why));
 }
 
-/* Amazon and Alibaba throttle with the status 400, and OAuth 2.0 has codes of its own. */
+/* Returns whether a token service's error is transient. Amazon and Alibaba throttle with the status 400, and OAuth
+ * 2.0 has codes of its own. */
 static bool is_transient(int status, const char *code)
 {
     static const char *const codes[] = {
@@ -183,7 +184,7 @@ int keys_of_response(int status, struct text document, keys_parse_fn *parse, str
     return xml_has(document, "Unauthorized") || xml_has(document, "AccessDenied") ? -EACCES : -CV_UNREACHABLE;
 }
 
-/* Azure writes some numbers as strings. */
+/* Returns a numeric member. Azure writes some numbers as strings. */
 static int64_t number_of(const json_t *object, const char *name)
 {
     const json_t *value = json_object_get(object, name);

@@ -29,7 +29,7 @@ static int on_progress(void *user, curl_off_t a, curl_off_t b, curl_off_t c, cur
     return stop && atomic_load(stop);
 }
 
-/* Only libcurl's trace has Kerberos' own reason for a failure. */
+/* Picks Kerberos' error from libcurl's trace. Only libcurl's trace has Kerberos' own reason for a failure. */
 static int on_trace(CURL *e, curl_infotype type, char *p, size_t n, void *reason)
 {
     const char *failed = type == CURLINFO_TEXT && n > 4 && memcmp(p, "gss_", 4) == 0 ? memchr(p, ':', n) : NULL;
@@ -60,7 +60,7 @@ static void set_up(CURL *e, const struct keys_request *q, struct curl_slist *hea
     curl_easy_setopt(e, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(e, CURLOPT_XFERINFOFUNCTION, on_progress);
     curl_easy_setopt(e, CURLOPT_XFERINFODATA, q->stop);
-    char no_proxy[4096]; /* libcurl copies it */
+    char no_proxy[4096]; /* libcurl copies this string */
     ufs_http_no_proxy(q->proxy, no_proxy, sizeof(no_proxy));
     curl_easy_setopt(e, CURLOPT_NOPROXY, no_proxy);
     if (q->direct)

@@ -11,7 +11,7 @@
 #define POLL_US 5000 /* how often a thread checks whether another's fetch has ended, or it must stop */
 
 struct keys_share {
-    struct list link; /* shares_mutex guards these two */
+    struct list link; /* shares_mutex guards this field and the next */
     unsigned refs;
     struct buf name;
     keys_fetch_fn *fetch;

@@ -118,11 +118,11 @@ static bool can_hold(const char *line)
     return !ufs_begins(line, AMAZON "website-") && !ufs_begins(line, BUCKET_GRANT);
 }
 
-/* An upload in parts takes its ACL at the end. Until then, the ACL follows the upload's id after a colon. This moves it
- * to x->names. */
+/* An upload in parts takes its ACL at the end. Until then, the ACL follows the upload's id after a colon. This
+ * function moves the ACL to x->names. */
 static void split_upload_id(struct bucket_write *x)
 {
-    char *colon = strchr(x->w->upload_id.p, ':'); /* in the write's own copy */
+    char *colon = strchr(x->w->upload_id.p, ':'); /* the id is the write's own copy, so it may be changed */
     if (!colon)
         return;
     *colon = '\0';
@@ -164,7 +164,7 @@ static int written(struct bucket_write *x, int result)
 
 /* ---- responses ---- */
 
-/* A refused HEAD has its error document in a header. */
+/* Parses the error of a refused HEAD. A refused HEAD has its error document in a header. */
 static void read_error_header(struct bucket_job *j, struct text base64)
 {
     unsigned char document[3 * 512];
@@ -196,7 +196,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     bucket_meta_note(&j->seen, (struct text){line, (uint32_t)strcspn(line, ":")}, text_of(bucket_line_value(line)));
 }
 
-/* On its own domains OSS adds a Content-Disposition that the object does not have. */
+/* Translates a response of OSS. On its own domains OSS adds a Content-Disposition that the object does not have. */
 static bool on_response(struct bucket_job *j)
 {
     if (*bucket_headers_value(&j->seen, ALIBABA "force-download") &&
@@ -206,7 +206,7 @@ static bool on_response(struct bucket_job *j)
     return !*j->code && s3_read_error(j);
 }
 
-/* Unlike S3, OSS also encodes the continuation token. */
+/* Parses a page of a listing. Unlike S3, OSS also encodes the continuation token. */
 static int read_page(struct bucket_job *j, struct text document, struct bucket_page *p)
 {
     int r = s3_read_page(j, document, p);
@@ -236,7 +236,7 @@ static const char *permission(const struct bucket_job *j)
 
 /* ---- opening ---- */
 
-/* Alibaba writes "cn-hangzhou" and "oss-cn-hangzhou". Its endpoints name the region, too. */
+/* Finds the bucket's region. Alibaba writes "cn-hangzhou" and "oss-cn-hangzhou". Its endpoints name the region, too. */
 static void find_region(const struct ufs *u, char *out, size_t size)
 {
     const char *given = ufs_param(u, "region"), *host = strstr(ufs_param(u, "endpoint"), "://oss-");

@@ -9,5 +9,5 @@
 
 extern const struct bucket_dialect oss_dialect;
 
-/* The RAM role of an ECS instance, or of a pod (RRSA). */
+/* Fetches the keys for the RAM role of an ECS instance, or of a pod (RRSA). */
 keys_fetch_fn oss_fetch_keys;

@@ -21,12 +21,12 @@
 extern char **environ;
 
 struct output {
-    int fd; /* -1: ended */
+    int fd; /* the pipe from the child; -1: it has ended */
     struct buf text;
 };
 
-/* The child gets its own process group, so that we can kill its children too, and default signal handling. The shell
- * restores the limit of open files, because posix_spawn() cannot set one. */
+/* Starts the command. The child gets its own process group, so that we can kill its children too, and default signal
+ * handling. The shell restores the limit of open files, because posix_spawn() cannot set one. */
 static int spawn(const char *command, int out, int err, pid_t *ret)
 {
     char script[80];
@@ -105,7 +105,7 @@ static int wait_for_exit(pid_t pid, struct output *o, uint64_t until_ns, const _
     return r;
 }
 
-/* The last line that is not empty. */
+/* Returns the last line that is not empty. */
 static struct text last_line(const struct buf *b)
 {
     const char *p = (const char *)b->p;

@@ -108,7 +108,8 @@ static bool is_section(struct text t, const char *kind, const char *name)
     return text_equal(t, text_of(name));
 }
 
-/* A comment may follow a value after a blank. A command is exempt, since it may contain a '#'. */
+/* Strips a comment from a value. A comment may follow a value after a blank. A command is exempt, since it may
+ * contain a '#'. */
 static struct text without_comment(struct text value, int setting)
 {
     for (uint32_t i = 1; setting != AWS_SETTING_PROCESS && i < value.n; i++)
@@ -125,7 +126,7 @@ struct parser {
     uint32_t seen;       /* a bit for each setting of this section */
 };
 
-/* Names are case-insensitive, and ':' may stand for '='. */
+/* Parses one line "name = value". Names are case-insensitive, and ':' may stand for '='. */
 static int take_setting(struct parser *s, struct text line, bool indented)
 {
     char name[64];
@@ -161,7 +162,7 @@ static int take_setting(struct parser *s, struct text line, bool indented)
 static int parse_section(const char *text, const char *kind, bool common, struct aws_profile *p)
 {
     struct parser s = {.p = p, .services = kind && strcmp(kind, "services") == 0, .parent = TEXT("")};
-    size_t indent = SIZE_MAX; /* of the last setting; deeper lines belong to that setting */
+    size_t indent = SIZE_MAX; /* the indent of the last setting; deeper lines belong to that setting */
     bool met = false;
     int r = 0;
     for (const char *end; r == 0 && *text; text = end + (*end != '\0')) {

@@ -37,7 +37,7 @@ enum aws_setting {
     AWS_SETTING_FIPS,
     AWS_SETTING_DUALSTACK,
     AWS_SETTING_ADDRESSING,
-    AWS_SETTING_S3_ENDPOINT, /* these two are in the section that `services` names */
+    AWS_SETTING_S3_ENDPOINT, /* this setting and the next are in the section that `services` names */
     AWS_SETTING_STS_ENDPOINT,
     AWS_SETTINGS
 };
@@ -52,7 +52,7 @@ struct aws_profile {
 /* How a profile gets its keys, in the AWS command's order of preference. */
 enum aws_way {
     AWS_WAY_NONE,
-    AWS_WAY_ROLE, /* with the keys of source_profile or credential_source */
+    AWS_WAY_ROLE, /* assumes a role with the keys of source_profile or credential_source */
     AWS_WAY_WEB_IDENTITY,
     AWS_WAY_KEYS,
     AWS_WAY_PROCESS,
@@ -77,14 +77,14 @@ int aws_profile_way(const struct aws_profile *p, bool as_source, const char **re
  * `service` is AWS_SETTING_S3_ENDPOINT or _STS_ENDPOINT. *ret_variable names the variable that was used, or is NULL. */
 const char *aws_profile_endpoint(const struct aws_profile *p, enum aws_setting service, const char **ret_variable);
 
-/* The region of the environment, else that of the profile (may be NULL). Returns NULL if neither has one. */
+/* Returns the region of the environment, else that of the profile (may be NULL). Returns NULL if neither has one. */
 const char *aws_profile_region(const struct aws_profile *p);
 
-/* Write Amazon's URL of a service ("s3", "sts") in a region ("": us-east-1). Returns whether the environment or the profile
- * (may be NULL) has chosen a FIPS or dual-stack endpoint. */
+/* Writes Amazon's URL of a service ("s3", "sts") in a region ("": us-east-1). Returns whether the environment or the
+ * profile (may be NULL) has chosen a FIPS or dual-stack endpoint. */
 bool aws_profile_url(const struct aws_profile *p, const char *service, const char *region, char *out, size_t size);
 
-bool aws_is_true(const char *value); /* may be NULL */
+bool aws_is_true(const char *value); /* `value` may be NULL */
 
 /* Adds the settings of the profile p->name from a file's zero-terminated text. config: sections are "[profile NAME]".
  * Errors: -EINVAL with p->mistake; -ENOMEM. */

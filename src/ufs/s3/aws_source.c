@@ -19,7 +19,8 @@
 
 /* ---- a token service --------------------------------------------------------------------------------------------------------- */
 
-/* A private network reaches only the token service of its own region, so the host's region comes before the bucket's. */
+/* Returns the region for STS. A private network reaches only the token service of its own region, so the host's
+ * region comes before the bucket's. */
 static const char *token_region(const struct aws_source *s, const struct aws_profile *p)
 {
     const char *own = aws_profile_region(p);
@@ -27,7 +28,7 @@ static const char *token_region(const struct aws_source *s, const struct aws_pro
     return own && is_amazon && bucket_aws_same_partition(own, s->region) ? own : s->region;
 }
 
-/* Services other than AWS serve STS at the endpoint of their objects. */
+/* Writes the URL of STS. Services other than AWS serve STS at the endpoint of their objects. */
 static void token_service(const struct aws_source *s, const struct aws_profile *p, char *out, size_t size)
 {
     const char *variable, *given = aws_profile_endpoint(p, AWS_SETTING_STS_ENDPOINT, &variable);
@@ -39,7 +40,7 @@ static void token_service(const struct aws_source *s, const struct aws_profile *
         aws_profile_url(p, "sts", token_region(s, p), out, size);
 }
 
-/* The headers of q point into `lines`. */
+/* Signs a request to STS. The headers of q then point into `lines`. */
 static int sign(const char *region, const struct ufs_keys *keys, struct keys_request *q, struct buf *lines)
 {
     char host[300], hash[65], date[17], authorization[S3_AUTHORIZATION_MAX];
@@ -62,8 +63,8 @@ static int sign(const char *region, const struct ufs_keys *keys, struct keys_req
 
 struct role {
     const char *arn, *session, *external_id, *seconds;
-    const char *token_file;          /* authenticates the request */
-    const struct ufs_keys *keys;     /* or else these keys do */
+    const char *token_file;          /* a web identity's token, which authenticates the request */
+    const struct ufs_keys *keys;     /* without a token file, these keys sign the request */
     const struct aws_profile *first; /* the selected profile, which may name the service; may be NULL */
 };
 
@@ -127,7 +128,8 @@ static int get(const struct aws_source *s, const char *url, const char *header, 
     return keys_http(&q, ret_status, ret, why, size);
 }
 
-/* Plain http is allowed only for local addresses, so that a changed variable cannot send the token elsewhere in clear. */
+/* Returns whether the token may be sent to this URL. Plain http is allowed only for local addresses, so that a
+ * changed variable cannot send the token elsewhere in clear. */
 static bool is_near(const char *url)
 {
     static const char *const near[] = {"http://169.254.170.2", "http://169.254.170.23", "http://[fd00:ec2::23]",
@@ -167,7 +169,8 @@ static int fetch_from_container(const struct aws_source *s, const char *url, str
     return r;
 }
 
-/* The metadata service has no default address, because anybody might respond there. */
+/* Fetches the keys of the container's or the instance's role. The metadata service has no default address, because
+ * anybody might respond there. */
 static int fetch_from_host(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
     const char *address = *s->metadata ? s->metadata : keys_environment("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
@@ -259,7 +262,8 @@ static int chain_read(struct chain *c, const char *name, char *why, size_t size)
     return 0;
 }
 
-/* On entry, *keys are those of the next profile in the chain. On return, they are those of this one. */
+/* Fetches the keys of one profile in a chain of roles. On entry, *keys are those of the next profile in the chain.
+ * On return, they are those of this one. */
 static int chain_step(const struct aws_source *s, const struct chain *c, unsigned at, struct ufs_keys *keys, char *why,
                       size_t size)
 {

@@ -15,21 +15,22 @@
 #include "ufs/ufs_http.h"
 
 enum aws_source_kind {
-    AWS_SOURCE_PROFILE = 1,  /* its keys, its credential_process, or its role */
+    AWS_SOURCE_PROFILE = 1,  /* the profile's keys, credential_process or role */
     AWS_SOURCE_WEB_IDENTITY, /* AWS_ROLE_ARN with AWS_WEB_IDENTITY_TOKEN_FILE */
-    AWS_SOURCE_INSTANCE,     /* of the container, else of the instance */
+    AWS_SOURCE_INSTANCE,     /* the role of the container, or else of the instance */
 };
 
 struct aws_source {
     enum aws_source_kind kind;
     const char *profile;  /* "": the default profile */
     const char *metadata; /* URL of the metadata service; "": from the environment */
-    const char *region;   /* of the bucket */
-    const char *endpoint; /* of the store; "": AWS */
+    const char *region;   /* the region of the bucket */
+    const char *endpoint; /* the endpoint of the store; "": AWS */
     struct ufs_proxy proxy;
-    const char *ca_file;      /* "": the system's */
+    const char *ca_file;      /* the trusted certificates; "": the system's */
     const _Atomic bool *stop; /* cancels the fetch; may be NULL */
 };
 
-/* Errors: -EINVAL, -CV_UNREACHABLE, -EACCES, -ETIMEDOUT, -ECANCELED and others. `why` names the provider and the remedy. */
+/* Fetches keys from the provider. Errors: -EINVAL, -CV_UNREACHABLE, -EACCES, -ETIMEDOUT, -ECANCELED and others.
+ * `why` names the provider and the remedy. */
 int aws_source_fetch(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size);

@@ -40,14 +40,14 @@ const struct bucket_code s3_codes[] = {
     {"PreconditionFailed", -CV_STALE_IDENTITY},
     {"BadDigest", -CV_BAD_CHECKSUM},
     {"InvalidDigest", -CV_BAD_CHECKSUM},
-    {"XAmzContentChecksumMismatch", -CV_BAD_CHECKSUM}, /* MinIO */
+    {"XAmzContentChecksumMismatch", -CV_BAD_CHECKSUM}, /* MinIO's code */
     {"KeyTooLongError", -ENAMETOOLONG},
     {"EntityTooLarge", -EFBIG},
     {"QuotaExceeded", -ENOSPC},
     {"NotImplemented", -EOPNOTSUPP},
     {"DirectoryNotEmpty", -ENOTEMPTY},
-    {"ErrDirectoryNotEmpty", -ENOTEMPTY}, /* versitygw */
-    /* OSS */
+    {"ErrDirectoryNotEmpty", -ENOTEMPTY}, /* versitygw's code */
+    /* The codes of Alibaba OSS. */
     {"FileAlreadyExists", -CV_STALE_IDENTITY},
     {"DownloadTrafficRateLimitExceeded", 0, BUCKET_PASSES, "the account is at its limit of bandwidth"},
     {"UploadTrafficRateLimitExceeded", 0, BUCKET_PASSES, "the account is at its limit of bandwidth"},
@@ -123,7 +123,7 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     bucket_meta_note(&j->seen, name, value);
 }
 
-/* S3 sends "200 OK" before it copies or completes. An error may follow. */
+/* Parses the error in a response. S3 sends "200 OK" before it copies or completes. An error may follow. */
 bool s3_read_error(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
@@ -135,7 +135,7 @@ bool s3_read_error(struct bucket_job *j)
     xml_error(error, j->code, sizeof(j->code), j->said, sizeof(j->said));
     bucket_note_denied_action(j, error);
     if (j->call && j->op->change->w.kind == UFS_WRITE_COMPLETE && strcmp(j->code, "ConditionalRequestConflict") == 0)
-        snprintf(j->code, sizeof(j->code), "NoSuchUpload"); /* that upload never completes */
+        snprintf(j->code, sizeof(j->code), "NoSuchUpload"); /* after this error the upload never completes */
     return false;
 }
 

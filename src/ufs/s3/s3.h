@@ -17,7 +17,7 @@ struct s3 {
     struct bucket bucket;
     const struct s3_service *service;
     enum { S3_BY_PATH, S3_BY_HOST, S3_BY_DOMAIN } addressing;
-    char region[41]; /* as the parameter says, or as the service has corrected it */
+    char region[41]; /* the region from the parameter, or as the service has corrected it */
     bool requester_pays;
 };
 
@@ -31,19 +31,19 @@ extern const struct bucket_dialect s3_dialect;
 /* OSS shares these parts of the dialect. */
 extern const struct bucket_code s3_codes[];
 int s3_open_place(struct ufs *u, struct s3 *s, char *message, size_t size);
-/* Take the given keys, or use fetch. */
+/* Sets up the keyring with the given keys, or else with the provider `fetch`. */
 int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *message, size_t size);
 bool s3_read_error(struct bucket_job *j);
 int s3_request(struct bucket_write *x);
 int s3_written(struct bucket_write *x, int result);
 void s3_list_query(const struct bucket_job *j, struct buf *query);
 int s3_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
-/* Listings of objects and of versions share these. */
+/* The parsing that listings of objects and of versions share. */
 void s3_take_property(struct ufs_entry *e, bool *indirect, const char *name, const char *value);
 void s3_decode_keys(struct bucket_page *p);
 void s3_versions_query(const struct bucket_job *j, struct buf *query);
 int s3_read_versions(struct bucket_job *j, struct text document, struct bucket_page *p);
-/* sign gets the encoded path and query. */
+/* Builds a request with the signing function sign(), which gets the encoded path and query. */
 int s3_build_with(struct bucket_job *j,
                   void (*sign)(struct bucket_job *j, const char *host, const char *path, const char *query));
 int s3_build(struct bucket_job *j);

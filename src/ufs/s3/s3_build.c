@@ -4,7 +4,8 @@
 #include "ufs/s3/s3.h"
 #include "ufs/s3/s3_sign.h"
 
-/* An MD5 or a CRC protects a body: a second hash of it would cost as much again. */
+/* Signs a request without hashing its body. An MD5 or a CRC protects a body: a second hash of it would cost as much
+ * again. */
 static void sign_for_amazon(struct bucket_job *j, const char *host, const char *path, const char *query)
 {
     const struct s3 *s = s3_of(j);
@@ -34,7 +35,7 @@ static void sign_for_amazon(struct bucket_job *j, const char *host, const char *
     bucket_headers_add(&j->headers, "authorization: %s", authorization);
 }
 
-/* These headers stay unsigned, because proxies rewrite them. */
+/* Adds the headers that stay unsigned, because proxies rewrite them. */
 static void add_unsigned_headers(struct bucket_job *j)
 {
     const struct s3 *s = s3_of(j);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ListObjects, first and second version: the query and the response. */
+/* Builds the query of S3's ListObjects, versions 1 and 2, and parses its response. */
 #include <stdio.h>
 
 #include "ufs/s3/s3.h"
@@ -26,8 +26,8 @@ struct reader {
     struct ufs_entry entry;
     struct buf key;
     bool url_encoded, indirect;
-    bool truncated, whole;      /* IsTruncated is true; it is false */
-    bool has_marker, has_count; /* the page has an element that only version 1 has; only version 2 */
+    bool truncated, whole;      /* `truncated`: IsTruncated is true; `whole`: IsTruncated is false */
+    bool has_marker, has_count; /* the page has an element that only version 1 has, or one that only version 2 has */
 };
 
 static void take_property(struct reader *rd, const char *name, const char *value)

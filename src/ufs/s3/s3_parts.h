@@ -12,12 +12,12 @@ struct s3_marker {
     char upload_id[UFS_UPLOAD_ID_MAX];
 };
 
-/* Give a page of ListParts or ListMultipartUploads to the callback of op's write. Returns 1 when another page follows.
- * Errors: -CV_BAD_MESSAGE the pages make no progress; those of the callback. */
+/* Passes a page of ListParts or ListMultipartUploads to the callback of op's write. Returns 1 when another page
+ * follows. Errors: -CV_BAD_MESSAGE the pages make no progress; those of the callback. */
 int s3_parts_take_page(struct ufs_op *op, struct text page, struct s3_marker *marker);
 
-/* The body of CompleteMultipartUpload. Errors: -ENOMEM. */
+/* Builds the body of CompleteMultipartUpload. Errors: -ENOMEM. */
 int s3_parts_document(const struct ufs_write *w, struct buf *out);
 
-/* The first ETag of a document, without quotes. */
+/* Copies the first ETag of a document, without quotes. */
 void s3_parts_etag(struct text document, char *out, size_t size);

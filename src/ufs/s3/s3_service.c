@@ -33,7 +33,7 @@
 
 #include "ufs/bucket/bucket_place.h"
 
-#define LABEL_MAX 63 /* of a host's name */
+#define LABEL_MAX 63 /* the longest label in a host name */
 
 static const struct s3_service services[] = {
     {.scheme = "s3", .has_checksums = true},
@@ -96,7 +96,8 @@ static int preset_endpoint(struct ufs *u, const struct s3_service *s, char *mess
     return r < 0 ? r : ufs_param_preset(u, "endpoint", endpoint);
 }
 
-/* The name of a directory bucket is BASE--ZONE--x-s3, and only the endpoint of that zone serves it. */
+/* Sets the endpoint of a directory bucket. The name of a directory bucket is BASE--ZONE--x-s3, and only the endpoint
+ * of that zone serves it. */
 static int preset_directory_bucket(struct ufs *u, const char *bucket)
 {
     char endpoint[3 * LABEL_MAX];

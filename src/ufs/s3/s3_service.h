@@ -7,19 +7,20 @@
 struct s3_service {
     const char *scheme;
     const char *host_before, *host_param, *host_after; /* the endpoint, around the value of a parameter */
-    const char *example;                               /* of that value */
+    const char *example;                               /* an example for the value of host_param */
     struct ufs_param presets[3];
     bool bucket_has_appid;
     bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */
     bool canned_acls;   /* only canned ACLs exist; an object without one has its bucket's */
-    bool has_checksums; /* x-amz-checksum-* */
+    bool has_checksums; /* the service supports the headers x-amz-checksum-* */
     bool no_part_copies;
     bool no_part_source_condition;
     unsigned no_if_match;        /* a bit for each enum ufs_write_kind that takes no If-Match and If-None-Match */
     const char *no_overwrite;    /* the service's header in place of "If-None-Match: *" */
     const char *copy_conditions; /* the prefix of a copy's condition headers */
-    const char *unsigned_header; /* goes with requests for the content of an object */
+    const char *unsigned_header; /* a header that goes, unsigned, with requests for the content of an object */
 };
 
-/* Find the service of u's scheme and fill in the parameters that were not given. Errors: -EINVAL with a message; -ENOMEM. */
+/* Finds the service of u's scheme, and fills in the parameters that were not given. Errors: -EINVAL with a message;
+ * -ENOMEM. */
 int s3_service_preset(struct ufs *u, const char *bucket, const struct s3_service **ret, char *message, size_t size);

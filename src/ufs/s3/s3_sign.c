@@ -42,7 +42,7 @@ static const char *service_of(const struct s3_credentials *c)
     return c->service ? c->service : "s3";
 }
 
-/* kDate -> kRegion -> kService -> kSigning, as the description derives it. */
+/* Derives the signing key: kDate -> kRegion -> kService -> kSigning, as Amazon's description says. */
 void s3_signing_key(const struct s3_credentials *c, const char *day, uint8_t out[32])
 {
     char first[256];
@@ -54,7 +54,8 @@ void s3_signing_key(const struct s3_credentials *c, const char *day, uint8_t out
     s3_hmac(out, 32, "aws4_request", out);
 }
 
-/* Deriving the key takes four of a signature's five HMACs, so each thread keeps its last one. */
+/* Returns the signing key. Deriving the key takes four of a signature's five HMACs, so each thread keeps its last
+ * one. */
 static const uint8_t *signing_key_of(const struct s3_credentials *c, const char *day)
 {
     static _Thread_local uint64_t last_hash;
@@ -79,7 +80,8 @@ static int by_name(const void *a, const void *b)
     return text_compare(((const struct header *)a)->name, ((const struct header *)b)->name);
 }
 
-/* The canonical line has no spaces around the value, and single ones inside it. */
+/* Adds a header to the canonical request. The canonical line has no spaces around the value, and single ones inside
+ * it. */
 static void add_header(struct buf *canonical, struct buf *names, const struct header *h)
 {
     buf_printf(names, "%s" TEXT_FMT, names->n ? ";" : "", TEXT_ARG(h->name));

@@ -91,7 +91,8 @@ static int take_element(void *arg, const struct xml_end *e)
     return 0;
 }
 
-/* Some services give all delete markers before or after all versions. */
+/* Returns whether a later entry supersedes the first one of its key. Some services give all delete markers before or
+ * after all versions. */
 static bool replaces(const struct bucket_page_entry *later, const struct bucket_page_entry *first)
 {
     return later->entry.type != first->entry.type && !first->latest &&
@@ -115,7 +116,7 @@ static void keep_newest(struct bucket_page *p)
     p->count = n;
 }
 
-/* With suspended versioning, an overwrite destroys the version "null". */
+/* Parses the bucket's versioning status. With suspended versioning, an overwrite destroys the version "null". */
 static int read_versioning(struct text document)
 {
     char status[16];

@@ -33,7 +33,8 @@ static const struct row {
 
 static const struct s3_marker first_page;
 
-/* A directory bucket takes only a prefix that ends with a slash. s3_parts_take_page() leaves out the other keys. */
+/* Adds the prefix of a listing of uploads. A directory bucket takes only a prefix that ends with a slash.
+ * s3_parts_take_page() leaves out the other keys. */
 static void add_prefix(struct bucket_write *x)
 {
     struct buf prefix cleanup(buf_fini) = {0};
@@ -93,7 +94,7 @@ static void add_condition(struct bucket_write *x)
         bucket_headers_add(&x->call.headers, "%s", service->no_overwrite);
 }
 
-/* Names from other stores may differ in their case alone. */
+/* Adds the object's headers to the request. Names from other stores may differ in their case alone. */
 static void add_description(struct bucket_write *x)
 {
     char name[256];
@@ -127,7 +128,8 @@ static void fill_trailer(struct ufs_body *body)
     memcpy(x->call.after.p + strlen(BEFORE_CRC), x->crc, n);
 }
 
-/* The part is one chunk of aws-chunked, and its CRC follows. So its bytes can be sent while they are read. */
+/* Frames a part with a CRC trailer. The part is one chunk of aws-chunked, and its CRC follows. So its bytes can be
+ * sent while they are read. */
 static void add_trailer(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -141,7 +143,7 @@ static void add_trailer(struct bucket_write *x)
     fill_trailer(&x->body); /* the window may hold the whole part already */
 }
 
-/* A request may have only one x-amz-checksum-*. */
+/* Adds the checksum of the body. A request may have only one x-amz-checksum-*. */
 static void add_digest(struct bucket_write *x)
 {
     struct bucket_headers *h = &x->call.headers;

@@ -14,8 +14,8 @@
 #include "ufs/ufs_meter.h"
 #include "ufs/ufs_text.h"
 
-#define ATTEMPTS_MAX   8  /* of an operation without a deadline */
-#define BACKOFF_MS     50 /* doubled each time, with full jitter */
+#define ATTEMPTS_MAX   8  /* the most attempts of an operation without a deadline */
+#define BACKOFF_MS     50 /* the first pause before a retry; doubled each time, with full jitter */
 #define BACKOFF_MAX_MS 10000
 #define RETRY_NEEDS_MS 100 /* with less time left a retry only turns the cause into a timeout */
 #define PROXY_MAX      1000
@@ -35,7 +35,7 @@ int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *messa
     return -EINVAL;
 }
 
-/* libcurl would take a proxy URL with a path for a unix socket on the daemon's host. */
+/* Validates the parameter proxy. libcurl would take a proxy URL with a path for a unix socket on the daemon's host. */
 static int check_proxy(struct ufs *u, char *message, size_t size)
 {
     const char *url = ufs_param(u, "proxy"), *usual, *slashes = strstr(url, "://");
@@ -226,7 +226,7 @@ static void start(struct web_job *j, struct ufs_http *pool)
     ufs_http_start(pool, &j->http);
 }
 
-/* A redirect may lead neither to another protocol nor out of TLS. */
+/* Returns whether a redirect may be followed. A redirect may lead neither to another protocol nor out of TLS. */
 static bool may_follow(const struct web_job *j)
 {
     const char *to = j->http.location;

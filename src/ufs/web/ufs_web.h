@@ -12,7 +12,7 @@
  * message; -ENOMEM. */
 int web_open(struct ufs *u, struct ufs_http **ret, char *message, size_t size);
 
-/* Count a request that has ended. */
+/* Counts a request that has ended. */
 void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct ufs_http_request *q);
 
 /* Call it when a request of op has ended. Sets ufs_write.in_doubt if the store may still execute the request. */
@@ -24,7 +24,8 @@ bool web_is_passing(const struct ufs_http_request *q);
 /* Counts an attempt, and starts the timer for the next one. Returns false if op has run out of attempts or time, and
  * nobody waits for it. */
 bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, struct loop_timer *timer);
-/* The same for a waiter that got no keys. false: the failure is not transient, or the time is used up. */
+/* Like web_back_off(), for a request that got no keys. Returns false if the failure is not transient, or the time is
+ * used up. */
 bool web_retry_keys(struct ufs_op *op, struct keyring_waiter *w, struct loop_timer *timer);
 
 /* Returns moved_before for the next attempt. q is the last attempt. */
@@ -32,13 +33,13 @@ uint64_t web_moved(const struct ufs_http_request *q, unsigned attempts);
 
 struct web_job;
 struct web_kind {
-    /* Fill j->url, and the method and headers of j->http, for an attempt. Returns the connections to use. */
+    /* Fills j->url, and the method and headers of j->http, for an attempt. Returns the connections to use. */
     struct ufs_http *(*build)(struct web_job *j);
-    /* The request is about to follow a redirect to j->url. */
+    /* Called when the request is about to follow a redirect to j->url. */
     void (*redirected)(struct web_job *j);
-    /* The request has ended. j->response is its body, unless j->piece took it. */
+    /* Called when the request has ended. j->response is its body, unless j->piece took it. */
     void (*on_response)(struct web_job *j);
-    void (*release)(struct web_job *j); /* frees what embeds j */
+    void (*release)(struct web_job *j); /* frees the struct that embeds j */
 };
 
 /* An operation that is a series of requests. op->state points to it. */
@@ -46,13 +47,13 @@ struct web_job {
     struct ufs_op *op;
     const struct web_kind *kind;
     enum ufs_verb verb;
-    const char *key; /* for which its requests are counted */
+    const char *key; /* the key under which the job's requests are counted */
     int (*piece)(struct web_job *j, const void *p, size_t n);
     void (*again)(struct web_job *j); /* runs in place of a plain retry; may be NULL */
     struct ufs_http_request http;
     struct buf url, response; /* a zero follows each */
     unsigned attempts, redirects;
-    uint64_t patience_ns; /* from its start to its deadline */
+    uint64_t patience_ns; /* the time from the job's start to its deadline */
     bool cancelled, in_flight;
     struct keyring_waiter keys;
     bool refused; /* the job waits for other keys than those that it has sent */
@@ -81,13 +82,14 @@ struct web_range {
     char header[64];
 };
 
-/* Before each request: fills header. */
+/* Fills range->header before each request. */
 void web_range_prepare(struct web_range *range);
-/* Call it before the first piece of a response. Errors: -CV_BAD_MESSAGE the response begins after the wanted byte. */
+/* Checks where a response begins. Call this before the first piece of a response. Errors: -CV_BAD_MESSAGE the
+ * response begins after the wanted byte. */
 int web_range_begin(struct web_range *range, const struct ufs_http_request *q);
 /* Passes the wanted bytes of a piece to op. Errors: those of op->piece; -CV_CANCELLED the range is complete, but the
  * response continues. */
 int web_range_give(struct web_range *range, struct ufs_op *op, const void *p, size_t n);
 
-/* A parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */
+/* Parses a parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */
 int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *message, size_t size);
