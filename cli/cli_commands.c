@@ -92,7 +92,7 @@ const struct cli_command cli_commands[] = {
     {0},
 };
 
-/* Whether word is the n-th (0 or 1) word of the name. */
+/* Returns whether `word` is the n-th (0 or 1) word of the name. */
 static bool word_is(const char *name, int n, const char *word)
 {
     const char *second = strchr(name, ' ');
@@ -110,7 +110,7 @@ const struct cli_command *cli_find(char **words, int *ret_words)
         int count = strchr(c->name, ' ') ? 2 : 1;
         bool is =
             words[0] && word_is(c->name, 0, words[0]) && (count == 1 || (words[1] && word_is(c->name, 1, words[1])));
-        if (is && (!found || count == 2)) { /* "mount update" rather than "mount" */
+        if (is && (!found || count == 2)) { /* the longer name wins: "mount update" rather than "mount" */
             found = c;
             *ret_words = count;
         }
@@ -135,7 +135,7 @@ enum habit_kind { HABIT_SAME, HABIT_COMMAND, HABIT_OPTION };
 
 static const struct habit {
     enum habit_kind kind;
-    const char *command, *typed, *meaning; /* command: of an option */
+    const char *command, *typed, *meaning; /* `command` is the command to which an option's row applies */
 } habits[] = {
 #define SAME(typed, command)           {HABIT_SAME, NULL, typed, command},
 #define COMMAND(typed, advice)         {HABIT_COMMAND, NULL, typed, advice},
@@ -150,7 +150,8 @@ static const struct habit {
 #undef OPTION
 };
 
-/* The meaning of what words begin with, and of how many of them; NULL: no habit. */
+/* Returns the meaning of the row of habits.def that the words begin with, or NULL. *ret_words receives the number of
+ * matched words. */
 static const char *find_habit(enum habit_kind kind, char **words, int *ret_words)
 {
     for (const struct habit *h = habits; h < habits + array_size(habits); h++) {

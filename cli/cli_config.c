@@ -9,7 +9,7 @@
 #include "auth/auth_ring.h"
 #include "cli/cli.h"
 
-/* These commands must work on a host whose key is missing or damaged. */
+/* Returns false for the commands that must work on a host whose key is missing or damaged. */
 static bool needs_keys(const struct cli *cli)
 {
     static const char *const without[] = {"config check", "config show", "config diff", "config explain", "auth init"};

@@ -77,11 +77,11 @@ int cli_unknown(struct cli *cli, char **words)
             nearest_offer(&near, c->name + length + 1);
         if (member || n == array_size(first) || length >= sizeof(first[0]))
             continue;
-        /* A command of two words is offered by its first. */
+        /* A two-word command is suggested by its first word. */
         memcpy(first[n], c->name, length);
         first[n][length] = 0;
         nearest_offer(&near, first[n]);
-        n += near.word == first[n]; /* kept only when it is the suggestion */
+        n += near.word == first[n]; /* the copied word is kept only if it is the suggestion */
     }
     print_text(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
     if (advice)

@@ -112,7 +112,8 @@ static size_t command_at(const char *p, bool *ret_local)
     for (size_t i = 0; i < array_size(alone); i++)
         if (strcmp(first, alone[i]) == 0)
             return 0;
-    if (strncmp(p, "cluster init", 12) == 0) /* it works on a host's installation */
+    /* cv cluster init works on this host's installation, not on a running cluster. */
+    if (strncmp(p, "cluster init", 12) == 0)
         return 0;
     if (!cli_find(words, &used) && !cli_is_family(first))
         return 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv: read the global flags before the command, find the command in the table, and run it. */
+/* The main function of cv: reads the global flags, finds the command in the table, and runs it. */
 #include <errno.h>
 #include <locale.h>
 #include <signal.h>
@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "cli/cli.h"
 
-/* In the order of cli_commands. */
+/* The commands' functions, in the order of cli_commands. */
 static int (*const functions[])(struct cli *cli, int argc, char **argv) = {
 #define CMD(group, id, name, args, summary, rows, examples) cmd_##id,
 #include "cli/commands.def"
@@ -47,7 +47,7 @@ static int run(struct cli *cli, int count, char **words)
 int cli_main(int argc, char **argv, const struct option_section *const *sections)
 {
     setlocale(LC_CTYPE, "");
-    signal(SIGPIPE, SIG_IGN); /* a closed pipe is an error of print, not a death */
+    signal(SIGPIPE, SIG_IGN); /* a closed pipe must give a write error, not kill cv */
     failure_init();
     log_set_name("cv");
     log_set_level(LOG_LEVEL_WARN);

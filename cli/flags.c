@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the flags of cv's command line against the rows of commands.def (flags.h). */
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
@@ -13,7 +14,7 @@
 
 #define NAMES_MAX  64
 #define FIRST_NAME 256 /* getopt_long() returns this plus the index of a name */
-#define ARGUMENT   1   /* and this for a word that is no flag */
+#define ARGUMENT   1   /* getopt_long() returns this for a word that is no flag */
 #define GO_ON      (-1)
 
 /* ---- what was typed ---- */
@@ -74,8 +75,8 @@ int cli_expected(struct cli *cli, const struct flag *f, const char *expected)
 
 struct grammar {
     struct option names[NAMES_MAX + 1];
-    const struct flag_row *rows[NAMES_MAX]; /* of these names */
-    unsigned count, own;                    /* the command's own come first */
+    const struct flag_row *rows[NAMES_MAX]; /* the row of each long name */
+    unsigned count, own;                    /* the command's `own` flags come before the global ones */
     char letters[128];
     bool one_dash;
 };
@@ -113,7 +114,7 @@ static const struct flag_row *row_of_letter(const struct flag_row *table, int le
     return NULL;
 }
 
-/* find(1) has its words with one dash: "-name" is taken for "--name". */
+/* Rewrites "-name" as "--name" for commands that take long flags with one dash, like find(1). */
 static void double_dashes(const struct cli *cli, const struct grammar *g, char **argv)
 {
     static char words[32][16];
@@ -131,7 +132,7 @@ static void double_dashes(const struct cli *cli, const struct grammar *g, char *
 
 /* ---- reading; these return GO_ON, or the status that cv ends with ---- */
 
-/* getopt_long() has refused a word, or the letter optopt in it. */
+/* Reports a word that getopt_long() has refused, or the letter optopt in it. */
 static int refuse(struct cli *cli, const struct grammar *g, const char *word, bool lacks_value)
 {
     const bool is_name = strncmp(word, "--", 2) == 0;
@@ -203,7 +204,7 @@ static int take_own(struct cli *cli, struct flag f)
     return GO_ON;
 }
 
-/* after_digit: the letter before it in the same word was a digit. */
+/* Handles one short flag. after_digit: the letter before it in the same word was a digit. */
 static int take_letter(struct cli *cli, int letter, bool after_digit)
 {
     const struct flag_row *own = cli->command ? row_of_letter(cli->command->flags, letter) : NULL;
@@ -231,7 +232,7 @@ bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status)
         double_dashes(cli, &g, words);
     cli->flags = NULL;
     cli->n_flags = 0;
-    opterr = optind = 0; /* begin anew */
+    opterr = optind = 0; /* restart getopt */
     for (int c, at = 1, digit_at = 0;
          status == GO_ON && (c = getopt_long(*argc, words, g.letters, g.names, NULL)) != -1; at = optind) {
         if (c == ARGUMENT)

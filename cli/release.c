@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects the Helm release in whose pod cv runs, and formats kubectl commands for advice (release.h). */
 #include "cli/release.h"
 
 #include <stdio.h>

@@ -5,12 +5,12 @@
 #include "cli/cli.h"
 
 struct release {
-    char space[64], name[64]; /* its namespace and its name, both with only the characters of a host name */
-    unsigned masters;         /* 0: the cluster runs elsewhere */
+    char space[64], name[64]; /* the release's namespace and name, both with only the characters of a host name */
+    unsigned masters;         /* the number of master pods; 0: the cluster runs elsewhere */
     char controller[64];      /* the Deployment in which people type cv */
 };
 
-/* ret may be NULL. */
+/* Returns whether cv runs in a pod of a Helm release, and describes it in *ret, which may be NULL. */
 bool release_find(struct cli *cli, struct release *ret);
 
 /* Formats the command for all pods of a component: "kubectl -n NS VERB pods -l ...". */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the ages that users type, and warns of times and sizes without a unit (units.h). */
 #include "cli/units.h"
 
 #include <errno.h>

@@ -19,6 +19,6 @@ bool unit_resembles_months(const char *value);
 int parse_age_ms(const char *text, uint64_t *ret_ms);
 bool unit_is_time_of_day(const char *text);
 
-/* For the refusal of a time that would delete data. */
+/* The explanation when a time without a unit is refused because it would delete data. */
 #define UNIT_EXPECTED                                                                                                  \
     "a time with a clear unit, such as 30m (minutes) or 30d (days), because this one would delete data"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Connects the commands of cv auth to the leader, and fetches its access status (auth_leader.h). */
 #include "cli/auth/auth_leader.h"
 
 #include "base/error.h"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates and edits the file with the cluster key on this host (cluster_key.h). */
 #include "cli/auth/cluster_key.h"
 
 #include <fcntl.h>
@@ -27,7 +28,7 @@ static gid_t services_group(struct cli *cli)
     return services ? services->pw_gid : (gid_t)-1;
 }
 
-/* Root may write into the local cluster of another user. */
+/* Gives the key file to the owner of the local cluster. Root may write into the local cluster of another user. */
 static int give_to_owner(struct cli *cli, const char *path)
 {
     char dir[PATH_MAX];

@@ -15,7 +15,7 @@
 #include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
 
-#define NOTICE_MS 5000 /* by then a program has found a new key file, and connected again */
+#define NOTICE_MS 5000 /* within this time a program has found a new key file, and connected again */
 #define OBEY_MS   15000
 #define AGAIN_US  200000
 
@@ -44,7 +44,8 @@ static bool is_daemon(const struct rec_process *p)
     return p->role != RPC_FUSE && p->role != PROCESS_GATEWAY;
 }
 
-/* Matches by host and pid, because a daemon has more connections than the one for its check-ins. */
+/* Returns whether a keyless connection belongs to a daemon. Matches by host and pid, because a daemon has more
+ * connections than the one for its check-ins. */
 static bool is_of_daemon(const struct process_list *process_list, const struct rec_stranger *s)
 {
     for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count; p++)
@@ -118,8 +119,8 @@ static int search_for_victims(struct cli *cli, struct auth_leader *l, struct clu
     return CLI_OK;
 }
 
-/* Retries for a while, because a process needs a moment to use a new key, and a new leader has not met all processes
- * yet. */
+/* Finds the processes that closing would lock out. Retries for a while, because a process needs a moment to use a
+ * new key, and a new leader has not met all processes yet. */
 static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, struct victims *v)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
@@ -151,7 +152,8 @@ static bool lags(const struct rec_process *p, void *mode)
     return is_daemon(p) && p->access != *(const enum access_mode *)mode;
 }
 
-/* The new mode may have ended the connection that a daemon checks in on. */
+/* Returns whether a daemon has yet to check in again. The new mode may have ended the connection that a daemon
+ * checks in on. */
 static bool is_any_reconnecting(const struct process_list *process_list)
 {
     for (const struct rec_process *p = process_list->processes; p < process_list->processes + process_list->count; p++)
@@ -192,7 +194,7 @@ static bool has_secret(const struct rec_attachment *a)
     return false;
 }
 
-/* An update without changes encrypts the secrets that are still plain. */
+/* Encrypts the attachments' secrets that are still in clear, by an update without changes. */
 static int encrypt_attachments(struct cli *cli, struct curvine *cv)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};

@@ -94,7 +94,7 @@ static struct text record_key(struct text name, char out[HOLDER_TEXT_SIZE])
     return text_of(auth_holder_text(auth_name_holder(name), out));
 }
 
-/* *ret borrows from *body. */
+/* Fetches the record of a key by its name. *ret borrows from *body. */
 static int find(struct cli *cli, struct auth_leader *l, struct text name, struct buf *body, struct rec_key *ret,
                 uint64_t *ret_revision)
 {
@@ -113,7 +113,7 @@ static int find(struct cli *cli, struct auth_leader *l, struct text name, struct
                  : CLI_OK;
 }
 
-/* Store it under a new id, which goes to `id`. */
+/* Stores the key's record under a new id, and writes that id to `id`. */
 static int issue(struct cli *cli, const struct auth_leader *l, struct rec_key *k, char id[AUTH_ID_SIZE + 1],
                  uint64_t if_revision)
 {
@@ -160,7 +160,7 @@ static void add_ranges(struct out *o, struct text map, enum id_kind kind)
         out_text_of(o, (struct text){(const char *)text.p, (uint32_t)text.n});
 }
 
-/* Returns why it does not work, or NULL. */
+/* Writes the current path of the key's subtree to `out`. Returns why the key does not work, or NULL. */
 static const char *locate(const struct auth_leader *l, const struct rec_key *k, char *out, size_t size)
 {
     struct curvine_attr attr;
@@ -170,7 +170,8 @@ static const char *locate(const struct auth_leader *l, const struct rec_key *k, 
     return cli_path_of(l->cv, k->subtree, out, size) == -ENOENT ? "no directory" : NULL;
 }
 
-/* Only a key of an earlier cluster key is tried: the audit log notes each attempt. */
+/* Returns whether the cluster key that issued this key is gone. Only a key of an earlier cluster key is tried,
+ * because the audit log notes each attempt. */
 static bool lacks_issuer(const struct auth_leader *l, const struct rec_key *k)
 {
     struct auth_key secret cleanup(auth_key_wipe);
@@ -205,7 +206,8 @@ static void add_key(struct out *o, const struct rec_key *k, const struct auth_le
     out_number_if(o, overlaps, k->old_ends_ns);
 }
 
-/* A file that is there keeps its group, so who could read the old key can read the new one. */
+/* Writes a client's key file. An existing file keeps its group, so whoever could read the old key can read the new
+ * one. */
 static int write_key(const char *path, const struct auth_key *secret)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.keys = {*secret}, .count = 1};
@@ -215,7 +217,7 @@ static int write_key(const char *path, const struct auth_key *secret)
     return r == 0 && there && geteuid() == 0 && lchown(path, st.st_uid, (gid_t)-1) < 0 ? -errno : r;
 }
 
-/* Only a client's key, or nothing, may be replaced. */
+/* Checks that the output file is missing or holds a client's key, since nothing else may be replaced. */
 static int check_file(struct cli *cli, const char *path)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
@@ -277,7 +279,7 @@ static int find_last_job(struct cli *cli, struct curvine *cv, uint64_t *ret)
     return CLI_OK;
 }
 
-/* From --squash, --as and the maps. */
+/* Derives the key's user mapping from --squash, --as and the id maps. */
 static int settle_users(struct cli *cli, struct order *o)
 {
     if (o->id_map->n && o->key.squash)
@@ -352,7 +354,8 @@ int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
     return hand_out(cli, &l, k, o.file);
 }
 
-/* Hadoop looks for a token by the number of the host that it dials. A name that is not known here stays. */
+/* Formats a token's service. Hadoop finds a token by the IP address of the host that it dials. A name that does not
+ * resolve here stays. */
 static int service_of(const char *gateway, char out[AUTH_TOKEN_SERVICE_MAX + 1])
 {
     char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the keys and the access mode of a backup or of the running cluster, and compares them (backup_facts.h). */
 #include "cli/backup/backup_facts.h"
 
 #include <errno.h>

@@ -7,15 +7,15 @@
 
 /* A zeroed struct means unknown. */
 struct backup_facts {
-    json_t *said;      /* as cv-master describe prints it */
-    json_t *keys;      /* name: id */
-    json_t *encrypted; /* issuer: an attachment whose secrets it has encrypted */
+    json_t *said;      /* the JSON that cv-master describe prints */
+    json_t *keys;      /* maps each key's name to its id */
+    json_t *encrypted; /* maps each issuer to an attachment whose secrets it has encrypted */
     uint64_t entry, inodes;
     enum access_mode access;
 };
 void backup_facts_fini(struct backup_facts *f);
 
-/* This opens the backup's database. Errors: -CV_BAD_FORMAT; of program_capture(). */
+/* Reads the facts of a backup, which opens its database. Errors: -CV_BAD_FORMAT; those of program_capture(). */
 int backup_facts_read(const char *dir, struct backup_facts *ret);
 int backup_facts_query(struct curvine *cv, struct backup_facts *ret);
 

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* cv backup --list prints the backups in a directory or a store (backup_list.h). */
 #include "cli/backup/backup_list.h"
 
 #include <errno.h>
@@ -11,12 +12,12 @@
 struct row {
     char name[NAME_MAX + 1];
     bool whole;
-    int error; /* of reading its manifest */
+    int error; /* the result of reading the backup's manifest */
     struct uuid cluster;
     uint64_t made_ns, entry, bytes;
 };
 
-/* A directory without a manifest is a backup only if a schedule has named it. */
+/* Adds the row of one backup. A directory without a manifest is a backup only if a schedule has named it. */
 static int add_row(void *arg, struct text name, bool whole)
 {
     struct buf *rows = arg;
@@ -87,7 +88,7 @@ int backup_list(struct cli *cli, struct backup_place *place)
         cli_say(cli, "'%s' has no backups%s\n", place->where, backup_place_is_store(place) ? "" : " on this host");
     struct out *o = out_table(columns, array_size(columns));
     for (size_t i = 0; i < count; i++)
-        if (all[i].error != -ENOTDIR) /* a plain file */
+        if (all[i].error != -ENOTDIR) /* -ENOTDIR means a plain file, which is no backup */
             print_row(o, place, &all[i]);
     return cli_print(cli, o);
 }

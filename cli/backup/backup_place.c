@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists, uploads, downloads and removes backups in a local directory or a store (backup_place.h). */
 #include "cli/backup/backup_place.h"
 
 #include <assert.h>

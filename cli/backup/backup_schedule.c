@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* cv backup --every sets the schedule of backups, and cv backup --status shows it (backup_schedule.h). */
 #include "cli/backup/backup_schedule.h"
 
 #include <errno.h>
@@ -14,7 +15,7 @@
 struct standing {
     struct buf body;
     struct msg_cluster_status_response status;
-    struct rec_node_info backup, drill, problem; /* master/watch/master_watch.h */
+    struct rec_node_info backup, drill, problem; /* the leader's status of each: see master/watch/master_watch.h */
 };
 
 static void standing_fini(struct standing *s)
@@ -67,7 +68,7 @@ int backup_schedule_show(struct cli *cli)
     return status ?: r < 0 ? cli_fail(cli, r, NULL, "ask the leader") : print(cli, cv, &s);
 }
 
-/* Until the leader has tried this revision, or somebody has changed the schedule again. */
+/* Waits until the leader has tried a backup with this revision, or somebody has changed the schedule again. */
 static int await_first(struct curvine *cv, uint64_t revision, struct standing *s)
 {
     struct buf body cleanup(buf_fini) = {0};

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Creates the private temporary directory of a download or a restore drill, and deletes stale ones
+ * (backup_scratch.h). */
 #include "cli/backup/backup_scratch.h"
 
 #include <dirent.h>
@@ -16,7 +18,7 @@
 
 #define PREFIX   "cv-restore."
 #define TEMPLATE PREFIX "XXXXXX"
-#define MARK     "scratch-of-cv" /* created under the lock; a directory without it is new, or not ours */
+#define MARK     "scratch-of-cv" /* a file that is created under the lock; a directory without it is new, or not ours */
 
 const char *backup_scratch_parent(void)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Orders the backups of a schedule, and decides which of them to keep (backup_series.h). */
 #include "cli/backup/backup_series.h"
 
 #include <errno.h>

@@ -13,15 +13,15 @@
 
 struct backup_entry {
     char name[BACKUP_NAME_SIZE];
-    uint64_t made_ms;     /* since 1970, in whole seconds */
-    uint64_t index;       /* of its last log entry */
-    uint32_t incarnation; /* of that log; 0: its manifest was not read */
-    bool whole;           /* it has its manifest, which is written last */
+    uint64_t made_ms;     /* when the backup was made: since 1970, in whole seconds */
+    uint64_t index;       /* the index of the backup's last log entry */
+    uint32_t incarnation; /* the incarnation of the backup's log; 0: its manifest was not read */
+    bool whole;           /* the backup has its manifest, which is written last */
     bool kept;
 };
 
 struct backup_series {
-    struct backup_entry *all; /* by cluster; then by name, and after backup_series_order() by age */
+    struct backup_entry *all; /* sorted by cluster, then by name, or after backup_series_order() by age */
     uint32_t count;
 };
 void backup_series_fini(struct backup_series *s);

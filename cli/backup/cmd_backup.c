@@ -19,7 +19,7 @@
 #include "cli/release.h"
 #include "cli/rpc/cluster_view.h"
 
-#define CATCH_UP_MS  5000 /* for a master that lacks acknowledged changes */
+#define CATCH_UP_MS  5000 /* the wait for a master that lacks acknowledged changes */
 #define AGAIN_US     50000
 #define BACKUP_MS    (10u * 60 * 1000)
 #define KEEP_DEFAULT 12
@@ -220,7 +220,7 @@ static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
     return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
-/* Closes its session before the backup, which would otherwise contain it. */
+/* Reads the schedule from the cluster. Closes its session before the backup, which would otherwise contain it. */
 static int read_schedule(struct cli *cli, struct backup_place *place)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

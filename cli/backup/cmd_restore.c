@@ -61,7 +61,8 @@ static int search_for_survivors(struct restore *x)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = cluster_view_glance(x->cli, &view);
     for (const struct master_says *s = view.list; status == CLI_OK && s < view.list + view.count; s++) {
-        if (s->error == -CV_DAEMON_TOO_OLD && x->id.same && !x->dry_run) /* it may be of this cluster */
+        /* A master that is too old to query may belong to this cluster. */
+        if (s->error == -CV_DAEMON_TOO_OLD && x->id.same && !x->dry_run)
             return cli_fail(x->cli, s->error, "to restore all the same, stop all masters and journals first",
                             "restore under the same id while the master %s runs", s->address);
         if (s->error || s->response.cluster.n != UUID_SIZE ||
@@ -131,7 +132,8 @@ static void say_what_is_undone(const struct restore *x)
         cli_say(x->cli, "These keys were revoked or rotated since, and stay out: %s\n", words_of(&x->ended));
 }
 
-/* Only the user can know of a revocation after the last backup. Returns whether to continue. */
+/* Prompts the user to confirm the keys that stay valid. Only the user can know of a revocation after the last
+ * backup. Returns whether to continue. */
 static bool confirm_valid_keys(const struct restore *x)
 {
     if (x->valid.n)

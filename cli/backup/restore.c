@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds and verifies a backup, and creates the data directories of a first node from it (restore.h). */
 #include "cli/backup/restore.h"
 
 #include <errno.h>

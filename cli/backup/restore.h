@@ -12,7 +12,7 @@ struct node_dirs {
 
 /* The identity of the restored cluster. */
 struct identity {
-    bool same; /* it keeps the id of the backup */
+    bool same; /* the restored cluster keeps the id of the backup */
     uint32_t incarnation;
     struct uuid cluster;
 };
@@ -20,12 +20,14 @@ struct identity {
 struct restore {
     struct cli *cli;
     bool dry_run, without_keys, drill;
-    const char *self, *revoke; /* names with commas, "all" or "none" */
+    const char *self, *revoke; /* `revoke` has names of keys with commas, "all" or "none" */
     struct backup_place place;
-    char name[BACKUP_NAME_SIZE], newest[BACKUP_NAME_SIZE]; /* in a series */
-    uint32_t series_incarnation;                           /* the latest incarnation of its cluster in the series */
-    const char *like;            /* only backups of this one's cluster count; NULL: the series must have one cluster */
-    char from[BACKUP_PATH_SIZE]; /* a local directory */
+    /* The names of the chosen and the newest backup in a series. */
+    char name[BACKUP_NAME_SIZE], newest[BACKUP_NAME_SIZE];
+    uint32_t series_incarnation; /* the latest incarnation of its cluster in the series */
+    /* Only backups of the same cluster as this backup count; NULL: the series must have one cluster. */
+    const char *like;
+    char from[BACKUP_PATH_SIZE]; /* the local directory with the backup's files */
     struct manifest manifest;
     struct backup_facts facts, later;
     const char *later_name;  /* NULL: no later state is known */
@@ -42,9 +44,9 @@ static inline const char *words_of(const struct buf *b)
     return b->n ? (const char *)b->p : NULL;
 }
 
-/* These three return an exit status. */
+/* The three functions below return an exit status. */
 int restore_find(struct restore *x); /* selects the backup in x->place */
-int restore_read(struct restore *x); /* fetches and verifies it */
+int restore_read(struct restore *x); /* fetches and verifies the selected backup */
 int restore_check_cluster_keys(const struct restore *x, const struct config *config);
 
 /* Creates the node in x->dirs. Errors: -ECHILD if a tool has failed and printed its reason; errno. */

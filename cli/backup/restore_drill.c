@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* cv restore --drill tests a backup by restoring it into a temporary directory (restore_drill.h). */
 #include "cli/backup/restore_drill.h"
 
 #include <errno.h>
@@ -13,13 +14,13 @@
 #include "cli/rpc/records.h"
 #include "wire/operate.h"
 
-#define SPARE_BYTES (1ull << 30) /* a master or a worker may share the disk */
+#define SPARE_BYTES (1ull << 30) /* free space that a drill leaves, since a master or a worker may share the disk */
 
 /* The schedule whose backup is tried. All zero: none. */
 struct schedule {
     struct curvine *cv;
     uint64_t revision;
-    uint64_t began_ns; /* by the cluster's clock, with which the leader compares it */
+    uint64_t began_ns; /* when the drill began, by the cluster's clock, with which the leader compares it */
     char like[BACKUP_NAME_SIZE];
 };
 
@@ -58,7 +59,8 @@ static int record_success(struct cli *cli, const struct schedule *s)
     return r < 0 ? cli_fail(cli, r, NULL, "tell the leader that the drill has succeeded") : CLI_OK;
 }
 
-/* Before the download. A manifest that cannot be read is reported by the next step. */
+/* Creates the temporary directory and checks its free space, before the download. The next step reports a manifest
+ * that cannot be read. */
 static int make_space(struct restore *x)
 {
     struct manifest m cleanup(manifest_fini) = {0};
@@ -81,7 +83,7 @@ static int restore_and_check(struct restore *x, const char *backup)
     snprintf(x->dirs.master, sizeof(x->dirs.master), "%.4080s/master", scratch);
     snprintf(x->dirs.journal, sizeof(x->dirs.journal), "%.4080s/journal", scratch);
     x->id = (struct identity){.incarnation = max(x->manifest.incarnation, 1u), .cluster = uuid_new()};
-    /* With an empty configuration the tools do not look at this host's directories. */
+    /* With an empty configuration the tools do not inspect this host's directories. */
     char config[PATH_MAX + 16];
     snprintf(config, sizeof(config), "%s/empty.yaml", scratch);
     int fd cleanup(closep) = open(config, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);

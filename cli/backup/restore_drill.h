@@ -7,6 +7,6 @@
 
 #include "cli/backup/restore.h"
 
-/* Without an argument, the drill takes the schedule's newest backup and reports a success to the cluster. Returns an
- * exit status. */
+/* Runs the drill. Without an argument, the drill takes the schedule's newest backup and reports a success to the
+ * cluster. Returns an exit status. */
 int restore_drill(struct restore *x, const char *argument);

@@ -35,7 +35,7 @@ struct bench_target {
     int (*close)(struct bench_target *t, union bench_file f);
     int64_t (*read)(struct bench_target *t, union bench_file f, void *p, size_t n, uint64_t offset);
     int (*stat)(struct bench_target *t, const char *name);
-    /* NULL in targets that are only read. */
+    /* Writes to a file. NULL in targets that are only read. */
     int64_t (*write)(struct bench_target *t, union bench_file f, const void *p, size_t n, uint64_t offset);
     int (*sync)(struct bench_target *t, union bench_file f);
     int (*rename)(struct bench_target *t, const char *from, const char *to);
@@ -44,7 +44,7 @@ struct bench_target {
     int (*forget)(struct bench_target *t, union bench_file f);
     /* Removes all files, after any interrupted test. */
     int (*clear)(struct bench_target *t);
-    int open_flags; /* for content: O_DIRECT */
+    int open_flags; /* extra flags for opening data files: O_DIRECT */
 };
 
 struct bench_local {
@@ -97,8 +97,8 @@ struct bench {
 struct bench_thread {
     const struct bench_test *test;
     uint32_t number;
-    uint64_t first, count; /* its share of the operations */
-    uint8_t *buffer;       /* test->bytes that do not compress, aligned for O_DIRECT */
+    uint64_t first, count; /* this thread's share of the operations */
+    uint8_t *buffer;       /* test->bytes of incompressible data, aligned for O_DIRECT */
     union bench_file file;
     struct prng prng;
 };
@@ -107,7 +107,7 @@ struct bench_thread {
 struct bench_steps {
     int (*begin)(struct bench_thread *t); /* may be NULL */
     int (*step)(struct bench_thread *t, uint64_t i);
-    int (*end)(struct bench_thread *t); /* after a successful begin; may be NULL */
+    int (*end)(struct bench_thread *t); /* runs after a successful begin(); may be NULL */
     bool no_buffer;                     /* the step has its bytes from elsewhere */
 };
 
@@ -116,8 +116,8 @@ struct bench_test {
     const struct bench_steps *steps;
     struct bench_target *target;
     uint64_t threads, ops;
-    uint64_t bytes;     /* of one operation */
-    uint64_t limit_ms;  /* it ends early after this time; 0: never */
+    uint64_t bytes;     /* the size of one operation */
+    uint64_t limit_ms;  /* the test ends early after this time; 0: never */
     const char *shared; /* all threads read this one file, whose content is not checked; NULL: each has its own */
 };
 
@@ -151,5 +151,5 @@ struct bench_limit bench_limit_find(const struct buf *before, const struct buf *
 void bench_watch_start(struct cli *cli, const char *leftovers);
 void bench_watch_end(void);
 void bench_watch_test(const char *name, uint64_t ops);
-void bench_watch_did(uint64_t ops); /* any thread; also with 0, as a sign of life */
-bool bench_stopped(void);           /* by Ctrl-C or --timeout */
+void bench_watch_did(uint64_t ops); /* reports progress from any thread; 0 is a sign of life */
+bool bench_stopped(void);           /* returns whether Ctrl-C or --timeout has stopped the benchmark */

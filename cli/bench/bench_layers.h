@@ -13,12 +13,12 @@ struct bench_store {
     struct loop *loop;
     struct ufs *ufs;
     const char *key;
-    uint32_t timeout_ms;   /* of a request */
-    _Atomic uint64_t size; /* of the object, after a stat */
+    uint32_t timeout_ms;   /* the timeout of each request */
+    _Atomic uint64_t size; /* the object's size, after a stat */
     char message[400];     /* why the first request failed */
 };
 
-/* Set key and timeout_ms first. Call bench_store_close() even after a failure. */
+/* Opens the store. Set key and timeout_ms first. Call bench_store_close() even after a failure. */
 int bench_store_open(struct bench_store *s, const char *uri, const struct attachment_params *params);
 void bench_store_close(struct bench_store *s);
 int bench_store_upload(struct bench_store *s, uint64_t bytes, uint32_t parallel);
@@ -32,6 +32,6 @@ struct bench_network {
     uint32_t timeout_ms;
 };
 
-/* Call bench_network_fini() even after a failure. */
+/* Prepares to read the blocks of this inode from the workers. Call bench_network_fini() even after a failure. */
 int bench_network_init(struct bench_network *n, struct curvine *cv, uint64_t inode, uint32_t timeout_ms);
 void bench_network_fini(struct bench_network *n);

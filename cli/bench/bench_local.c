@@ -56,7 +56,8 @@ static int local_unlink(struct bench_target *t, const char *name)
     return unlinkat(dir_of(t), name, 0) < 0 ? -errno : 0;
 }
 
-/* Only clean pages can be dropped. This needs no root, and leaves the pages of other programs alone. */
+/* Drops a file from the page cache. Only clean pages can be dropped. This needs no root, and leaves the pages of
+ * other programs alone. */
 static int local_forget(struct bench_target *t, union bench_file f)
 {
     (void)sync_file_range(f.fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);

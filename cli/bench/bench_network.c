@@ -83,7 +83,7 @@ int bench_network_init(struct bench_network *n, struct curvine *cv, uint64_t ino
     cluster_map_fini(&f.map);
     if (r == 0)
         r = n->blocks.n ? query_client_new(&n->query_client) : -ENODATA;
-    return r < 0 ? r : network_ping(&n->target, NULL); /* connects */
+    return r < 0 ? r : network_ping(&n->target, NULL); /* the ping opens the connection */
 }
 
 void bench_network_fini(struct bench_network *n)

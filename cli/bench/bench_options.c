@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the flags that the commands of cv bench share (bench.h). */
 #include <errno.h>
 #include <inttypes.h>
 #include <libgen.h>

@@ -14,7 +14,7 @@
 #include "cli/bench/bench.h"
 
 #define STEP_BITS 6u
-#define BUCKETS   (36u << STEP_BITS) /* up to 2^41 ns, half an hour */
+#define BUCKETS   (36u << STEP_BITS) /* enough buckets for 2^41 ns, half an hour */
 #define REPORT_NS (20 * NS_PER_MS)
 
 struct race {
@@ -133,7 +133,8 @@ static void add_up(struct runner *sum, const struct runner *x)
         sum->buckets[i] += x->buckets[i];
 }
 
-/* The kernel counts busy time in ticks, so a short test reports no limit. */
+/* Returns the resource that has limited the test. The kernel counts busy time in ticks, so a short test reports no
+ * limit. */
 static struct bench_limit limit_of(const struct runner *sum, const struct buf *before)
 {
     const uint64_t span_ns = sum->ended_ns - sum->began_ns;

@@ -29,7 +29,7 @@ static int open_file(struct bench_thread *t, uint64_t file, int flags)
                         &t->file);
 }
 
-/* Returns the first error. */
+/* Closes the thread's file. Returns r if that is an error, or else the result of the close. */
 static int close_file(struct bench_thread *t, int r)
 {
     int closed = t->test->target->close(t->test->target, t->file);

@@ -14,9 +14,9 @@
 #include "cli/progress/interrupt.h"
 
 #define TICK_US          50000
-#define STALL_MS         120000u /* an fsync of a big file may take long */
+#define STALL_MS         120000u /* so long without progress counts as a hang; an fsync of a big file may take long */
 #define STALL_STOPPED_MS 10000u
-#define LINE_MS          5000u /* between lines of progress in a log */
+#define LINE_MS          5000u /* the interval between progress lines in a log */
 #define LIVE_MS          250u
 #define CLEAR_LINE       "\r\033[K"
 

@@ -23,7 +23,7 @@
 
 #define REQUEST_MS     60000
 #define RANGE_BYTES    (8ull << 20) /* the default of worker.fill_range_bytes */
-#define STORE_REQUESTS 100          /* in a test of latency, because requests cost money */
+#define STORE_REQUESTS 100          /* requests in a test of latency: few, because requests cost money */
 #define PINGS          1000
 
 enum layer { STORE = 1, CACHE = 2, NETWORK = 4, MOUNT = 8, OF_CLUSTER = CACHE | NETWORK | MOUNT };
@@ -134,7 +134,7 @@ static int measure_mounted(struct layers *l)
 
 /* ---- setting up and taking down -------------------------------------------------------------------------------------- */
 
-/* A host that cannot mount still gets the other layers. */
+/* Measures the layer of the mount. A host that cannot mount still gets the other layers. */
 static int measure_mount(struct layers *l)
 {
     struct host_mounting m = {l->path, l->point, &(struct mount_options){0}};

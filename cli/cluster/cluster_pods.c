@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Rewrites the advice of cv health for a cluster on Kubernetes (cluster_pods.h). */
 #include "cli/cluster/cluster_pods.h"
 
 #include <stdio.h>
@@ -9,7 +10,7 @@
 
 #define RESTART "there: systemctl restart cv-worker"
 
-/* The address of a master or a journal begins with the name of its pod. */
+/* Returns the pod of a problem's master or journal, whose address begins with the pod's name. */
 static const char *pod_of(const struct cluster_problem *p)
 {
     static char pod[64];
@@ -35,7 +36,7 @@ static void advise_master(struct cluster_survey *l, const struct release *r, str
                  SHELL(r->space), SHELL(pod), SHELL(r->space), SHELL(pod));
 }
 
-/* The chart names a worker's host after its node. */
+/* Returns the Kubernetes node of a worker. The chart names a worker's host after its node. */
 static struct text node_of(const struct wire_list *workers, const char *address)
 {
     struct text node = {0};

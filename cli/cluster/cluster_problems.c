@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects, mutes and sorts the problems that cv health shows (cluster_problems.h). */
 #include "cli/cluster/cluster_problems.h"
 
 #include <errno.h>
@@ -74,7 +75,7 @@ void cluster_problems_sort(struct cluster_survey *l)
         qsort(l->problems, l->problem_count, sizeof(*l->problems), compare);
 }
 
-/* Once for all nodes of a host. */
+/* Adds the notice of a maintenance, once for all nodes of a host. */
 static void add_maintenance(struct cluster_survey *l, const struct rec_node_info *n)
 {
     char detail[300], left[32];
@@ -105,7 +106,7 @@ static void add_reported(struct cluster_survey *l, const struct rec_node_info *n
     }
 }
 
-/* The two read their clocks at most took_ns apart. */
+/* Reports a master whose clock differs from the leader's. The two read their clocks at most took_ns apart. */
 static void compare_clock(struct cluster_survey *l, const struct master_says *m)
 {
     uint64_t its = m->response.wall_ns, leaders = l->view.leader->response.wall_ns;

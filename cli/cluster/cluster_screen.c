@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prints the output of cv cluster status for people: a summary of the cluster, its problems and its nodes, fitted to
+ * one terminal screen (cluster_screen.h). */
 #include "cli/cluster/cluster_screen.h"
 
 #include <inttypes.h>
@@ -10,7 +12,7 @@
 #include "cli/cluster/open_ports.h"
 #include "wire/access.h"
 
-#define SCREEN_LINES 23 /* the prompt takes the 24th */
+#define SCREEN_LINES 23 /* lines of output on a terminal of 24; the prompt takes the last */
 #define NODES_LEAST  4  /* unhealthy nodes that are shown even when the screen is full */
 
 #define BOLD   "\033[1m"
@@ -47,7 +49,7 @@ static __attribute__((format(printf, 4, 5))) void line(struct screen *s, const c
     put(s, colour, safe ? safe : "");
 }
 
-/* Prints one problem for all that have its code. */
+/* Prints one line for the `count` problems that share a health code. */
 static void print_problem(struct screen *s, const struct cluster_problem *p, uint32_t count)
 {
     char more[40] = "", left[32];
@@ -89,8 +91,8 @@ static void print_service(struct screen *s, const char *label, struct cluster_co
          rest);
 }
 
-/* For some seconds, a new leader lists workers and gateways as up before they have reported. It knows no version for
- * those. */
+/* Prints how many workers or gateways are up. For some seconds, a new leader lists workers and gateways as up before
+ * they have reported. It knows no version for those. */
 static void print_reporting(struct screen *s, const char *label, struct text role, struct cluster_count count,
                             const char *rest)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Queries all masters and journals, and builds the table of nodes and the list of problems (cluster_survey.h). */
 #include "cli/cluster/cluster_survey.h"
 
 #include <inttypes.h>
@@ -112,7 +113,7 @@ static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term,
     out_text_of(o, n->detail);
 }
 
-/* Call this after adding the node's problems. subject is the node's name in them. */
+/* Adds a node to the tables. Call this after adding the node's problems, in which `subject` is its name. */
 static void add_node(struct cluster_survey *l, const struct rec_node_info *n, struct text subject, uint64_t term,
                      uint64_t behind, bool well)
 {
@@ -204,7 +205,7 @@ static void found_outside(struct cluster_survey *l, const struct master_says *m)
           m->address, SHELL(journal_address(m, journal)), incarnation);
 }
 
-/* Advises replacing the master only if the others would still have a majority and a master. */
+/* Reports a damaged master. Advises replacing it only if the others would still have a majority and a master. */
 static void found_damaged(struct cluster_survey *l, const struct master_says *m, struct text address)
 {
     const struct raft_view *v = &l->view.voters;
@@ -223,7 +224,8 @@ static void found_damaged(struct cluster_survey *l, const struct master_says *m,
                            : "no other master has these names, so see: cv help restore");
 }
 
-/* If every voter's master has responded, this one is not a member. That happens after a restore or a removal. */
+/* Reports a master that does not respond. If every voter's master has responded, this one is not a member. That
+ * happens after a restore or a removal. */
 static void found_master_down(struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -311,7 +313,8 @@ static void add_journal(struct cluster_survey *l, const struct raft_view_member 
     else if (m->voter && m->followed && m->lag > bound(health_lag))
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "%s lacks %" PRIu64 " entries and catches up by itself; watch: cv raft status", m->address, m->lag);
-    else if (!m->voter && m->followed && m->lag && !m->caught_up) /* one that needs a snapshot may lack few entries */
+    /* A member that needs a snapshot may lack only few entries. */
+    else if (!m->voter && m->followed && m->lag && !m->caught_up)
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "the learner %s lacks %" PRIu64 " entries; if that lasts, look at its log; watch: cv raft status",
               m->address, m->lag);
@@ -400,7 +403,7 @@ static int errno_at_end(struct text detail)
     return 0;
 }
 
-/* Only an error of the device justifies a new disk. */
+/* Reports a problem of a worker's disk. Only an error of the device justifies a new disk. */
 static void found_worker_trouble(struct cluster_survey *l, const struct rec_node_info *n)
 {
     const int error = errno_at_end(n->detail);

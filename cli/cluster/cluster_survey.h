@@ -11,24 +11,24 @@
 struct cluster_problem {
     enum health_code code;
     char subject[1024]; /* the address of a node, or ":/path"; "": the cluster */
-    char text[1200];    /* "DEGRADED: a worker is down" */
+    char text[1200];    /* the message, such as "DEGRADED: a worker is down" */
     char action[700];
-    uint64_t muted_until_ns; /* wall clock; 0: not muted */
+    uint64_t muted_until_ns; /* the end of the problem's mute, by the wall clock; 0: not muted */
 };
 
 struct cluster_survey {
     struct cli *cli;
     struct cluster_view view;
-    struct out *table;     /* of all nodes; the caller prints or frees it */
-    struct out *unhealthy; /* of the nodes that have a problem; the caller may take it */
+    struct out *table;     /* the table of all nodes; the caller prints or frees it */
+    struct out *unhealthy; /* the table of the nodes that have a problem; the caller may take it */
     uint32_t unhealthy_count;
     struct cluster_count {
         uint32_t all, up;
     } master_count, journal_count, worker_count, gateway_count;
-    uint64_t muted_until_ns[HEALTH_CODES]; /* also of codes that are not raised now */
+    uint64_t muted_until_ns[HEALTH_CODES]; /* the end of each code's mute, also for codes that are not raised now */
     uint32_t problem_count;
-    struct cluster_problem *problems; /* the one that matters most comes first */
-    int error;                        /* -ENOMEM: some are missing */
+    struct cluster_problem *problems; /* the most important problem comes first */
+    int error;                        /* -ENOMEM: some problems are missing */
 };
 
 /* Returns whether the problem degrades the cluster, because it is neither muted nor a notice. */

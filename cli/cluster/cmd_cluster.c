@@ -33,7 +33,7 @@ static struct out *problems_table(const struct cluster_survey *l)
         out_text(o, health_rows[p->code].code);
         out_colour(o, p->code == HEALTH_NO_LEADER ? OUT_BAD : cluster_problem_counts(p) ? OUT_WARN : OUT_DIM);
         out_number_if(o, p->muted_until_ns, p->muted_until_ns);
-        out_text(o, strchr(p->text, ' ') + 1); /* without the state */
+        out_text(o, strchr(p->text, ' ') + 1); /* skip the state that begins the text */
         out_text(o, cli_typed(l->cli, p->action));
         out_text(o, health_rows[p->code].state);
         out_text_of(o, text_of(p->subject));

@@ -51,7 +51,7 @@ static int write_id(const struct plan *p)
 /* The cluster that an existing data directory belongs to. */
 struct found {
     struct uuid cluster;
-    int error; /* 0; -CV_NOT_FORMATTED if it is empty; otherwise its owner is unknown */
+    int error; /* 0: the cluster is known; -CV_NOT_FORMATTED: the directory is empty; otherwise unknown */
 };
 
 /* Reads the cluster of each data directory. An interrupted format is repeated. */
@@ -121,7 +121,7 @@ static int make_dir(const struct plan *p, const char *dir)
     char part[4096];
     struct stat st;
     if (stat(dir, &st) == 0 && !(p->user && st.st_uid == 0))
-        return 0; /* it has an owner; the format checks the access */
+        return 0; /* the directory exists and has an owner; formatting checks the access */
     for (const char *c = dir + 1;; c++)
         if (*c == '/' || !*c) {
             snprintf(part, sizeof(part), "%.*s", (int)(c - dir), dir);
@@ -205,7 +205,8 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
     }
 }
 
-/* A new single-host cluster is closed. Any other is closed if the host's key file says so. */
+/* Creates the cluster key if the cluster needs one. A new single-host cluster is closed. Any other is closed if the
+ * host's key file says so. */
 static int ensure_key(struct cli *cli, bool founds_alone)
 {
     char path[PATH_MAX];

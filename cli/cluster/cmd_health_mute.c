@@ -49,7 +49,7 @@ static int print_mutes(struct cli *cli)
     return cli_printed(cli, 0);
 }
 
-/* ms 0 removes the mute. */
+/* Mutes one health code for so many ms. 0 removes the mute. */
 static int change_one(struct curvine *cv, const char *code, uint64_t ms)
 {
     char value[sizeof(ms)], note[100], duration[32];

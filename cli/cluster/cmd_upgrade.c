@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv upgrade status and finish: the feature level. New packages are installed one member at a time, and write only what
- * the old ones can read. When all members run them, the level is raised, for good. The masters beside all members of
- * the log are asked: those of the configuration, and others at the address that the log has of them. A journal-only
- * member reads no records, so it is not asked. The leader knows what workers, journals and mounts run (cli/rpc/process_list.h).
- * Masters and workers must know a level before it is raised. The others are named, but hold nothing up.
- */
+/* cv upgrade status and cv upgrade finish show and raise the feature level. New packages are installed one member at
+ * a time, and write only what the old ones can read. When all members run them, the level is raised permanently. cv
+ * queries the masters beside all members of the log: those of the configuration, and others at the address that the
+ * log has for them. A journal-only member reads no records, so it is skipped. The leader knows the versions of
+ * workers, journals and mounts (cli/rpc/process_list.h). Masters and workers must know a level before it is raised.
+ * Other processes are named, but do not block it. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -27,14 +26,14 @@
 struct upgrade {
     struct cli *cli;
     struct cluster_view view;
-    uint32_t level, newest; /* that is committed; the latest any member knows */
+    uint32_t level, newest; /* the committed feature level, and the highest that any member knows */
     struct curvine *cv;
     struct process_list process_list;
-    char version[VERSION_SIZE]; /* the latest that a daemon runs */
-    uint32_t behind;            /* masters and workers that do not know the newest level, or do not answer */
-    uint32_t left;              /* those, and all others that are not up to date */
-    char who[NAMED_MAX * 200];  /* the first of them, in words */
-    json_t *hosts;              /* their hosts, as the keys of an object */
+    char version[VERSION_SIZE]; /* the newest release that a daemon runs */
+    uint32_t behind;            /* masters and workers that do not know the newest level, or do not respond */
+    uint32_t left;              /* all processes that are not up to date, including those in `behind` */
+    char who[NAMED_MAX * 200];  /* the names of the first processes that are not up to date */
+    json_t *hosts;              /* the hosts of those processes, as the keys of a JSON object */
 };
 
 static void upgrade_end(struct upgrade *u)
@@ -45,7 +44,7 @@ static void upgrade_end(struct upgrade *u)
     cluster_view_fini(&u->view);
 }
 
-/* The master beside a journal, if it answers. */
+/* Returns the response of the master beside a journal, or NULL if that master has not responded. */
 static const struct master_says *beside(const struct upgrade *u, uint64_t journal)
 {
     for (uint32_t i = 0; i < u->view.count; i++) {
@@ -59,7 +58,8 @@ static const struct master_says *beside(const struct upgrade *u, uint64_t journa
     return NULL;
 }
 
-/* Of programs before there were levels nothing is told: they know the first. */
+/* Returns the highest feature level that a master knows. A program from before feature levels reports none, and
+ * knows the first. */
 static uint32_t knows(const struct master_says *m)
 {
     return max(m->response.feature_level_max, 1u);
@@ -101,7 +101,7 @@ static int compare_version(struct text version, const char *other)
     return strverscmp(text, other);
 }
 
-/* NULL: it is up to date, or is not waited for. */
+/* Returns why a process is not up to date, or NULL if it is, or if the upgrade does not wait for it. */
 static const char *lack_of(const struct upgrade *u, const struct rec_process *p)
 {
     if (p->state == PROCESS_OUT)
@@ -119,7 +119,8 @@ static bool journal_is_in_contact(const struct upgrade *u, const struct raft_vie
     return false;
 }
 
-/* Journals of earlier releases do not check in. The others may need a moment to find a new leader. */
+/* Notes the journals that do not check in. Journals of earlier releases do not check in. The others may need a
+ * moment to find a new leader. */
 static int check_journals(struct upgrade *u, uint64_t deadline_ns)
 {
     char words[400];
@@ -167,7 +168,7 @@ static int check_processes(struct upgrade *u)
     return CLI_OK;
 }
 
-/* Ask everybody. Returns CLI_OK when there is a leader, or reports. */
+/* Queries all masters and processes. Returns CLI_OK if there is a leader, and otherwise reports the failure. */
 static int survey_cluster(struct cli *cli, struct upgrade *u)
 {
     *u = (struct upgrade){.cli = cli, .hosts = json_object()};
@@ -233,7 +234,7 @@ static struct out *processes(const struct upgrade *u)
     for (uint32_t i = 0; i < u->process_list.count; i++) {
         const struct rec_process *p = &u->process_list.processes[i];
         const char *lack = lack_of(u, p);
-        if (p->role == RPC_MASTER && !lack) /* it is among the members */
+        if (p->role == RPC_MASTER && !lack) /* an up-to-date master is already counted among the members */
             continue;
         out_text(o, process_role_name(p->role));
         out_text_of(o, p->host);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the ports of a cluster that other hosts can reach (open_ports.h). */
 #include "cli/cluster/open_ports.h"
 
 #include <stdio.h>
@@ -7,7 +8,7 @@
 #include "cli/daemons/host.h"
 #include "conf/program.h"
 
-#define SHOWN_MAX 6 /* in the line for people; json has all */
+#define SHOWN_MAX 6 /* ports in the line for people; the JSON has all */
 
 struct open_ports {
     json_t *list;
@@ -27,8 +28,8 @@ static void add(struct open_ports *p, const char *program, const char *address)
         p->r |= buf_printf(&p->shown, "%s%s", p->count > 1 ? ", " : "", text);
 }
 
-/* A master reports a wildcard such as "0.0.0.0:8995". The queried address is more useful, unless it is this host's
- * loopback. */
+/* Adds the ports of the masters. A master reports a wildcard such as "0.0.0.0:8995". The queried address is more
+ * useful, unless it is this host's loopback. */
 static void add_masters(struct open_ports *p, const struct cluster_view *masters)
 {
     for (uint32_t i = 0; i < masters->count; i++) {
@@ -66,7 +67,7 @@ static void add_http(struct open_ports *p, struct cli *cli)
         char listen[OPTION_WRITTEN_MAX], port[OPTION_WRITTEN_MAX], address[2 * OPTION_WRITTEN_MAX + 2];
         char program[4096];
         program_path(sections[i][1], program, sizeof(program));
-        if (program[0] != '/' || /* not installed here */
+        if (program[0] != '/' || /* the program is not installed here */
             config_text(config, sections[i][0], "http_listen", listen, sizeof(listen)) < 0 ||
             config_text(config, sections[i][0], "http_port", port, sizeof(port)) < 0 || strcmp(port, "0") == 0)
             continue;

@@ -135,7 +135,8 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
     else
         printf("no configuration file: all options are at their defaults\n");
     if (notes.n)
-        fprintf(stderr, "Not for daemons on the same host:\n%s", (char *)notes.p); /* raw: likewise */
+        /* raw: lines that config.c has escaped */
+        fprintf(stderr, "Not for daemons on the same host:\n%s", (char *)notes.p);
     return CLI_OK;
 }
 

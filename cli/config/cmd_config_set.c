@@ -25,7 +25,7 @@ struct change {
     bool unset, dry_run, force;
     uint64_t deadline_ns;
     struct process_list before, after;
-    uint64_t revision; /* of the record with the change */
+    uint64_t revision; /* the revision of the record with the change */
 };
 
 static void change_fini(struct change *c)
@@ -84,8 +84,8 @@ static int read_items(struct change *c, char **words)
     return c->count ? CLI_OK : cli_usage(c->cli, "which option? cv config list --all shows those that can be set");
 }
 
-/* Returns an exit status. An unclear unit is refused for history_ms, because a short value deletes the history at
- * once. */
+/* Checks a setting's unit, and returns an exit status. An unclear unit is refused for history_ms, because a short
+ * value deletes the history at once. */
 static int check_unit(struct cli *cli, const struct rec_setting *s)
 {
     char key[128];
@@ -120,7 +120,7 @@ static int check_values(const struct change *c)
     return CLI_OK;
 }
 
-/* A key that is set may be one that only another version knows. */
+/* Checks the keys of cv config unset. A key that is set may be one that only another version knows. */
 static int check_unset(const struct change *c)
 {
     char why[OPTION_MESSAGE_MAX];
@@ -225,7 +225,7 @@ static int store_once(struct change *c)
     return r < 0 ? r : put(c, wire_list_of(&list, count), c->unset ? "unset" : "set");
 }
 
-/* Retries after a concurrent change by another administrator, so that both changes stay. */
+/* Stores the change. Retries after a concurrent change by another administrator, so that both changes stay. */
 static int store(struct change *c)
 {
     int r;
@@ -259,7 +259,7 @@ static bool awaited(const struct rec_process *p, void *arg)
     return concerns(c, p) && p->revision != c->after.revision;
 }
 
-/* From best to worst. */
+/* The effect of a change on one process, from best to worst. */
 enum verdict { IN_EFFECT, OVERRIDDEN, NOT_REACHED, REFUSED, VERDICTS };
 
 static enum verdict verdict_of(const struct change *c, const struct rec_process *p, struct text *why)
@@ -278,7 +278,8 @@ static enum verdict verdict_of(const struct change *c, const struct rec_process 
     rec_for_each (unapplied, u, &p->unapplied)
         if (find_item(c, u.key) && verdict != REFUSED) {
             *why = u.why;
-            verdict = u.refused && p->role != RPC_FUSE ? REFUSED : OVERRIDDEN; /* any user may run a mount */
+            /* A mount cannot veto the change, since any user may run one. */
+            verdict = u.refused && p->role != RPC_FUSE ? REFUSED : OVERRIDDEN;
         }
     return verdict;
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Detects a data directory or a port that two daemons of one host would share (config_clash.h). */
 #include "cli/config/config_clash.h"
 
 #include <string.h>

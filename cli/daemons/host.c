@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Inspects the daemons that are installed on this host, and advises how to start them (host.h). */
 #include "cli/daemons/host.h"
 
 #include <errno.h>

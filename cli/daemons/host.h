@@ -13,8 +13,8 @@
 
 enum host_state {
     HOST_ABSENT,      /* the program is not installed */
-    HOST_UNFORMATTED, /* its data directory is empty or not there */
-    HOST_STOPPED,     /* formatted, but no process uses it */
+    HOST_UNFORMATTED, /* the daemon's data directory is empty or missing */
+    HOST_STOPPED,     /* the data directory is formatted, but no process uses it */
     HOST_RUNNING,
     HOST_HIDDEN, /* we may not read the directory */
 };
@@ -25,11 +25,11 @@ struct host_daemon {
     const char *name;    /* "journal" */
     const char *program; /* "cv-journal", also the name of its unit */
     enum host_state state;
-    char dir[4096]; /* its (first) data directory */
+    char dir[4096]; /* the daemon's (first) data directory */
 };
 
 #define HOST_USER    "curvine"
-#define HOST_DAEMONS 3 /* DATA_DIRS: conf/data_dirs.h */
+#define HOST_DAEMONS 3 /* equals DATA_DIRS of conf/data_dirs.h */
 
 /* Inspects all three daemons, in their start order. Returns an exit status, and reports a wrong configuration. */
 int host_inspect(struct cli *cli, struct host_daemon ret[HOST_DAEMONS]);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds and starts the daemons of a local cluster, and finds its mounts and leftover processes (local.h). */
 #include "cli/daemons/local.h"
 
 #include <errno.h>
@@ -79,7 +80,7 @@ unsigned local_daemons(const char *dir, struct local_daemon ret[LOCAL_DAEMONS_MA
 
 /* ---- starting ------------------------------------------------------------------------------------------------------------- */
 
-/* A stored pid may belong to another process by now. */
+/* Returns whether the process runs this program. A stored pid may belong to another process by now. */
 static bool is_program(pid_t pid, const char *program)
 {
     char path[64], name[64] = "";
@@ -204,7 +205,7 @@ static bool shares_with_us(pid_t pid, const char *name)
     return stat(theirs, &a) == 0 && stat(ours, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
-/* A container may have a separate cluster at the same path. */
+/* Handles one process in the search for leftover daemons. A container may have a separate cluster at the same path. */
 static int if_left_over(pid_t pid, const char *const *argv, void *arg)
 {
     struct leftover *l = arg;

@@ -28,7 +28,7 @@
 struct local_daemon {
     char name[24];       /* "journal", "journal-2": its folder and its log's name */
     const char *program; /* "cv-journal" */
-    unsigned node;       /* from 1; selects its configuration */
+    unsigned node;       /* the node's number, from 1, which selects its configuration */
 };
 
 /* Lists the cluster's daemons in their start order, which a stop reverses. Returns their number. */
@@ -40,7 +40,7 @@ unsigned local_masters(const char *dir);
 /* Writes the path of a node's configuration. */
 void local_config(const char *dir, unsigned node, char *out, size_t size);
 
-/* The same two functions for workers. */
+/* Like local_masters() and local_config(), for workers. */
 unsigned local_workers(const char *dir);
 void local_worker_config(const char *dir, unsigned worker, char *out, size_t size);
 
@@ -51,7 +51,7 @@ int local_add_gateway(struct cli *cli, const char *dir);
 int local_show_gateway(struct cli *cli, const char *dir);
 
 struct local_size {
-    unsigned masters, workers; /* from 1 */
+    unsigned masters, workers; /* the numbers of daemons, at least 1 each */
     uint64_t capacity;         /* bytes of each worker; 0: together a tenth of the free space, 16 GiB at most */
 };
 

@@ -28,7 +28,7 @@
 
 #define CAPACITY_MIN (256ull << 20)
 #define CAPACITY_MAX (16ull << 30)
-#define PORT_FIRST   15000u /* below those that the kernel gives to outgoing connections */
+#define PORT_FIRST   15000u /* the first port to try, below those that the kernel gives to outgoing connections */
 #define PORT_END     32000u
 #define PORT_TRIES   200
 #define PATH_SIZE    (LOCAL_DIR_MAX + 32)
@@ -91,7 +91,8 @@ static int end_file(FILE *f, struct draft *d, const char *path)
     return r;
 }
 
-/* Uses a tenth of the free space, up to a limit that a developer's machine can spare. */
+/* Returns the default capacity of a worker. The workers use a tenth of the free space, up to a limit that a
+ * developer's machine can spare. */
 static uint64_t default_capacity(const char *dir, unsigned workers)
 {
     struct statvfs s;
@@ -237,7 +238,8 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     return end_file(f, &d, path);
 }
 
-/* curvine.yaml is written last. Once it exists, all files do, and they belong to the user. */
+/* Writes all configuration files. curvine.yaml is written last. Once it exists, all files do, and they belong to the
+ * user. */
 static int write_configs(const char *dir, struct local_size size)
 {
     char path[PATH_SIZE];
@@ -293,7 +295,7 @@ struct set_up {
     struct cli *cli;
     const char *dir, *id;
     unsigned masters;
-    struct buf peers; /* "127.0.0.1:journal/master,...", zero-terminated; empty with one */
+    struct buf peers; /* "127.0.0.1:journal/master,...", zero-terminated; empty with a single master */
 };
 
 static int write_peer(struct set_up *s, unsigned node)
@@ -396,7 +398,7 @@ static int refuse_foreign_data(struct cli *cli, const char *dir, struct local_si
     return CLI_OK;
 }
 
-/* Keeps a key from an earlier attempt or from the user. */
+/* Creates the cluster key, unless an earlier attempt or the user has left one. */
 static int make_key(const char *dir)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 1, .mode = ACCESS_CLOSED};
@@ -444,6 +446,7 @@ int local_set_up(struct cli *cli, const char *dir, struct local_size size)
         return cli_fail(cli, r, NULL, "format the data directories in '%s'", dir);
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);
     snprintf(done, sizeof(done), "%s/cluster-id", dir);
-    r = rename(path, done) < 0 ? -errno : file_sync_dir(dir); /* before a daemon runs: see remove_folder */
+    /* The rename is synced before a daemon runs: see remove_folder(). */
+    r = rename(path, done) < 0 ? -errno : file_sync_dir(dir);
     return r < 0 ? cli_fail(cli, r, NULL, "write '%s'", done) : CLI_OK;
 }

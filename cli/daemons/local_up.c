@@ -39,14 +39,14 @@ static int start_all(struct cli *cli, const char *dir)
     return CLI_OK;
 }
 
-/* The root of a new namespace belongs to root. The user who starts the daemons may act for root, and so gets that
- * directory. */
+/* Gives the namespace's root directory to the user. The root of a new namespace belongs to root. The user who starts
+ * the daemons may act for root, and so gets that directory. */
 static int chown_root(struct cli *cli, struct curvine *cv)
 {
     static const struct curvine_caller root = {0};
     struct curvine_attr attr;
     int r = geteuid() == 0 ? 0 : curvine_stat(cv, "/", 0, &attr);
-    /* A key without the right to read it was issued by this cluster, so the namespace is not new. */
+    /* A key without the right to read the root was issued by this cluster, so the namespace is not new. */
     if (geteuid() == 0 || r == -CV_KEY_TOO_WEAK || (r == 0 && attr.uid != 0))
         return CLI_OK;
     struct curvine_request q = {.op = CURVINE_SETATTR,
@@ -72,7 +72,7 @@ static bool lacks_worker(struct curvine *cv, unsigned workers)
     return up < workers || map.count - cluster_awaited(&map) < workers;
 }
 
-/* A worker reports its capacity when it registers. */
+/* Prints the capacity of the workers, which each reports when it registers. */
 static void say_capacity(struct curvine *cv, unsigned workers)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
@@ -89,7 +89,8 @@ static void say_capacity(struct curvine *cv, unsigned workers)
         print_text(stderr, "the cache holds %s\n", format_size(capacity, size, sizeof(size)));
 }
 
-/* A daemon is ready when it listens. Only a request shows whether the cluster serves. */
+/* Checks that the cluster serves. A daemon is ready when it listens. Only a request shows whether the cluster
+ * serves. */
 static int check_serves(struct cli *cli, const char *dir)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

@@ -43,7 +43,8 @@ const struct config *doctor_config(struct doctor *d)
 
 bool doctor_survey(struct doctor *d, struct cluster_survey *ret)
 {
-    d->cli->timeout_ms = doctor_left_ms(d) / 3 + 1; /* for the masters, and again for the journals */
+    /* A third of the time for the masters, and another for the journals. */
+    d->cli->timeout_ms = doctor_left_ms(d) / 3 + 1;
     int status = cluster_survey(d->cli, ret);
     out_free(take(ret->table));
     return status == CLI_OK;

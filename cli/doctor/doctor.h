@@ -35,7 +35,7 @@ enum doctor_check {
 
 enum doctor_state {
     DOCTOR_OK,
-    DOCTOR_WARNING, /* it works, but not as it should */
+    DOCTOR_WARNING, /* the checked thing works, but not as it should */
     DOCTOR_WRONG,   /* something does not work */
 };
 
@@ -43,14 +43,14 @@ enum doctor_state {
 struct doctor_finding {
     enum doctor_state state;
     char found[1000];
-    char action[700]; /* the command or setting that mends it, or "" */
+    char action[700]; /* the command or setting that fixes the finding, or "" */
 };
 
 struct doctor {
     struct cli *cli;
     uint64_t deadline_ns;
     int to;         /* the pipe for findings */
-    unsigned wrong; /* how many were not DOCTOR_OK */
+    unsigned wrong; /* the number of findings that were not DOCTOR_OK */
     unsigned seen;  /* for the check's use: how many things it has inspected */
 };
 

@@ -64,7 +64,7 @@ static int outcome_of(struct question *q, struct msg_store_check_response *ret)
 {
     struct msg_attachment_update_response leaders;
     question_wait(q);
-    if (q->result == -CV_DEADLINE && !*q->reason) { /* it is connected, and still waits for the store */
+    if (q->result == -CV_DEADLINE && !*q->reason) { /* the node is connected, and still waits for the store */
         *ret =
             (struct msg_store_check_response){.error = ETIMEDOUT, .reason = TEXT("the store does not answer in time")};
         return 0;
@@ -107,7 +107,8 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
                    TEXT_ARG(m->path), TEXT_ARG(m->uri), good, n);
 }
 
-/* Whoever wrote max_staleness=60 meant seconds, and pays for a thousand times as many listings. */
+/* Warns of a tiny max_staleness without a unit. Whoever wrote max_staleness=60 meant seconds, and pays for a
+ * thousand times as many listings. */
 static void check_staleness(struct doctor *d, const struct rec_attachment *m)
 {
     char value[32], action[600];
@@ -126,7 +127,7 @@ static void check_staleness(struct doctor *d, const struct rec_attachment *m)
     }
 }
 
-/* Whoever typed cv trash keep PATH 30 meant days. */
+/* Warns of a tiny retention of the trash: whoever typed cv trash keep PATH 30 meant days. */
 static void check_trash(struct doctor *d, const struct cluster_view *v, const struct rec_attachment *m)
 {
     const struct msg_trash_list request = {cli_head(), m->attachment, UINT64_MAX};

@@ -11,7 +11,7 @@
 #include "conf/program.h"
 
 #define POLL_MS 2000
-#define SLOW_US 100000 /* a change waits for several such round trips */
+#define SLOW_US 100000 /* a slower round trip gets a warning, since a change waits for several */
 
 /* Times one request over the existing connection. Returns 0 without a response. */
 static uint64_t measure_us(struct cluster_view *v, const char *address)
@@ -66,7 +66,7 @@ static void check_program(struct doctor *d, const char *program)
     const char *const argv[] = {program, "--version", NULL};
     program_path(program, path, sizeof(path));
     if (path[0] != '/')
-        return; /* not installed */
+        return; /* the program is not installed */
     int r = program_capture(argv, "/", said, sizeof(said));
     said[strcspn(said, "\n")] = '\0';
     snprintf(expected, sizeof(expected), "%s " CV_VERSION, program);

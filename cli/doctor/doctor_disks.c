@@ -8,11 +8,11 @@
 #include "cli/doctor/doctor_host.h"
 
 #define SYNCS   3
-#define SLOW_MS 100 /* every change waits for a sync of the journal */
+#define SLOW_MS 100 /* a slower sync gets a warning, since every change waits for a sync of the journal */
 
 static const char page[4096] = {1};
 
-/* The fastest sync counts, because the daemons use the disk too. */
+/* Times a sync. The fastest sync counts, because the daemons use the disk too. */
 static int time_sync(int fd, uint64_t *ret_ns)
 {
     *ret_ns = UINT64_MAX;
@@ -28,7 +28,7 @@ static int time_sync(int fd, uint64_t *ret_ns)
 static void check(struct doctor *d, const struct doctor_dir *dir)
 {
     uint64_t ns = 0;
-    if (dir->mount.ours || dir->error < 0) /* the check "directories" reports these */
+    if (dir->mount.ours || dir->error < 0) /* the check "directories" reports such a directory */
         return;
     int fd cleanup(closep) = open(dir->path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     int r = fd < 0 ? -errno : time_sync(fd, &ns);

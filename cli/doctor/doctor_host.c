@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the data directories and processes of this host's daemons, for cv doctor (doctor_host.h). */
 #include "cli/doctor/doctor_host.h"
 
 #include <errno.h>

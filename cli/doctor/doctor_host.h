@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Finds the data directories of this host's installed daemons, and the processes that use them, for cv doctor. Nothing
- * is locked or written, so a daemon that starts meanwhile is not disturbed.
- */
+/* Finds the data directories of this host's installed daemons, and the processes that use them, for cv doctor.
+ * Nothing is locked or written, so a daemon that is starting is not disturbed. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,12 +12,12 @@
 struct doctor_dir {
     const char *section; /* "worker" */
     const char *program; /* "cv-worker" */
-    bool first;          /* of this daemon's directories */
-    bool chosen;         /* the configuration names it; otherwise it is the default */
+    bool first;          /* this is the first of its daemon's directories */
+    bool chosen;         /* the configuration names the directory; otherwise it is the default */
     char path[4096];
-    struct host_mount mount; /* that holds it; a directory in a Curvine mount is not inspected */
-    int error;               /* 0, or why it cannot be opened: -ENOENT, -EACCES, -ENOTDIR ... */
-    pid_t pid;               /* of the daemon; 0: none runs on it */
+    struct host_mount mount; /* the mount that holds the directory; one in a Curvine mount is not inspected */
+    int error;               /* 0, or why the directory cannot be opened: -ENOENT, -EACCES, -ENOTDIR ... */
+    pid_t pid;               /* the daemon that runs on the directory; 0: none */
 };
 
 /* Calls each() for every directory of every installed daemon. */

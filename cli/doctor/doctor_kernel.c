@@ -23,7 +23,8 @@
  * less reliable, because some programs set it to keep the kernel from writing the hardware clock. */
 #define UNSYNCHRONISED_US 16000000
 
-/* Missing features are not warnings, because most hosts lack some and Curvine works there. */
+/* Lists the optional kernel features that are missing. Missing features are not warnings, because most hosts lack
+ * some and Curvine works there. */
 static void say_what_lacks(struct doctor *d)
 {
     static const struct {
@@ -84,7 +85,7 @@ static void check_device(struct doctor *d)
                    "/dev/fuse cannot be opened: %s", strerror(errno));
 }
 
-/* libfuse searches its installation directory, and then PATH. */
+/* Finds the helper fusermount3. libfuse searches its installation directory, and then PATH. */
 static bool find_helper(struct stat *ret)
 {
     const char *path = getenv("PATH");
@@ -156,7 +157,7 @@ static void compare_clocks(struct doctor *d)
 
 void doctor_check_clock(struct doctor *d)
 {
-    struct timex t = {.modes = 0}; /* only read */
+    struct timex t = {.modes = 0}; /* only read the clock's state */
     if (adjtimex(&t) < 0)
         doctor_say(d, DOCTOR_WARNING, "timedatectl", "the kernel does not say whether the clock is right: %s",
                    strerror(errno));

@@ -43,7 +43,8 @@ static uint64_t read_limit(const char *text, const char *name)
 {
     const char *at = strstr(text, name);
     uint64_t value;
-    return at && sscanf(at + strlen(name), "%" SCNu64, &value) == 1 ? value : UINT64_MAX; /* "unlimited" */
+    /* The text "unlimited" gives UINT64_MAX. */
+    return at && sscanf(at + strlen(name), "%" SCNu64, &value) == 1 ? value : UINT64_MAX;
 }
 
 static void check(struct doctor *d, const struct doctor_dir *dir)

@@ -16,7 +16,7 @@
 #include "cli/release.h"
 #include "rpc/rpc_probe.h"
 
-#define SLOW_US  50000 /* a journal's heartbeat */
+#define SLOW_US  50000 /* a round trip is slow if it takes as long as a journal's heartbeat interval */
 #define AGAIN_MS 50
 
 enum fault {
@@ -52,11 +52,11 @@ static const struct {
 struct node {
     enum rpc_role role; /* RPC_CLIENT: this host */
     uint64_t id;        /* 0: not known */
-    char address[256];  /* where others reach it; "": nowhere */
+    char address[256];  /* where other nodes reach this one; "": nowhere */
     char name[280];
-    const char *probe_at; /* NULL: it probes nobody */
+    const char *probe_at; /* where the node takes probe requests; NULL: it probes nobody */
 
-    /* As the source of probes. */
+    /* The nodes that this node probes. */
     struct node *targets[PROBE_TARGETS_MAX];
     struct rec_probe_result results[PROBE_TARGETS_MAX];
     uint32_t result_count;
@@ -64,7 +64,7 @@ struct node {
     struct msg_net_probe message;
     struct question question;
 
-    /* As a target: who saw each fault first, and how many did. */
+    /* The faults that others find at this node: who reported each first, and how many did. */
     struct sighting {
         const struct node *by;
         uint32_t count;
@@ -165,7 +165,7 @@ static void request_probe(struct query_client *query_client, struct node *n, uin
     question_start(query_client, &n->question);
 }
 
-/* Retries a busy node, because several hosts may run cv doctor at once. */
+/* Waits for a node's probe results. Retries a busy node, because several hosts may run cv doctor at once. */
 static void wait_for(struct query_client *query_client, struct node *n, uint64_t deadline_ns)
 {
     for (question_wait(&n->question); n->question.result == -CV_BUSY && clock_ns() < deadline_ns;
@@ -273,7 +273,8 @@ static void check_rdma(struct doctor *d, const struct node *host)
         doctor_say(d, DOCTOR_OK, NULL, "RDMA works between this host and %u of %u workers", good, count);
 }
 
-/* Only Kubernetes knows the zones of hosts, and only the controller's pod may query it. */
+/* Checks how the nodes are spread over zones. Only Kubernetes knows the zones of hosts, and only the controller's
+ * pod may query it. */
 static void check_zones(struct doctor *d)
 {
     char zones[400] = "";

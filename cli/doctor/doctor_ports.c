@@ -26,7 +26,7 @@ static int try_port(const char *listen, uint32_t port)
     return bind(fd, &a.any, a.n) < 0 ? -errno : 0;
 }
 
-/* A cluster's only journal opens no port. */
+/* Returns whether this port is that of a cluster's only journal, which opens none. */
 static bool needs_no_port(struct doctor *d, const struct doctor_dir *dir, const char *port_key)
 {
     struct cluster_survey survey cleanup(cluster_survey_end) = {0};

@@ -27,7 +27,7 @@ static const struct row {
 };
 
 struct patient {
-    pid_t pid; /* 0: not wanted */
+    pid_t pid; /* the check's process; 0: the check was not selected */
     int from;
     unsigned findings;
 };

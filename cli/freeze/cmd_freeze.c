@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* cv freeze fixes the content of an attached data set, and cv thaw releases it (freeze.h). */
 #include <unistd.h>
 
 #include "attachment/store_name.h"
@@ -101,7 +102,7 @@ static int open_set(struct freeze_set *s, const char *argument)
 {
     const int status = cli_any_path(s->cli, argument, s->path, sizeof(s->path));
     char *to = s->path;
-    /* normalizes the path, as attachments are listed. */
+    /* Normalize the path to the form in which attachments are listed. */
     for (const char *from = s->path; status == CLI_OK && *from; from++)
         if (*from != '/' || from == s->path || (from[1] && to[-1] != '/'))
             *to++ = *from;
@@ -145,7 +146,7 @@ static int attach(struct order *o)
     const int r = !parent ? -ENOMEM : o->wish.detaches ? curvine_mkdirs(s->cv, parent, 0755) : 0;
     if (r < 0)
         status = cli_fail(s->cli, r, NULL, "make the directory above ':%s'", s->path);
-    interrupt_catch(print_interrupted, s); /* the freeze then fails, and detaches it */
+    interrupt_catch(print_interrupted, s); /* after Ctrl-C the freeze fails, and detaches the store */
     interrupt_hold(true);
     if (status == CLI_OK)
         status = attachment_add(s->cli, s->cv, &a);
@@ -314,12 +315,13 @@ static int search_briefly(struct sole_search *sole, struct cluster_map *map)
     if (r < 0 && sole->is_late)
         r = -CV_DEADLINE;
     thread_join(&sole->timer);
-    for (unsigned w = 0; r == 0 && w < map->count; w++) /* the search skips such workers */
+    for (unsigned w = 0; r == 0 && w < map->count; w++) /* the search would skip a worker that is down */
         r = map->workers[w].in && !map->workers[w].up ? -CV_UNREACHABLE : 0;
     return r;
 }
 
-/* Released scripts run cv thaw on terminals too. So it reads no input, refuses nothing, and takes a bounded time. */
+/* Pauses before a thaw that may lose data. Released scripts run cv thaw on terminals too. So it reads no input,
+ * refuses nothing, and takes a bounded time. */
 static void pause_before_loss(struct freeze_set *s)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};

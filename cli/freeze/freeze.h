@@ -22,16 +22,16 @@ struct freeze_set {
     struct cli *cli;
     struct curvine *cv;
     char path[PATH_MAX];              /* "/data" */
-    struct wire_list attachments;     /* all. These two borrow from list */
-    struct rec_attachment attachment; /* the one at path */
+    struct wire_list attachments;     /* all attachments. This field and the next borrow from `list` */
+    struct rec_attachment attachment; /* the attachment at `path` */
     struct buf list;
-    char reason[800]; /* of the leader's last response to a step */
+    char reason[800]; /* the reason in the leader's last response to a step */
 };
 void freeze_set_fini(struct freeze_set *s);
 
-/* Errors: -ENOENT if nothing is attached at its path; those of the query. */
+/* Fetches the attachment from the leader. Errors: -ENOENT if nothing is attached at its path; those of the query. */
 int freeze_set_read(struct freeze_set *s);
-/* Errors: see MSG attachment_update. */
+/* Requests that the freeze moves to another state. Errors: see MSG attachment_update. */
 int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to);
 void freeze_set_detach(struct freeze_set *s); /* also prints the outcome */
 /* Reports a failure of the store or the cluster. Returns an exit status. */
@@ -39,34 +39,35 @@ int freeze_set_fail(struct freeze_set *s, int r, const char *what, const char *p
 
 struct freeze_comparison {
     bool takes;                /* the differences are imported */
-    struct progress *progress; /* gets the files: as work to do if it takes, else as done */
+    struct progress *progress; /* counts the files: as work to do if `takes` is set, or else as done */
     /* Called for each named difference, on any thread. It may be NULL. */
     void (*each)(struct freeze_comparison *c, const struct rec_store_change *change, const char *path);
-    /* Results. */
+    /* The results of the comparison. */
     uint64_t differences, left_out;
     uint64_t unnamed_losses; /* changed or deleted files that each() did not get */
     uint64_t newest_ns;      /* see MSG compare_response */
-    char where[PATH_MAX];    /* of the error, or of one difference */
+    char where[PATH_MAX];    /* the path of the error, or of one difference */
 };
 int freeze_compare(struct freeze_set *s, struct freeze_comparison *c);
 
 struct freeze_digest {
     uint64_t files, bytes;
-    uint64_t without_version; /* files, if the freeze has versions */
+    uint64_t without_version; /* files without a version id, if the freeze has versions */
     uint8_t sum[FREEZE_DIGEST_BYTES];
-    char where[PATH_MAX]; /* of the error */
+    char where[PATH_MAX]; /* the path at which an error occurred */
 };
-/* Errors: -EAGAIN if a directory lacks names; -ENODATA if a file has no ETag; those of listing. */
+/* Computes the digest of the set. Errors: -EAGAIN if a directory lacks names; -ENODATA if a file has no ETag; those
+ * of listing. */
 int freeze_digest(struct freeze_set *s, struct freeze_digest *ret);
 const char *freeze_digest_format(const void *sum, char out[FREEZE_DIGEST_SIZE]);
 
 /* The options of a freeze. The two functions below report failures, and return an exit status. */
 struct freeze_wish {
     bool no_versions;
-    uint64_t as_of_ns;  /* 0: now */
-    const char *digest; /* NULL: any */
-    bool detaches;      /* after a failure */
+    uint64_t as_of_ns;  /* the time whose state is frozen; 0: now */
+    const char *digest; /* the digest that the set must have; NULL: any */
+    bool detaches;      /* detach the store after a failure */
 };
-/* Afterwards s has the frozen attachment. s->reason may say why it has no versions. */
+/* Freezes the set. Afterwards s has the frozen attachment. s->reason may say why it has no versions. */
 int freeze_steps(struct freeze_set *s, const struct freeze_wish *wish);
 int freeze_check(struct freeze_set *s);

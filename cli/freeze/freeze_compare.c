@@ -31,7 +31,7 @@ struct task {
 
 static void run_task(struct thread_task *task);
 
-/* Takes over the path, which is NULL if its allocation failed. */
+/* Queues the comparison of a directory. Takes ownership of `path`, which is NULL if its allocation failed. */
 static int add_task(struct pass *p, uint64_t inode, char *path)
 {
     struct task *t = path ? malloc(sizeof(*t)) : NULL;
@@ -110,7 +110,8 @@ static void run_task(struct thread_task *task)
     struct pass *p = t->pass;
     const int r = interrupted() || p->error ? -ECANCELED : compare(t) ?: add_children(t);
     pthread_mutex_lock(&p->lock);
-    if (r < 0 && !p->error && !(tree_is_gone(r) && p->comparison->takes)) { /* the second listing will detect that */
+    /* The second listing will detect a directory that has vanished. */
+    if (r < 0 && !p->error && !(tree_is_gone(r) && p->comparison->takes)) {
         p->error = r;
         snprintf(p->comparison->where, sizeof(p->comparison->where), "%s", t->path);
     }

@@ -34,7 +34,7 @@ static int add_name(struct walk *w, const char *kind)
     return add_field(w, kind) ?: add_field(w, w->digest->where + strlen(w->set->path) + 1);
 }
 
-/* Only an ETag lets a worker detect other bytes of the same size. */
+/* Adds a file to the digest. Only an ETag lets a worker detect other bytes of the same size. */
 static int add_file(struct walk *w, uint64_t size, const char *etag)
 {
     char digits[24];

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and changes the freeze state of an attachment at the leader (freeze.h). */
 #include "base/error.h"
 #include "cli/freeze/freeze.h"
 #include "client/rpc/client_query.h"

@@ -19,7 +19,7 @@ struct steps {
     struct freeze_set *set;
     const struct freeze_wish *wish;
     struct progress progress;
-    uint64_t token; /* of our last round */
+    uint64_t token; /* the token of the last round of listings that we began */
     unsigned rounds;
     struct freeze_comparison comparison;
     struct freeze_digest digest;
@@ -165,7 +165,7 @@ int freeze_steps(struct freeze_set *s, const struct freeze_wish *wish)
     progress_start(&t.progress, s->cli, "freeze", stderr);
     t.progress.leaves = "it may be half frozen: repeat the command, or run cv thaw";
     interrupt_hold(true);
-    /* both errors mean that another command was faster. */
+    /* Both errors mean that another command was faster. */
     while ((r = next_step(&t)) == 0 || r == -CV_CONFLICT || r == -CV_FROZEN)
         continue;
     progress_stop(&t.progress);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches the states of one file's blocks from the workers, page by page (block_states.h). */
 #include "cli/fs/block_states.h"
 
 #include <errno.h>

@@ -15,7 +15,8 @@ struct block_states {
     int *errors;
 };
 
-/* map is borrowed. Call block_states_fini() even after a failure. Errors: -ENOMEM. */
+/* Prepares the queries for one inode. map is borrowed. Call block_states_fini() even after a failure. Errors:
+ * -ENOMEM. */
 int block_states_init(struct block_states *s, struct curvine *cv, const struct cluster_map *map, uint64_t inode);
 void block_states_fini(struct block_states *s);
 

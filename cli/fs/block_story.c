@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Describes for cv why how a block came to its worker, or why it is not there (block_story.h). */
 #include "cli/fs/block_story.h"
 
 #include "cli/out/out.h"
@@ -11,7 +12,7 @@ static const char *const causes[FETCH_CAUSES] = {
     [FETCH_PIN] = "by cv pin",   [FETCH_WRITE] = "for a write into it",
 };
 
-/* The response borrows from body, and is all zero after a failure. */
+/* Queries a worker for the history of a block. The response borrows from body, and is all zero after a failure. */
 static struct msg_block_history_response query_history(struct curvine *cv, uint64_t worker, const struct rec_block *b,
                                                        struct buf *body)
 {

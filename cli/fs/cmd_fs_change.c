@@ -99,10 +99,10 @@ int cmd_fs_touch(struct cli *cli, int argc, char **argv)
 
 struct rm {
     bool recursive, force;
-    char **unchecked; /* arguments */
+    char **unchecked; /* the arguments that have yet to be checked */
     struct fan fan;
     _Atomic uint64_t removed;
-    uint64_t shown_ns; /* progress on a terminal, twice a second */
+    uint64_t shown_ns; /* when progress was last shown: twice a second on a terminal */
 };
 
 static void show_progress(struct rm *rm)
@@ -121,7 +121,7 @@ static void print_removed(void *arg)
             isatty(STDERR_FILENO) ? "\r\033[K" : "", (unsigned long long)rm->removed);
 }
 
-/* A directory is removed after its content, so the pending requests must finish first. */
+/* Removes one entry of a tree. A directory is removed after its content, so the pending requests must finish first. */
 static int rm_entry(const struct tree_entry *e, void *arg)
 {
     struct rm *rm = arg;
@@ -216,7 +216,7 @@ static int rm_check(struct cli *cli, struct curvine *cv, const char *path, const
     return rm_status(cli, rm, r == 0 && S_ISDIR(attr.mode) && !rm->recursive ? -EISDIR : r, path);
 }
 
-/* All arguments are checked before the first is removed. */
+/* Removes one argument. All arguments are checked before the first is removed. */
 static int rm_one(struct cli *cli, struct curvine *cv, const char *path, void *arg)
 {
     struct rm *rm = arg;
@@ -244,7 +244,7 @@ int cmd_fs_rm(struct cli *cli, int argc, char **argv)
 
 /* ---- mv, ln --------------------------------------------------------------------------------------------------------------- */
 
-/* The target is `to` itself, or a name below it if it is a directory. */
+/* Computes the target's path, which is `to` itself, or a name below it if it is a directory. */
 static int target_path(struct curvine *cv, const char *from, const char *to, char *out, size_t size)
 {
     struct curvine_attr attr;
@@ -292,7 +292,7 @@ int cmd_fs_ln(struct cli *cli, int argc, char **argv)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = symbolic ? CLI_OK : cli_path(cli, argv[0], &existing);
     if (symbolic && existing[0] == ':')
-        existing++; /* absolute in the namespace */
+        existing++; /* the link's target is an absolute path of the namespace */
     if (status == CLI_OK)
         status = cli_path(cli, argv[1], &path);
     if (status == CLI_OK)
@@ -307,7 +307,7 @@ int cmd_fs_ln(struct cli *cli, int argc, char **argv)
 
 struct change {
     bool recursive;
-    const char *mode; /* chmod */
+    const char *mode; /* the mode argument of chmod */
     uint32_t uid, gid;
     struct fan fan;
 };
@@ -416,7 +416,7 @@ static int truncate_one(struct cli *cli, struct curvine *cv, const char *path, v
     const struct truncate *t = arg;
     struct curvine_attr attr = {0};
     int r = t->allocate ? curvine_stat(cv, path, CURVINE_FOLLOW, &attr) : 0;
-    if (r == 0 && t->allocate) /* first, so that a lack of space changes nothing */
+    if (r == 0 && t->allocate) /* allocate first, so that a lack of space changes nothing */
         r = allocate(cv, path, t->size);
     if (r < 0)
         return cli_fail_path(cli, r, "allocate", path);

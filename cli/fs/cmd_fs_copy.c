@@ -32,9 +32,9 @@ struct copying {
     bool recursive, sync;
     bool workerless; /* no worker is up that could take data */
     unsigned threads;
-    /* Of the source under way. */
-    const char *target; /* where its top goes */
-    size_t prefix;      /* of source paths, replaced by target */
+    /* The fields below describe the source that is being copied. */
+    const char *target; /* the target path of the source's top */
+    size_t prefix;      /* the length of the prefix of source paths that `target` replaces */
 };
 
 static void report(struct copying *c, int r, enum copy_place place, const char *path, const char *why)
@@ -59,7 +59,7 @@ static int status_of(struct copying *c, enum copy_place place, const char *path,
 
 static int make_directory(struct copying *c, const char *path, uint32_t mode)
 {
-    mode = (mode & 0777) | 0700; /* we write into it */
+    mode = (mode & 0777) | 0700; /* we must be able to write into the new directory */
     int r = c->to == COPY_CLUSTER ? curvine_mkdir(c->cv, path, mode) : mkdir(path, mode) < 0 ? -errno : 0;
     if (r != -EEXIST)
         return r;
@@ -84,7 +84,7 @@ static int copy_symlink(struct copying *c, const char *from, const char *to)
     return r;
 }
 
-/* One name. Its failure is reported; a negative result ends everything. */
+/* Copies one file, directory or symlink, and reports a failure. A negative result ends the whole copy. */
 static int copy_one(struct copying *c, const char *from, const struct curvine_attr *attr)
 {
     char to[PATH_SIZE];
@@ -100,7 +100,7 @@ static int copy_one(struct copying *c, const char *from, const struct curvine_at
                         attr->mode, attr->mtime_ns);
     } else if (S_ISDIR(attr->mode)) {
         r = make_directory(c, to, attr->mode);
-        if (r < 0) { /* nothing below it can be copied */
+        if (r < 0) { /* nothing below this directory can be copied */
             report(c, r, c->to, to, NULL);
             return r;
         }
@@ -162,12 +162,12 @@ static size_t trimmed(const char *path)
     return n;
 }
 
-/* "into" a directory: its path, '/', the last name of source. */
+/* Builds the target path for a copy into a directory: its path, '/', and the last name of the source. */
 static int target_in(const char *directory, const char *source, char *out, size_t size)
 {
     const char *slash = memrchr(source, '/', strlen(source)), *name = slash ? slash + 1 : source;
     if (*name == '\0' || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
-        name = ""; /* the root, or a directory without a name of its own: its content */
+        name = ""; /* the root, or a path without a last name: copy only its content */
     size_t n = trimmed(directory);
     int length = snprintf(out, size, "%.*s%s%s", (int)n, directory, *name && directory[n - 1] != '/' ? "/" : "", name);
     return length >= (int)size ? -ENAMETOOLONG : 0;
@@ -179,14 +179,15 @@ static bool is_inside(const char *path, const char *directory)
     return strncmp(path, directory, n) == 0 && (path[n] == '/' || path[n] == '\0' || n == 1);
 }
 
-/* Is a path that may not exist yet at or below the directory, whatever symlinks and dots lead there? */
+/* Finds out whether a path, which need not exist, is at or below the directory, whatever symlinks and dots lead
+ * there. */
 static int leads_below(struct copying *c, const char *path, uint64_t directory, bool *ret)
 {
     struct buf at cleanup(buf_fini) = {0};
     struct curvine_attr attr;
     int r = buf_printf(&at, "%s", path);
     r = r ? r : curvine_stat(c->cv, (const char *)at.p, CURVINE_FOLLOW, &attr);
-    if (r == -ENOENT) { /* its last name is to be made: what counts is where */
+    if (r == -ENOENT) { /* the last name is yet to be created, so its parent decides */
         const char *slash = strrchr(path, '/');
         at.n = 0;
         r = buf_printf(&at, "%.*s/", (int)(slash - path), path);
@@ -249,7 +250,7 @@ static void read_flags(struct copying *c)
     c->threads = (unsigned)cli_number(c->cli, "threads", 0);
 }
 
-/* Nobody takes data: small files go to the master, all others need not wait to hear it. */
+/* Returns whether no worker is up. Small files then go to the master, and all others can fail without waiting. */
 static bool has_no_worker(struct curvine *cv)
 {
     struct cluster_map map;
@@ -260,7 +261,7 @@ static bool has_no_worker(struct curvine *cv)
     return !any;
 }
 
-/* Sources and target are paths already, of the places in c. */
+/* Copies all sources to the target. The arguments are already paths, on the sides that c names. */
 static int copy_all(struct copying *c, const char *verb, char **sources, int n, const char *target)
 {
     struct curvine_attr attr;
@@ -273,7 +274,7 @@ static int copy_all(struct copying *c, const char *verb, char **sources, int n, 
                         "into '%s%s'", c->to == COPY_CLUSTER ? ":" : "", target);
     }
     c->workerless = c->to == COPY_CLUSTER && has_no_worker(c->cv);
-    if (c->to == COPY_CLUSTER) /* without memory, each step waits for the journal */
+    if (c->to == COPY_CLUSTER) /* if this allocation fails, each step just waits for the journal */
         (void)client_provisional_start(c->cv, NULL, PROVISIONAL_COPIES);
     progress_start(&c->progress, c->cli, verb, NULL);
     c->progress.leaves = "unfinished copies may be left there as .NAME.cv-XXXXXXXX: remove them";
@@ -338,7 +339,7 @@ int cmd_fs_put(struct cli *cli, int argc, char **argv)
     return stream ? put_stream(&c, target) : copy_all(&c, "put", argv, n, target);
 }
 
-/* Namespace paths of arguments, in place. */
+/* Replaces the arguments by their namespace paths, in place. */
 static int namespace_paths(struct cli *cli, char **arguments, int n)
 {
     for (int i = 0; i < n; i++) {

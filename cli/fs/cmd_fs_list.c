@@ -51,8 +51,8 @@ static void add_entry(struct out *o, const struct curvine_attr *a, const char *n
 
 /* Prints names one a line as they are found, for people and for xargs. */
 struct lines {
-    bool terminal; /* control characters in names are escaped there */
-    int error;     /* of the first write to stdout that failed */
+    bool terminal; /* stdout is a terminal, so control characters in names are escaped */
+    int error;     /* the first error of a write to stdout */
 };
 
 static int print_line(struct lines *l, const char *before, const char *name)
@@ -73,9 +73,9 @@ struct listing {
     struct curvine *cv;
     bool recursive, itself;
     bool several;    /* several paths were given, so names are shown with their path */
-    struct out *out; /* NULL: only names */
+    struct out *out; /* the table of the listing; NULL: only names are printed */
     struct lines lines;
-    const char *path; /* of the directory */
+    const char *path; /* the directory that is being listed */
     size_t prefix;    /* the length that is stripped from each path */
     bool any;         /* at least one path exists */
 };
@@ -120,7 +120,7 @@ static int list_path(struct listing *l, const char *path)
     else if (r == 0 && l->recursive)
         r = tree_walk(l->cv, path, TREE_BEFORE, UINT32_MAX, list_below, l, where, sizeof(where));
     else if (r == 0)
-        r = curvine_list(l->cv, attr.inode, list_entry, l); /* in order of names */
+        r = curvine_list(l->cv, attr.inode, list_entry, l); /* the entries come in the order of their names */
     if (r == 0 || l->lines.error || (l->out && out_error(l->out) < 0))
         return CLI_OK; /* printing reports the error */
     fflush(stdout);    /* the results come before the error */
@@ -181,7 +181,7 @@ static int stat_path(struct cli *cli, struct curvine *cv, const char *typed, int
     return CLI_OK;
 }
 
-/* One path is a record. Several are records for people, and one array for scripts. */
+/* One path prints as a record. Several are records for people, and one array for scripts. */
 int cmd_fs_stat(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {
@@ -218,12 +218,12 @@ int cmd_fs_stat(struct cli *cli, int argc, char **argv)
 /* ---- find --------------------------------------------------------------------------------------------------------------- */
 
 struct find {
-    struct out *out;    /* forms other than table */
-    struct lines lines; /* the table */
+    struct out *out;    /* the output in all formats but the plain table */
+    struct lines lines; /* the output in the plain table format */
     const char *name, *type;
     char size_sign, age_sign; /* '+' more, '-' less, '=' equal, 0: no filter */
     uint64_t size, age_ns, now_ns;
-    uint64_t unit_ns; /* of the age. Without a sign, ages are rounded down to it, as in find(1) */
+    uint64_t unit_ns; /* the unit of the age. Without a sign, ages are rounded down to it, as in find(1) */
 };
 
 static bool compare(char sign, uint64_t value, uint64_t with)
@@ -267,7 +267,7 @@ static int find_entry(const struct tree_entry *e, void *arg)
     return out_error(f->out);
 }
 
-/* A bare number counts days, as in find(1). Otherwise the unit counts, as in "12h". */
+/* Parses the age of cv fs find. A bare number counts days, as in find(1). Otherwise the unit counts, as in "12h". */
 static int parse_age(const char *value, uint64_t *ret_ms, uint64_t *ret_unit_ms)
 {
     char days[32], one[32];

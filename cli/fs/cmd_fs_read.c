@@ -14,7 +14,7 @@
 #include "cli/rpc/connect.h"
 
 #define PIECE     (1u << 20)
-#define FOLLOW_MS 500 /* between two polls */
+#define FOLLOW_MS 500 /* the pause between two polls of tail -f */
 
 static inline void file_closep(struct curvine_file **file)
 {
@@ -22,7 +22,7 @@ static inline void file_closep(struct curvine_file **file)
         curvine_file_close(*file);
 }
 
-/* Errors: -EPIPE if the reader has gone. */
+/* Writes bytes to stdout. Errors: -EPIPE if the reader has gone. */
 static int write_out(const uint8_t *p, size_t n)
 {
     while (n) {
@@ -119,7 +119,7 @@ static int find_head(struct curvine_file *file, uint64_t lines, uint64_t *ret)
     if (!buffer)
         return -ENOMEM;
     for (uint64_t at = 0;;) {
-        size_t size = at ? PIECE : 16384; /* ten lines are near the start */
+        size_t size = at ? PIECE : 16384; /* the first read is small, since ten lines are usually near the start */
         int64_t n = lines ? curvine_pread(file, buffer, size, at) : 0;
         if (n <= 0) {
             *ret = at;

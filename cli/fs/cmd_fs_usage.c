@@ -24,8 +24,8 @@
 
 struct space {
     uint64_t capacity, used, only_here, free;
-    bool uncounted; /* only_here is not known */
-    bool closed;    /* it takes no data, though it may have room */
+    bool uncounted; /* the value of only_here is not known */
+    bool closed;    /* the worker takes no data, though it may have free space */
 };
 
 static struct space space_of(const struct rec_worker *w)
@@ -100,24 +100,23 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
 /* ---- du ------------------------------------------------------------------------------------------------------------------- */
 
 struct sums {
-    uint64_t files, directories, bytes, space, cached, dirty; /* space: without holes */
+    uint64_t files, directories, bytes, space, cached, dirty; /* `space` leaves out holes */
 };
 
-/*
- * A directory comes after all that is in it, so one sum for each level of the tree is enough: below[n] is what was met so far below
- * the directory at depth n. Deeper ones than are shown belong to the last that is.
- */
+/* The state of cv fs du. A directory comes after its content, so one sum for each level of the tree is enough:
+ * below[n] has the entries so far below the directory at depth n. Directories below the shown depth count for the
+ * last one shown. */
 struct usage {
     struct curvine *cv;
-    struct cluster_map *map; /* NULL: do not ask the workers */
+    struct cluster_map *map; /* NULL: the workers are not queried */
     struct out *out;
-    unsigned depth; /* of the directories that are shown */
+    unsigned depth; /* the depth down to which directories are shown */
     struct sums below[DU_DEPTH_MAX + 1];
-    uint64_t inodes[PRESENCE_MAX]; /* files whose blocks were not asked for yet; all below one directory */
+    uint64_t inodes[PRESENCE_MAX]; /* files whose cached bytes were not queried yet; all below one directory */
     unsigned n, level;
 };
 
-/* What the workers hold of the files that wait for that. */
+/* Queries the workers for the cached bytes of the pending files. */
 static int query_held(struct usage *u)
 {
     struct held sums[PRESENCE_MAX];
@@ -206,7 +205,8 @@ static bool show_from_quota(struct usage *u, const char *path)
     return true;
 }
 
-/* Only a known name can have blocks, so a walk for the cache lists no store. The path itself may be new. */
+/* Walks a tree and sums its usage. Only a known name can have blocks, so a walk for the cache lists no store. The
+ * path itself may be new. */
 static int walk_usage(struct usage *u, const char *path, char where[PATH_SIZE])
 {
     const struct client_thread before = client_thread;
@@ -288,7 +288,7 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
 
 struct block_table {
     struct out *out;
-    bool for_scripts; /* they know unsaved blocks by the released words */
+    bool for_scripts; /* scripts expect the released words for unsaved blocks */
     struct cluster_map map;
     struct block_states states;
     uint64_t shown;
@@ -327,7 +327,7 @@ static void describe(const struct block_table *t, const struct block_place *b, c
              s->flags & BLOCK_PACKED ? ", packed" : "");
 }
 
-/* A row for each worker that has something of the block; at least one, for the worker it belongs to. */
+/* Adds a row for each worker that has a part of the block, or else one row for the block's owner. */
 static int show_block(const struct block_place *b, void *arg)
 {
     struct block_table *t = arg;
@@ -347,7 +347,8 @@ static int show_block(const struct block_place *b, void *arg)
         else if (r == 0)
             describe(t, b, &s, state, sizeof(state));
         else if (r == -ENOENT && b->written && b->block.valid_length == 0)
-            snprintf(state, sizeof(state), "reserved"); /* granted ahead of a writer, not written */
+            /* The block was granted to a writer in advance, but not written. */
+            snprintf(state, sizeof(state), "reserved");
         else
             snprintf(state, sizeof(state), "%s", r == -ENOENT ? "not cached" : cv_error_text(r));
         add_row(t, b, t->map.workers[w].worker, state, r == 0 ? s.cached_bytes : 0);

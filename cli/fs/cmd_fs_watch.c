@@ -33,7 +33,7 @@ struct feed {
     int wake_fd;
     pthread_mutex_t lock; /* guards the notices */
     struct notices {
-        struct buf list; /* rec_notice */
+        struct buf list; /* the pending notices, as rec_notice */
         uint32_t count;
         bool missed;
     } notices;
@@ -63,7 +63,7 @@ static int print_event(struct watch *w, enum watch_event event, const char *belo
     char *printable cleanup(freep) = out_printable(path);
     if (!printable)
         return -ENOMEM;
-    if (f->cli->form == OUT_AS_JSON || f->cli->form == OUT_AS_YAML) { /* a line each */
+    if (f->cli->form == OUT_AS_JSON || f->cli->form == OUT_AS_YAML) { /* one line for each event */
         json_t *line = json_pack("{s:s, s:s, s:b, s:I, s:I}", "event", names[event], "path",
                                  out_is_utf8(path) ? path : printable, "directory", S_ISDIR(attr->mode), "size",
                                  (json_int_t)attr->size, "inode", (json_int_t)attr->inode);
@@ -79,7 +79,7 @@ static int print_event(struct watch *w, enum watch_event event, const char *belo
     return fflush(stdout) != 0 ? -errno : f->once ? ENOUGH : 0;
 }
 
-/* Returns 1 when notices were missed. */
+/* Checks the names in the pending notices. Returns 1 if notices were missed. */
 static int check_notices(struct feed *f)
 {
     eventfd_t ignored;

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv why: which way a read from this host takes, and why not a faster one. Each block of a file takes one of the ways below; they
- * are added up by worker. Of a directory the first files are looked at.
- */
+/* cv why shows which way a read from this host takes, and why it takes no faster one. Each block of a file takes one
+ * of the ways below, which are summed by worker. For a directory, the first files are examined. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,10 +32,10 @@
 #include "wire/meta_flags.h"
 
 #define PATH_SIZE    4400
-#define ENTRIES_MAX  1000u /* of a directory: files and directories that are looked at */
-#define BLOCKS_SHOWN 8u    /* of a file, without --blocks */
+#define ENTRIES_MAX  1000u /* the most files and directories that are examined below a directory */
+#define BLOCKS_SHOWN 8u    /* blocks of a file that are shown without --blocks */
 
-/* The slowest comes last. */
+/* The ways by which a block can reach a reader, from the fastest to the slowest. */
 enum way {
     WAY_ZEROS,
     WAY_MASTER,
@@ -58,7 +56,7 @@ enum way {
 };
 
 static const struct {
-    const char *from; /* stays: scripts compare it */
+    const char *from; /* a released word: scripts compare it */
     const char *text;
 } ways[WAYS] = {
     [WAY_ZEROS] = {"zeros", "never written, so nothing is read"},
@@ -88,16 +86,16 @@ struct why {
     struct cli *cli;
     struct curvine *cv;
     struct cluster_map map;
-    struct block_states states; /* of the file that is looked at */
-    char boot[UUID_STRING];     /* of this host */
-    struct sum (*sums)[WAYS];   /* by worker, in the map's order; the last is of no worker */
-    uint64_t seen;              /* bytes of the file's blocks */
+    struct block_states states; /* the block states of the file that is being examined */
+    char boot[UUID_STRING];     /* the boot id of this host */
+    struct sum (*sums)[WAYS];   /* indexed by worker, in the map's order; the last row is for blocks without a worker */
+    uint64_t seen;              /* the bytes of the file's blocks that were examined */
     uint64_t files, bytes, cached, entries;
-    uint32_t attachment; /* id; 0: not known */
-    struct out *blocks;  /* of one file, each by itself; NULL: it is a directory */
+    uint32_t attachment; /* the id of the file's attachment; 0: not known */
+    struct out *blocks;  /* the table of one file's blocks; NULL: the path is a directory */
     uint64_t block_count;
     bool all_blocks, has_written;
-    enum health_code trouble; /* that the leader sees on the way of these reads; HEALTH_CODES: none */
+    enum health_code trouble; /* a problem that the leader reports on the path of these reads; HEALTH_CODES: none */
     char trouble_text[700];
     struct buf lost_body;
     struct wire_list lost; /* the records of lost files */
@@ -116,7 +114,7 @@ static bool is_here(const struct why *y, const struct rec_worker *w)
     return w->boot.n && text_equal(w->boot, text_of(y->boot));
 }
 
-/* How content comes that worker w holds. */
+/* Returns the transport by which this host reads from worker w. */
 static enum way way_from(const struct why *y, unsigned w)
 {
     char socket[256];
@@ -127,7 +125,7 @@ static enum way way_from(const struct why *y, unsigned w)
     return access(strncmp(socket, "unix:", 5) ? socket : socket + 5, R_OK | W_OK) == 0 ? WAY_LOCAL : WAY_SOCKET;
 }
 
-/* A replica on this host, else any that is up. y->map.count: none. */
+/* Returns a worker that is up and has a replica: the least avoided one, preferably on this host. y->map.count: none. */
 static unsigned replica_of(const struct why *y, const struct block_place *b)
 {
     unsigned found = y->map.count;
@@ -147,8 +145,8 @@ static unsigned rank_of(const void *map, unsigned w)
     return worker->up ? worker->avoid : UINT8_MAX + 1;
 }
 
-/* The worker that is asked for a block: one that it was written to, or the first of its own order that is up and not avoided.
- * y->map.count: none. */
+/* Returns the worker that a reader would use for a block: one that has a replica, or the first in the block's
+ * placement order that is up and not avoided. y->map.count: none. */
 static unsigned worker_of(const struct why *y, const struct block_place *b)
 {
     uint64_t wanted = b->worker;
@@ -163,7 +161,8 @@ static unsigned worker_of(const struct why *y, const struct block_place *b)
     return y->map.count;
 }
 
-/* A power cut shortens a written block to what was synced. Only the master knows how long it was. */
+/* Gets a block's state at worker w. A power cut shortens a written block to what was synced. Only the master knows
+ * how long it was. */
 static int state_at(struct why *y, const struct block_place *b, unsigned w, struct rec_block_state *ret)
 {
     const int r = block_states_find(&y->states, w, b->block.index, ret);
@@ -172,8 +171,9 @@ static int state_at(struct why *y, const struct block_place *b, unsigned w, stru
     return r;
 }
 
-/* What the worker says that is asked for a block. One that does not answer is not asked again, and of what a store has the next one
- * is asked, as a reader does. members[].up stays what the master says. */
+/* Queries the worker that a reader would use for the block's state. A worker that does not respond is not queried
+ * again. For a block that a store has, the next worker is queried then, as a reader would do. members[].up keeps the
+ * master's value. */
 static int query_block_state(struct why *y, const struct block_place *b, unsigned *ret_worker,
                              struct rec_block_state *ret)
 {
@@ -188,7 +188,8 @@ static int query_block_state(struct why *y, const struct block_place *b, unsigne
     }
 }
 
-/* A reader goes on to another replica when one has lost the block. Changes the arguments only if it finds one. */
+/* Tries the other replicas when one has lost the block, as a reader would. Changes the arguments only if it finds
+ * one. */
 static int query_other_replicas(struct why *y, const struct block_place *b, int r, unsigned *worker,
                                 struct rec_block_state *state)
 {
@@ -226,7 +227,7 @@ static struct out *blocks_table(void)
 static void list_block(struct why *y, const struct block_place *b, unsigned w, enum way way,
                        const struct rec_block_state *s, uint64_t held)
 {
-    const struct rec_worker *worker = &y->map.workers[w]; /* all zero after the last */
+    const struct rec_worker *worker = &y->map.workers[w]; /* the entry after the last worker is all zero */
     char story[BLOCK_STORY_MAX] = "", tier[TIER_SET_TEXT];
     if (!y->blocks || (y->block_count++ >= BLOCKS_SHOWN && !y->all_blocks))
         return;
@@ -244,7 +245,7 @@ static void list_block(struct why *y, const struct block_place *b, unsigned w, e
     out_text_of(y->blocks, text_of(story));
 }
 
-/* Bytes of a clean block that a worker has. */
+/* Returns how many bytes of a clean block worker w has. */
 static uint64_t held_by(struct why *y, const struct block_place *b, unsigned w, struct rec_block_state *ret)
 {
     bool has = w < y->map.count && block_states_find(&y->states, w, b->block.index, ret) == 0 &&
@@ -260,7 +261,7 @@ static unsigned place_in_map(const struct why *y, uint64_t worker)
     return w;
 }
 
-/* The worker of this host with all of a block that another host owns. y->map.count: none. */
+/* Returns the worker of this host with all of a block that another host owns. y->map.count: none. */
 static unsigned host_copy_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
                              struct rec_block_state *ret)
 {
@@ -270,7 +271,7 @@ static unsigned host_copy_of(struct why *y, const struct block_place *b, unsigne
     return y->map.count;
 }
 
-/* The worker from which the owner would copy all of a block. y->map.count: none. */
+/* Returns the worker from which the owner would copy all of a block. y->map.count: none. */
 static unsigned peer_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
                         struct rec_block_state *ret)
 {
@@ -279,7 +280,7 @@ static unsigned peer_of(struct why *y, const struct block_place *b, unsigned own
         return y->map.count;
     unsigned n =
         place_order(y->map.members, y->map.count, b->block.inode, b->block.index, BLOCK_PEERS_QUERIED + 1, order);
-    if (b->block.base_version > 1) /* it was uploaded */
+    if (b->block.base_version > 1) /* a later base version means that the file was uploaded */
         order[n++] = block_story_holder(y->cv, y->map.workers[owner].worker, &b->block);
     for (unsigned i = 0; i < n; i++)
         if (held_by(y, b, place_in_map(y, order[i]), ret) >= length)
@@ -303,7 +304,7 @@ static int add_block(const struct block_place *b, void *arg)
     uint64_t length = b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length;
     length = min(length, b->block.file_bytes - min(start, b->block.file_bytes));
     y->attachment = b->block.attachment;
-    if (!length) /* granted ahead of a writer */
+    if (!length) /* the block was granted to a writer in advance, and is empty */
         return 0;
     unsigned w;
     int r = query_block_state(y, b, &w, &s);
@@ -401,7 +402,7 @@ static bool is_on_the_way(const struct why *y, const struct rec_node_info *probl
     return false;
 }
 
-/* What clients and workers have reported to the leader. */
+/* Finds a problem on the path of the reads that clients and workers have reported to the leader. */
 static void find_trouble(struct why *y)
 {
     struct cluster_view v cleanup(cluster_view_fini) = {0};
@@ -459,7 +460,7 @@ static void explain(const struct why *y, enum way slowest, const struct rec_atta
         snprintf(out, size, "fast: %s", ways[slowest].text);
 }
 
-/* What helps; "": nothing does, or nothing need. */
+/* Writes the advice for faster reads, or "" if nothing helps or nothing is needed. */
 static void advise(const struct why *y, enum way slowest, const struct rec_attachment *m, const char *path,
                    bool directory, char *out, size_t size)
 {
@@ -503,7 +504,7 @@ static bool crosses_network(const struct why *y, unsigned w, enum way way)
            way_from(y, w) != WAY_LOCAL;
 }
 
-/* One for each worker of the map; NULL: no memory. */
+/* Tests RDMA with each worker of the map. Returns the results, or NULL if memory runs out. */
 static struct rdma_trial *try_rdma(const struct why *y)
 {
     struct rdma_trial *trials = calloc(y->map.count + 1, sizeof(*trials));
@@ -556,14 +557,14 @@ static struct out *reads_table(const struct why *y)
 
 /* ---- where it comes from ------------------------------------------------------------------------------------------------------ */
 
-/* The attachment of this id; 0: the innermost that path is below. */
+/* Finds the attachment with this id, or with id 0 the innermost one that contains the path. */
 static bool find_attachment(const struct msg_attachment_list_response *list, uint32_t id, const char *path,
                             struct rec_attachment *ret)
 {
     uint32_t longest = 0;
     bool found = false;
     rec_for_each (attachment, m, &list->attachments) {
-        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* "/" */
+        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* the root's path "/" counts as empty */
         bool below = strncmp(path, m.path.p, n) == 0 && (path[n] == '/' || !path[n]);
         if (id ? m.attachment != id : !below || n < longest)
             continue;
@@ -574,7 +575,7 @@ static bool find_attachment(const struct msg_attachment_list_response *list, uin
     return found;
 }
 
-/* The columns mount, store, object, etag, compared_ago. r: how asking for the object went. */
+/* Adds the columns mount, store, object, etag and compared_ago. r is the result of the request for the object. */
 static void add_object(struct out *o, const struct rec_attachment *m, int r, const struct msg_object_response *a)
 {
     char uri[2 * PATH_SIZE];
@@ -599,7 +600,8 @@ static void add_object(struct out *o, const struct rec_attachment *m, int r, con
     out_number_if(o, a->compared_ms != UINT64_MAX, a->compared_ms);
 }
 
-/* Would the kernel read it by itself, in a mount of this host? NULL: it is a directory. */
+/* Returns, in words, whether the kernel would read the file by FUSE passthrough in a mount of this host. NULL: the
+ * path is a directory. */
 static const char *passthrough_of(const struct why *y, const struct curvine_attr *attr)
 {
     if (S_ISDIR(attr->mode))
@@ -615,7 +617,8 @@ static const char *passthrough_of(const struct why *y, const struct curvine_attr
     return "possible, in mounts with fuse.passthrough";
 }
 
-/* Do readers of many files open it without the master? NULL: it is a directory, or the master does not say. */
+/* Returns, in words, whether readers of many files open this one from their catalog, without the master. NULL: the
+ * path is a directory, or the master does not report that. */
 static const char *catalog_of(const struct why *y, const struct curvine_attr *attr)
 {
     static const char *const texts[CATALOG_LEFT_OUT_COUNT] = {
@@ -706,7 +709,7 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
     return status == CLI_OK && slowest >= WAY_SILENT ? CLI_DEGRADED : status;
 }
 
-/* What is new in a store may not be seen yet. */
+/* Reports a failed lookup. A name that is new in a store may not be visible yet. */
 static int fail_find(struct why *y, int r, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};

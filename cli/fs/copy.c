@@ -19,13 +19,13 @@
 #include "cli/progress/interrupt.h"
 #include "client/rpc/client_query.h"
 
-#define HOLE 4096 /* an aligned run of this many zeros becomes a hole in a local file */
+#define HOLE 4096 /* an aligned range of this many zeros becomes a hole in a local file */
 
 /* An open source or target. */
 struct side {
     enum copy_place place;
-    char *path, *temporary; /* temporary: target only */
-    uint64_t directory;     /* target in the namespace: the inode that both names are in */
+    char *path, *temporary; /* only a target has a temporary name */
+    uint64_t directory;     /* for a target in the namespace: the directory that holds both names */
     int fd;
     struct curvine_file *file;
 };
@@ -36,21 +36,21 @@ struct file {
     struct side from, to;
     uint64_t size, mtime_ns;
     uint32_t mode;
-    bool opened; /* set before other threads get it */
-    /* Any thread. */
+    bool opened; /* set before other threads get the file */
+    /* Any thread may use the fields below. */
     _Atomic uint64_t next;    /* the next part to take */
     _Atomic unsigned users;   /* threads that work on the file, or will */
     _Atomic uint64_t counted; /* bytes reported to progress */
     _Atomic int error;
-    char why[400]; /* of the first error; written by the thread that set it */
+    char why[400]; /* the reason of the first error; written by the thread that set that error */
 };
 
 struct copier {
     struct curvine *cv;
     struct progress *progress;
     bool sync;
-    struct buf last_path;    /* the directory of the last target; only copier_file() uses these two */
-    uint64_t last_directory; /* 0: none */
+    struct buf last_path;    /* the directory of the last target; only copier_file() uses this field and the next */
+    uint64_t last_directory; /* the inode of last_path; 0: none */
     struct thread_pool pool;
 };
 
@@ -62,7 +62,7 @@ static struct curvine_text last_name(const char *path)
     return (struct curvine_text){name, (uint32_t)strlen(name)};
 }
 
-/* Consecutive files share one lookup of their directory. */
+/* Finds the directory of a target. Consecutive files share one lookup of their directory. */
 static int find_directory(struct copier *c, struct side *s)
 {
     struct curvine_text name = last_name(s->path);
@@ -180,7 +180,8 @@ static int64_t write_at(const struct side *s, const void *p, size_t n, uint64_t 
     return got < 0 ? -errno : got;
 }
 
-/* In the namespace the writes have set both, unless the file is empty, ends in a hole, or has the time 0. */
+/* Sets the target's size and time. In the namespace the writes have set both, unless the file is empty, ends in a
+ * hole, or has the time 0. */
 static int set_size_and_time(struct copier *c, const struct file *f)
 {
     const struct side *s = &f->to;
@@ -298,7 +299,7 @@ static int open_file(struct copier *c, struct file *f)
     int r = open_source(c, &f->from);
     if (r < 0)
         return fail(f, r, "open", NULL);
-    if (f->from.file) /* it may have changed since it was listed */
+    if (f->from.file) /* the source may have changed since it was listed */
         f->size = curvine_file_size(f->from.file);
     if (f->from.fd >= 0) /* the read pattern is known, so the kernel need not guess */
         posix_fadvise(f->from.fd, 0, 0, POSIX_FADV_SEQUENTIAL);

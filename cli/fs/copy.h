@@ -15,7 +15,7 @@
 /* Copies into the namespace use more threads. Each file waits for the journal, and many can share one sync. */
 #define COPY_THREADS_IN  32
 #define COPY_THREADS_OUT 8
-#define COPY_PART        (16u << 20) /* of a large file, one thread's share */
+#define COPY_PART        (16u << 20) /* the part of a large file that one thread copies */
 #define COPY_BUFFER      (1u << 20)
 
 enum copy_place { COPY_HERE, COPY_CLUSTER };
@@ -28,8 +28,8 @@ struct copy_end {
 
 struct copier;
 
-/* With `sync`, each file is on disk before it counts as done. Failures go to progress. Errors: -ENOMEM; -EAGAIN without
- * threads. */
+/* Creates a copier. With `sync`, each file is on disk before it counts as done. Failures go to progress. Errors:
+ * -ENOMEM; -EAGAIN without threads. */
 int copier_new(struct curvine *cv, struct progress *progress, unsigned threads, bool sync, struct copier **ret);
 
 /* Queues the copy of one regular file with its permissions and time, and waits while many are pending. The paths are

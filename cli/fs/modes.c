@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and formats permissions and owners, as chmod, chown and ls do (modes.h). */
 #include "cli/fs/modes.h"
 
 #include <errno.h>

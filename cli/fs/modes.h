@@ -15,7 +15,7 @@ char *mode_format(uint32_t mode, char out[11]);
  * of a failure. Errors: -EINVAL. */
 int owner_parse(const char *s, uint32_t *ret_uid, uint32_t *ret_gid, char *why, size_t size);
 
-/* These format the name of a user or group, or else its number. */
+/* These functions format the name of a user or group, or else its number. */
 char *user_format(uint32_t uid, char *out, size_t size);
 char *group_format(uint32_t gid, char *out, size_t size);
 

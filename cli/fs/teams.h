@@ -8,6 +8,6 @@ struct team_space {
     uint64_t files, bytes, cached;
 };
 
-/* add_up() walks the tree at "/path". Returns a status. */
+/* Prints the usage of each team. The callback add_up() sums the tree at "/path". Returns an exit status. */
 int teams_show(struct cli *cli, struct curvine *cv, int (*add_up)(void *arg, const char *path, struct team_space *ret),
                void *arg);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Compares a tree with a copy of its names, and reports the changes, for cv fs watch (watch.h). */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +14,7 @@ struct watched {
     struct watched *parent;
     struct list children, of_parent;
     struct curvine_attr attr;
-    bool listed; /* by the listing that is under way */
+    bool listed; /* the listing that is under way has found this name */
     uint32_t name_bytes;
     char name[];
 };
@@ -84,7 +85,8 @@ static int drop(struct watch *w, struct watched *e)
     return r;
 }
 
-/* A directory's times are ignored, because they change with its names, which have their own events. */
+/* Compares an entry with its current attributes, and reports a change. A directory's times are ignored, because they
+ * change with its names, which have their own events. */
 static int update(struct watch *w, struct watched *e, const struct curvine_attr *now)
 {
     const struct curvine_attr was = e->attr;
@@ -111,7 +113,8 @@ static int take_name(struct watch *w, struct watched *parent, struct text name, 
 
 /* ---- querying the master ---- */
 
-/* A name that vanishes or becomes unreadable during a check gets a separate event. */
+/* Ignores the errors of a name that is gone. A name that vanishes or becomes unreadable during a check gets a
+ * separate event. */
 static int unless_gone(int r)
 {
     return r == -ESTALE || r == -ENOENT || r == -EACCES ? 0 : r;

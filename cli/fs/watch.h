@@ -15,17 +15,17 @@ enum watch_event { WATCH_CREATED, WATCH_MODIFIED, WATCH_ATTRIBUTES, WATCH_DELETE
 struct watch {
     struct curvine *cv;
     bool recursive;
-    /* path is below the root: empty, or with a leading '/'. A negative result ends the check. While this is NULL,
-     * nothing is reported. */
+    /* Reports one change. `path` is below the root: empty, or with a leading '/'. A negative result ends the check.
+     * While this is NULL, nothing is reported. */
     int (*report)(struct watch *w, enum watch_event event, const char *path, const struct curvine_attr *attr);
 
-    struct watched *root; /* NULL: it was deleted */
+    struct watched *root; /* NULL: the watched directory was deleted */
     struct link_table by_name, by_inode;
     struct buf path;
 };
 
-/* Set the first three fields before watch_init(). Errors of all functions: -ENOMEM; those of the library and of
- * report(). */
+/* Starts a watch, whose first three fields must be set. Errors of all functions: -ENOMEM; those of the library and
+ * of report(). */
 int watch_init(struct watch *w, const struct curvine_attr *root);
 void watch_fini(struct watch *w);
 

@@ -52,7 +52,8 @@ static int check(struct fsck *k)
     return r < 0 ? r : fsck_stopped(k);
 }
 
-/* Harmless findings get only one round of repairs, because a busy cluster always has some. */
+/* Returns whether another round of repairs is due. Harmless findings get only one round of repairs, because a busy
+ * cluster always has some. */
 static bool has_plan(const struct fsck *k)
 {
     for (size_t i = 0; i < k->pass.found.count; i++) {

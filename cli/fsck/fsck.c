@@ -55,7 +55,7 @@ void fsck_findings_fini(struct fsck_findings *f)
     *f = (struct fsck_findings){0};
 }
 
-/* Among the findings of one damage and inode, those with a name come first. */
+/* Orders findings for qsort(). Among the findings of one damage and inode, those with a name come first. */
 static int compare_findings(const void *first, const void *second)
 {
     const struct fsck_finding *a = first, *b = second;

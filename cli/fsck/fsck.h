@@ -25,7 +25,7 @@
 
 enum fsck_severity { FSCK_HARMLESS, FSCK_DAMAGED, FSCK_LOST, FSCK_UNCHECKED };
 
-/* By enum fsck_damage. DAMAGE_NONE stands for what could not be checked. */
+/* The kinds of findings, indexed by enum fsck_damage. DAMAGE_NONE stands for what could not be checked. */
 extern const struct fsck_kind {
     const char *name;
     enum fsck_severity severity;
@@ -33,15 +33,15 @@ extern const struct fsck_kind {
 } fsck_kinds[DAMAGE_KINDS];
 
 struct fsck_finding {
-    struct rec_fsck_row row; /* in the form that MSG fsck_repair takes */
+    struct rec_fsck_row row; /* the damaged row, in the form that MSG fsck_repair takes */
     const char *path;        /* ":/a/b"; NULL: not known */
-    uint64_t worker;         /* 0: it is in the metadata */
+    uint64_t worker;         /* the worker that has the damage; 0: it is in the metadata */
     struct rec_block block;
     char detail[128 + ERROR_TEXT_SIZE]; /* the longest has a worker's address, and its error */
-    int result;                         /* of its repair */
+    int result;                         /* the result of the finding's repair */
 };
 
-/* Owns the texts of its findings. */
+/* A list of findings, which owns their texts. */
 struct fsck_findings {
     struct fsck_finding *list;
     size_t count, capacity;
@@ -51,29 +51,29 @@ struct fsck {
     struct cli *cli;
     struct curvine *cv;
     const char *path; /* ":/a" */
-    uint32_t inspect; /* enum inspect_flag */
+    uint32_t inspect; /* bits of enum inspect_flag */
     unsigned jobs;
     bool repair, delete_lost, accept_stale, yes;
-    unsigned rounds; /* plans that were carried out */
+    unsigned rounds; /* rounds of repairs so far */
     struct fsck_findings repaired;
 
     struct fsck_pass {
         uint64_t top; /* the inode of path */
-        bool whole;   /* it began at the root */
+        bool whole;   /* the check began at the root */
         struct cluster_map map;
-        _Atomic int *worker_errors; /* in the map's order: why the worker was given up */
+        _Atomic int *worker_errors; /* why each worker was given up, in the map's order */
         struct progress progress;
         struct thread_pool pool;
-        struct id_counts seen; /* the inode of each name */
+        struct id_counts seen; /* how often the walk has met each inode */
         struct buf suspects;   /* uint64_t: inodes whose names have to be counted exactly */
         struct buf listed;     /* the lost files that the cluster knew of when the pass began */
         uint64_t directories, files;
         _Atomic uint64_t checked_bytes, compared_bytes;
-        _Atomic int error;    /* ends the pass */
-        pthread_mutex_t lock; /* guards the rest while the thread pool runs */
+        _Atomic int error;    /* an error that ends the pass */
+        pthread_mutex_t lock; /* guards the fields below while the thread pool runs */
         struct fsck_findings found;
-        uint64_t left_out;            /* findings above the bound */
-        bool has[FSCK_UNCHECKED + 1]; /* by severity, including the findings left out */
+        uint64_t left_out;            /* findings beyond the limit of the list */
+        bool has[FSCK_UNCHECKED + 1]; /* which severities occurred, including the findings left out */
         bool has_saved;               /* a file cannot be read, but its bucket has it */
     } pass;
 };
@@ -85,8 +85,8 @@ void fsck_found(struct fsck *k, struct fsck_finding f, const char *format, ...) 
 /* Stores the damage that a row itself shows, if any. */
 void fsck_found_row(struct fsck *k, const struct rec_fsck_row *row, const char *path);
 
-int fsck_findings_add(struct fsck_findings *to, struct fsck_finding f); /* copies it. Errors: -ENOMEM */
-void fsck_findings_sort(struct fsck_findings *f); /* into the order of repair, without duplicates */
+int fsck_findings_add(struct fsck_findings *to, struct fsck_finding f); /* adds a copy of f. Errors: -ENOMEM */
+void fsck_findings_sort(struct fsck_findings *f); /* sorts into the order of repair, and drops duplicates */
 void fsck_findings_fini(struct fsck_findings *f);
 
 /* Returns 0, or the error that ends the pass: -ECANCELED after Ctrl-C. */

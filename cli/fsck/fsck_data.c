@@ -17,7 +17,7 @@
 #include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
 
-#define BLOCK_MS    120000 /* for 64 MiB from a busy disk, and from a bucket */
+#define BLOCK_MS    120000 /* the timeout for checking 64 MiB on a busy disk and against a bucket */
 #define LIST_MS     15000
 #define CHUNK_BYTES (1ull << 20)
 
@@ -27,9 +27,9 @@
 struct task {
     struct fsck *k;
     struct fsck_finding at;
-    unsigned worker;        /* its index in the map, or the map's count if it is unknown */
+    unsigned worker;        /* the worker's index in the map, or the map's count if it is unknown */
     bool has_spare;         /* another replica may be intact where this one is damaged */
-    uint32_t replica_count; /* 0: it has one at most */
+    uint32_t replica_count; /* 0: the block has at most one replica */
     uint64_t replicas[REPLICAS_SEEN];
     struct thread_task task;
     char path[];
@@ -39,7 +39,7 @@ struct file {
     struct fsck *k;
     const struct rec_fsck_row *row;
     const char *path;
-    const bool *holders; /* in the map's order */
+    const bool *holders; /* which workers have a part of the file, in the map's order */
     struct block_states states;
 };
 
@@ -52,7 +52,8 @@ static void give_up_worker(struct fsck *k, unsigned w, int error)
                    worker->awaited ? "it has not registered with the leader" : cv_error_text(error));
 }
 
-/* A new leader lists every stored worker as up. After a restore, one that has not registered may respond, but serve the old cluster. */
+/* Returns whether worker w can be queried. A new leader lists every stored worker as up. After a restore, one that
+ * has not registered may respond, but serve the old cluster. */
 static bool can_query(struct fsck *k, unsigned w)
 {
     const struct rec_worker *worker = &k->pass.map.workers[w];
@@ -73,7 +74,8 @@ int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, s
     return r < 0 ? r : msg_block_inspect_response_decode(body.p, body.n, ret);
 }
 
-/* A file that was truncated, moved or deleted meanwhile may lack blocks without being damaged. */
+/* Returns whether the file has changed since the scan. A truncated, moved or deleted file may lack blocks without
+ * being damaged. */
 static bool has_changed(struct fsck *k, const struct rec_fsck_inode *i)
 {
     struct rec_fsck_row now;
@@ -133,7 +135,8 @@ static void found_no_worker(struct task *t)
                    gone ? "has left the cluster" : "is new");
 }
 
-/* Errors: -CV_UNREACHABLE if the worker is given up. Other errors are also added to the findings. */
+/* Has the worker check the task's block. Errors: -CV_UNREACHABLE if the worker is given up. Other errors are also
+ * added to the findings. */
 static int inspect(struct task *t, struct msg_block_inspect_response *a)
 {
     struct fsck *k = t->k;
@@ -165,7 +168,7 @@ static unsigned index_of(const struct cluster_map *map, uint64_t worker)
     return w;
 }
 
-/* Returns whether the cluster has that worker. */
+/* Points the task at another replica. Returns whether the cluster has that replica's worker. */
 static bool switch_to(struct task *t, uint32_t replica)
 {
     t->at.worker = t->replicas[replica];
@@ -212,7 +215,8 @@ static void offer_stale(struct task *t)
     }
 }
 
-/* r and a are the results of inspect(). A worker that is up has its data, even if it does not respond to us. */
+/* Returns whether a replica has none of the block. r and a are the results of inspect(). A worker that is up has its
+ * data, even if it does not respond to us. */
 static bool gives_nothing(const struct task *t, int r, const struct msg_block_inspect_response *a)
 {
     if (r == -CV_UNREACHABLE)
@@ -220,7 +224,8 @@ static bool gives_nothing(const struct task *t, int r, const struct msg_block_in
     return a->damage == DAMAGE_DATA_MISSING && a->chunks == bits_touched(0, t->at.block.valid_length, CHUNK_BYTES);
 }
 
-/* Data is lost only where every replica reports damage. A worker that has left the cluster is left to the repair. */
+/* Checks a block at all its replicas. Data is lost only where every replica reports damage. A worker that has left
+ * the cluster is left to the repair. */
 static void inspect_replicas(struct task *t)
 {
     struct msg_block_inspect_response responses[REPLICAS_SEEN] = {0};
@@ -291,7 +296,8 @@ static int push(const struct file *f, const struct block_place *b, unsigned w, u
     return fsck_stopped(f->k);
 }
 
-/* A worker may have few blocks of a huge object. If it returns no list, the inspection reports why. */
+/* Returns whether worker w may have this block. A worker may have few blocks of a huge object. If it returns no
+ * list, the inspection reports why. */
 static bool may_hold(struct file *f, unsigned w, const struct rec_block *b)
 {
     struct rec_block_state state;
@@ -316,7 +322,8 @@ static bool may_be_cached(const struct fsck *k, const struct rec_fsck_row *row)
     return k->inspect && row->inode.flags & FSCK_FETCHED;
 }
 
-/* One request to each worker for a page of names, in parallel. holders[i * workers + w]: worker w has something of the i-th of inodes. */
+/* Finds the workers that have blocks of these inodes, with one request to each, in parallel. holders[i * workers +
+ * w]: worker w has something of the i-th of inodes. */
 static int find_holders(struct fsck *k, const struct buf *inodes, bool *holders)
 {
     const struct cluster_map *map = &k->pass.map;
@@ -368,7 +375,7 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
     struct buf inodes cleanup(buf_fini) = {0};
     size_t workers = k->pass.map.count, i = 0;
     bool *holders cleanup(freep) =
-        calloc((rows->count + 1ul) * workers + 1, sizeof(bool)); /* the last line stays empty */
+        calloc((rows->count + 1ul) * workers + 1, sizeof(bool)); /* the extra row stays empty */
     int r = holders ? 0 : -ENOMEM;
     rec_for_each (fsck_row, row, rows) {
         uint8_t id[8];

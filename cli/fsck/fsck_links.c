@@ -14,9 +14,9 @@
 struct suspect {
     struct rec_fsck_inode inode;
     uint32_t names;
-    uint64_t parent; /* one of its names; of several, one that its '..' disagrees with */
+    uint64_t parent; /* the directory of one of the inode's names; of several, one that its '..' disagrees with */
     char *name;
-    size_t climb; /* which search for a loop has passed it; 0: none */
+    size_t climb; /* the last search for a loop that has passed this inode; 0: none */
 };
 
 struct suspects {
@@ -99,7 +99,7 @@ static int take_names(struct fsck *k, const struct msg_fsck_scan_response *page,
     return 0;
 }
 
-/* Returns 1 if the inode's names were counted exactly, and 0 if it has changed meanwhile. */
+/* Returns 1 if the inode's names were counted exactly, and 0 if it has changed during the count. */
 static int is_unchanged(struct fsck *k, const struct suspect *s)
 {
     struct rec_fsck_row now;

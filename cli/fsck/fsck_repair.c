@@ -53,7 +53,8 @@ static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t
         usleep(POLL_MS * 1000);
 }
 
-/* The worker has reported the damage to the leader, which schedules the repair. */
+/* Waits until a damaged replica is repaired. The worker has reported the damage to the leader, which schedules the
+ * repair. */
 static void wait_for_mending(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
 {
     struct msg_block_inspect_response a;

@@ -17,13 +17,13 @@ struct directory {
 
 struct walk {
     uint64_t top;
-    struct buf waiting; /* struct directory */
+    struct buf waiting; /* the directories that remain to be walked, as struct directory */
     /* Called for each page of the directory `at`. */
     int (*each)(struct fsck *k, struct walk *w, const struct msg_fsck_scan_response *page);
     struct directory at;
     struct counters {
         uint64_t pages, stamp, entries, directories;
-        bool unsure; /* it has changed meanwhile, or has damaged names */
+        bool unsure; /* the directory has changed during the walk, or has damaged names */
     } counters;
     struct fsck_finding **unnamed; /* sorted by inode_to_name() */
     size_t unnamed_count;
@@ -151,7 +151,7 @@ int fsck_walk(struct fsck *k)
     struct curvine_attr top;
     int r = curvine_stat(k->cv, k->path + 1, 0, &top);
     if (r < 0)
-        return r == -ENOENT && k->repaired.count ? 0 : r; /* the repair has deleted it */
+        return r == -ENOENT && k->repaired.count ? 0 : r; /* a repair has deleted the top directory */
     k->pass.top = top.inode;
     k->pass.whole = top.inode == FSCK_ROOT;
     if (k->pass.whole)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A compact multiset of inode ids, in the manner of Roaring bitmaps (id_counts.h). */
 #include "cli/fsck/id_counts.h"
 
 #include <errno.h>
@@ -9,12 +10,12 @@
 #include "base/search.h"
 
 #define CHUNK_BITS   16
-#define BITMAP_WORDS ((1u << CHUNK_BITS) / 16) /* a list of as many ids is as large */
+#define BITMAP_WORDS ((1u << CHUNK_BITS) / 16) /* a bitmap takes as much space as a list of so many ids */
 
 struct id_chunk {
     uint64_t high;
     uint32_t count;
-    uint16_t *words; /* the low bits of its ids; a bitmap once there are more than BITMAP_WORDS */
+    uint16_t *words; /* the low bits of the chunk's ids; a bitmap once there are more than BITMAP_WORDS */
 };
 
 static bool is_bitmap(const struct id_chunk *k)
@@ -52,7 +53,7 @@ static int list_to_bitmap(struct id_chunk *k)
     return 0;
 }
 
-/* The capacity of a list is the next power of two. */
+/* Inserts an id into a chunk's list. The capacity of a list is the next power of two. */
 static int list_insert(struct id_chunk *k, uint16_t low)
 {
     if (!(k->count & (k->count - 1))) {
@@ -88,7 +89,7 @@ static struct id_chunk *chunk_at(const struct id_counts *c, size_t at)
     return (struct id_chunk *)(void *)c->chunks.p + at;
 }
 
-/* *ret_at is the chunk's index, or the index where it belongs. */
+/* Finds the chunk for these high bits. *ret_at is the chunk's index, or the index where it belongs. */
 static bool chunk_find(const struct id_counts *c, uint64_t high, size_t *ret_at)
 {
     *ret_at = search_first(i, chunk_count(c), chunk_at(c, i)->high >= high);

@@ -10,12 +10,12 @@
 #include "base/text.h"
 
 struct id_counts {
-    struct buf chunks;   /* struct id_chunk, sorted */
-    struct buf repeated; /* uint64_t */
+    struct buf chunks;   /* an array of struct id_chunk, sorted */
+    struct buf repeated; /* an array of uint64_t: one entry for each repetition of an id */
 };
 
 int id_counts_add(struct id_counts *c, uint64_t id); /* Errors: -ENOMEM */
-void id_counts_close(struct id_counts *c);           /* between the last add and the first get */
+void id_counts_close(struct id_counts *c);           /* call it between the last add and the first get */
 size_t id_counts_get(const struct id_counts *c, uint64_t id);
 void id_counts_fini(struct id_counts *c);
 

@@ -14,7 +14,7 @@ static int long_options(const struct flag_row *table, const char *prefix, struct
     return 0;
 }
 
-/* The global flags that take the next word, each with a separator after it. */
+/* Appends the global flags that take the next word, each with a separator after it. */
 static int flags_with_values(const char *separator, struct buf *out)
 {
     int r = 0;
@@ -155,7 +155,8 @@ static int bash(struct buf *out)
     return script(head, tail, out);
 }
 
-/* The file works as _cv in $fpath, where zsh runs it at the first Tab, and through `source`. */
+/* Writes the script for zsh. The file works as _cv in $fpath, where zsh runs it at the first Tab, and through
+ * `source`. */
 static int zsh(struct buf *out)
 {
     static const char head[] = "#compdef cv\n"

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* cv version prints the version of cv and how it was built. */
 #include "cli/cli.h"
 
 #ifndef __has_feature /* clang's way to detect sanitizers */

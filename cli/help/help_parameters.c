@@ -13,7 +13,7 @@ int cli_help_parameters(struct cli *cli, const char *scheme)
     };
     char name[32];
     snprintf(name, sizeof(name), "%s", scheme ?: "");
-    *strchrnul(name, ':') = 0; /* it may be a whole URL */
+    *strchrnul(name, ':') = 0; /* the argument may be a whole URL */
     const char *store = scheme ? attachment_store_of(name) : NULL;
     if (store && !*store)
         return cli_usage(cli, "unknown scheme '%s': cv help mount lists them", scheme);

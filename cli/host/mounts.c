@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Lists and unmounts the mounts of this host, and finds the processes that serve or use them (mounts.h). */
 #include "cli/host/mounts.h"
 
 #include <ctype.h>
@@ -94,7 +95,7 @@ static int is_wanted(const struct host_mount *m, void *arg)
 {
     struct wanted *w = arg;
     if (strcmp(m->point, w->point) == 0) {
-        *w->ret = *m; /* the last one is the uppermost */
+        *w->ret = *m; /* the last matching mount is the uppermost */
         w->found = true;
     }
     return 0;
@@ -117,7 +118,8 @@ struct server {
     uint64_t started;
 };
 
-/* The argument may be relative to the directory of its process. Only the parent is resolved: the mount itself may hang. */
+/* Returns whether a process's argument names this mount point. The argument may be relative to the directory of its
+ * process. Only the parent is resolved: the mount itself may hang. */
 static bool names_point(pid_t pid, const char *argument, const char *point)
 {
     char path[PATH_MAX], parent[PATH_MAX];
@@ -136,7 +138,8 @@ static bool names_point(pid_t pid, const char *argument, const char *point)
     return realpath(path, parent) && strlen(parent) == before && memcmp(parent, point, before) == 0;
 }
 
-/* A container may have a different mount at the same path. */
+/* Returns whether the process has another mount at this path than we do. A container may have a different mount at
+ * the same path. */
 static bool has_another_mount(pid_t pid, const char *point)
 {
     char mountinfo[64];
@@ -273,7 +276,7 @@ static bool link_is_below(int dir_fd, const char *name, const char *point)
     if (got < (ssize_t)n || memcmp(target, point, n) != 0)
         return false;
     target[got] = '\0';
-    return target[n] == '\0' || target[n] == '/' || target[n] == ' '; /* " (deleted)" */
+    return target[n] == '\0' || target[n] == '/' || target[n] == ' '; /* the kernel may append " (deleted)" */
 }
 
 static bool has_mapping(int proc_fd, const char *point)

@@ -17,7 +17,7 @@ struct host_mount {
     char type[64];     /* "fuse.curvine", "ext4" */
     char source[1024]; /* "curvine:/data", "/dev/sda1" */
     char options[256];
-    unsigned minor; /* of its device: the name of the connection below /sys/fs/fuse/connections */
+    unsigned minor; /* the minor device number, which names the connection below /sys/fs/fuse/connections */
     bool ours;
 };
 

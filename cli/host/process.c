@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts, stops and inspects other processes of this host (process.h). */
 #include "cli/host/process.h"
 
 #include <ctype.h>
@@ -26,7 +27,7 @@
 
 #define ENVIRONMENT_MAX (4u << 20)
 #define LOG_TAIL_LINES  12
-#define CMDLINE_BYTES   (8u << 20) /* more than execve(2) takes */
+#define CMDLINE_BYTES   (8u << 20) /* more than the arguments that execve(2) accepts */
 
 int process_run(const char *const *argv)
 {
@@ -47,7 +48,7 @@ int process_run(const char *const *argv)
     close(out[1]);
     size_t n = 0;
     for (ssize_t got; pid > 0 && (got = read(out[0], output + n, sizeof(output) - n)) > 0;)
-        n += (size_t)got == sizeof(output) - n ? 0 : (size_t)got; /* the start of it is enough */
+        n += (size_t)got == sizeof(output) - n ? 0 : (size_t)got; /* only the start of the output is kept */
     close(out[0]);
     int status;
     if (pid < 0 || waitpid(pid, &status, 0) < 0)
@@ -158,7 +159,8 @@ int process_start(const char *const *argv, const char *log, bool new_session, ui
     return r == 1 ? 0 : r ? r : -CV_DEADLINE;
 }
 
-/* The fallback where a filter refuses pidfd_open(). A zombie has no link "exe". */
+/* Polls /proc until the process has ended. This is the fallback where a filter refuses pidfd_open(). A zombie has no
+ * link "exe". */
 static int poll_for_end(pid_t pid, uint64_t deadline_ns)
 {
     char path[64], program[1];
@@ -203,7 +205,7 @@ static uint64_t stat_field(pid_t pid, int number)
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
     text[max(n, (ssize_t)0)] = '\0';
-    const char *p = strrchr(text, ')'); /* after the name, which may have blanks: field 2 of 52 */
+    const char *p = strrchr(text, ')'); /* start after the name, field 2 of 52, which may have blanks */
     for (int field = 2; p && field < number; field++)
         p = strchr(p + 1, ' ');
     return p && sscanf(p, "%llu", &value) == 1 ? value : 0;
@@ -220,14 +222,15 @@ static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), 
     struct buf text cleanup(buf_fini) = {0};
     snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
     if (file_read_whole(path, CMDLINE_BYTES, &text) < 0 || !text.n)
-        return true; /* gone, or a thread of the kernel */
+        return true; /* the process is gone, or is a thread of the kernel */
     const char **argv cleanup(freep) = calloc(text.n + 1, sizeof(*argv));
     for (size_t at = 0, n = 0; argv && at < text.n; at += strlen(argv[n++]) + 1)
         argv[n] = (const char *)text.p + at;
     return !argv || each(pid, argv, arg);
 }
 
-/* The kernel clears the flag only after it has replaced the arguments. So we read these again, after the flag. */
+/* The kernel clears PF_FORKNOEXEC only after it has replaced the arguments. So we read the arguments again, after
+ * the flag. */
 bool process_has_executed(pid_t pid, const char *argv0)
 {
     const uint64_t forked_without_exec = 0x40; /* PF_FORKNOEXEC */

@@ -5,7 +5,7 @@
 #include "cli/jobs/job_follow.h"
 #include "cli/rpc/connect.h"
 
-#define NOTES_SHOWN 20 /* in the table for people; the other forms have all */
+#define NOTES_SHOWN 20 /* notes in the table for people; the other formats have all */
 
 /* ---- showing ---------------------------------------------------------------------------------------------------------------------------- */
 
@@ -26,7 +26,7 @@ static const struct out_column columns[] = {
 };
 #define LIST_COLUMNS 16
 
-/* The percentage is rounded down, and is 100 only at the end. */
+/* Adds a job's progress. The percentage is rounded down, and is 100 only at the end. */
 static void add_progress(struct out *o, const struct rec_job *j)
 {
     const bool by_bytes = j->bytes_total && j->kind != JOB_FREE && j->kind != JOB_UNPIN;
@@ -195,13 +195,13 @@ static int retry_job(struct rec_job *j, uint64_t unused)
 
 /* ---- commands ------------------------------------------------------------------------------------------------------------------------------- */
 
-/* Returns 0 if text is not an id. */
+/* Parses a job's id. Returns 0 if the text is not an id. */
 static uint64_t id_of(const char *text)
 {
     return text[strspn(text, "0123456789")] ? 0 : strtoull(text, NULL, 10);
 }
 
-/* argv[0] up to argv[end - 1] are ids. */
+/* Checks that argv[0] to argv[end - 1] are job ids, and connects. */
 static int connect_for_ids(struct cli *cli, int end, char **argv, struct curvine **ret)
 {
     if (end <= 0)

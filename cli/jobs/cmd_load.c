@@ -24,7 +24,8 @@ static void say_left_out(struct job_order *o, struct curvine *cv)
         left_out_say(o->cli, &list.attachments, path);
 }
 
-/* Nobody waits for a detached job, so a mistyped argument must be refused before it starts. */
+/* Checks the arguments of a detached job. Nobody waits for a detached job, so a mistyped argument must be refused
+ * before it starts. */
 static int check_arguments(struct job_order *o, struct curvine *cv)
 {
     char path[JOB_PATH_SIZE] = "";

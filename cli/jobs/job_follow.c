@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * While cv waits for a job with one end, it is that job's driver: the job starts without delay, and works the same in a cluster
- * that keeps no jobs. If cv dies or is suspended, a worker takes over. Workers drive all other jobs from the start.
- */
+/* Starts a job and shows its progress (job_follow.h). While cv waits for a job without a destination (no
+ * JOB_TWO_ENDS), it is that job's driver: the job starts without delay, and works the same in a cluster that keeps
+ * no jobs. If cv dies or is suspended, a worker takes over. Workers drive all other jobs from the start. */
 #include "cli/jobs/job_follow.h"
 
 #include "base/clock.h"
@@ -14,7 +13,7 @@
 #include "conf/json.h"
 #include "job/job_drive.h"
 
-#define WAKE_MS      300 /* otherwise a worker finds the job after its next heartbeat */
+#define WAKE_MS      300 /* the timeout for waking a worker, which otherwise finds the job after its next heartbeat */
 #define POLL_MIN_MS  10u
 #define POLL_MAX_MS  150u
 #define LEADER_TRIES 3
@@ -26,8 +25,8 @@ struct follower {
     struct job_record *record;
     struct progress progress;
     bool owner;          /* Ctrl-C cancels the job */
-    uint32_t notes;      /* that were shown */
-    uint8_t state, pass; /* that were shown */
+    uint32_t notes;      /* how many of the job's notes were shown */
+    uint8_t state, pass; /* the state and pass that were shown last */
     char leaves[100];
 };
 
@@ -62,7 +61,7 @@ int job_change(struct curvine *cv, uint64_t id, int (*change)(struct rec_job *jo
     return r;
 }
 
-/* Only a copy may have something to tidy up. The driver of another job finds that it is no longer its own. */
+/* Only a copy may have something to clean up. The driver of any other job finds out that it has lost the job. */
 int job_cancel(struct rec_job *job, uint64_t unused)
 {
     if (job_has_ended(job))
@@ -147,7 +146,8 @@ static int show_stored_note(const struct rec_job_note *note, void *arg)
     return 0;
 }
 
-/* What the workers can hold beside data that is nowhere else; UINT64_MAX: a master of version 0.1 does not tell. */
+/* Returns how much the workers can cache beside their unsaved data. UINT64_MAX: a master of version 0.1 does not
+ * report that. */
 static uint64_t free_space_of(const struct cluster_map *map)
 {
     uint64_t sum = 0;

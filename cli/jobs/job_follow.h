@@ -6,7 +6,8 @@
 #include "client/rpc/cluster_map.h"
 #include "job/job_record.h"
 
-/* These two report failures, and return an exit status. Ctrl-C cancels a job that job_start() waits for. */
+/* The two functions below report failures, and return an exit status. Ctrl-C cancels a job that job_start() waits
+ * for. */
 int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map *map);
 int job_watch(struct cli *cli, struct curvine *cv, struct job_record *record);
 
@@ -15,5 +16,5 @@ int job_watch(struct cli *cli, struct curvine *cv, struct job_record *record);
 int job_change(struct curvine *cv, uint64_t id, int (*change)(struct rec_job *job, uint64_t value), uint64_t value,
                struct job_record *ret);
 
-/* A change for job_change(). Errors: -EALREADY if the job has ended in another way. */
+/* Cancels a job, as a callback for job_change(). Errors: -EALREADY if the job has ended in another way. */
 int job_cancel(struct rec_job *job, uint64_t unused);

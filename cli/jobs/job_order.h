@@ -21,18 +21,18 @@ enum { JOB_FROM, JOB_TO, JOB_BOTH };
 
 struct job_order {
     struct cli *cli;
-    struct rec_job job; /* these two borrow from the fields below */
+    struct rec_job job; /* this field and the next borrow from the fields below */
     struct rec_job_spec spec;
     bool detach, check, null, names;
-    uint64_t pinned_bytes; /* that the job has met */
+    uint64_t pinned_bytes; /* the pinned bytes that the job has found */
     const char *list_file, *other_end;
     char **arguments;
     struct job_paths paths;
     struct {
-        struct curvine *cv; /* NULL: not needed yet */
+        struct curvine *cv; /* NULL until the command needs the cluster */
         struct buf body;
         struct msg_attachment_list_response list;
-        struct buf numbers; /* uint32_t, ascending: of the paths that were given as a model's name */
+        struct buf numbers; /* the indexes (uint32_t, ascending) of the paths that were given as a model's name */
     } hub;
     struct buf patterns;
     char title[JOB_TITLE_SIZE];
@@ -62,8 +62,8 @@ int job_places_read(struct job_order *o);
 /* Refuses a copy into itself, also through an attachment. */
 int job_places_check(struct job_order *o, struct curvine *cv);
 
-/* For cv free --names. The first checks that the names below the paths may be forgotten, and the second forgets them
- * after the job. */
+/* The steps of cv free --names. The first function checks that the names below the paths may be forgotten, and the
+ * second forgets them after the job. */
 int free_names_check(struct job_order *o, struct curvine *cv);
 int free_names(struct job_order *o, struct curvine *cv);
 
@@ -71,5 +71,5 @@ void job_order_fini(struct job_order *o);
 
 int load_check(struct job_order *order, struct curvine *cv, const struct cluster_map *map);
 
-/* free_frozen.c */
+/* Refuses to free the only copy of a frozen file (free_frozen.c). */
 int free_frozen_check(struct job_order *o, struct curvine *cv, const struct cluster_map *map);

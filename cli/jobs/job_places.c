@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a job is about: the paths on the command line, a list of paths, the two ends of a copy. */
+/* Reads the targets of a job: the paths on the command line, a file with a list of paths, or the two ends of a copy. */
 #include <fcntl.h>
 #include <search.h>
 
@@ -24,7 +24,7 @@ static int read_whole(const char *file, struct buf *ret)
                                   : file_read_whole(file, LIST_BYTES_MAX, ret);
 }
 
-/* The entries, each ended by a zero. */
+/* Reads the entries of the list file, and ends each with a zero. */
 static int read_entries(struct job_order *o, struct buf *ret)
 {
     struct buf raw cleanup(buf_fini) = {0};
@@ -41,7 +41,7 @@ static int read_entries(struct job_order *o, struct buf *ret)
     return r < 0 ? cli_fail(o->cli, r, NULL, "read the list '%s'", o->list_file) : CLI_OK;
 }
 
-/* Without blanks around it, and without the quotes that a spreadsheet adds. A comment becomes "". */
+/* Strips a line of surrounding blanks, and of the quotes that a spreadsheet adds. A comment becomes "". */
 static char *line_trim(char *line)
 {
     line += strspn(line, " \t");
@@ -54,7 +54,7 @@ static char *line_trim(char *line)
 }
 
 struct list_reader {
-    const char *base;                                 /* of relative entries; NULL: they are local paths */
+    const char *base; /* the directory of relative entries; NULL: they are local paths */
     char local[JOB_PATH_SIZE], inside[JOB_PATH_SIZE]; /* the last local directory, and its path in the namespace */
 };
 
@@ -66,7 +66,8 @@ static int join(struct job_order *o, const char *directory, const char *name, ch
                : cli_usage(o->cli, "a path is too long");
 }
 
-/* Finding the mount of a local path is slow, so it is done once for neighbours. */
+/* Translates a local path to a path of the namespace. Finding its mount is slow, so entries in one directory share
+ * that. */
 static int local_entry(struct job_order *o, struct list_reader *l, const char *entry, char path[JOB_PATH_SIZE])
 {
     const char *slash = strrchr(entry, '/'), *name = slash ? slash + 1 : entry;
@@ -105,7 +106,7 @@ static void keep_entry(void *entry)
 {
 }
 
-/* In the order of the list; a repeated entry counts once. */
+/* Adds the paths of the list file in their order. A repeated entry counts once. */
 static int add_list(struct job_order *o, const char *base)
 {
     struct buf entries cleanup(buf_fini) = {0};
@@ -138,7 +139,7 @@ static bool is_uri(const char *place)
 static const char *const param_flags[] = {
     [JOB_FROM] = "from-param from-param-file", [JOB_TO] = "to-param to-param-file", [JOB_BOTH] = "param param-file"};
 
-/* An end's own parameters count before those for both. */
+/* Collects the parameters of a store at one end. Those for this end take precedence over those for both. */
 static int read_store(struct job_order *o, struct job_order_end *e, const char *uri, struct wire_list *ret_params)
 {
     struct attachment_params p cleanup(attachment_params_fini) = {0};
@@ -198,7 +199,8 @@ static bool is_inside(struct text inner, struct text outer)
            (inner.n == outer.n || inner.p[outer.n] == '/');
 }
 
-/* Equal names at two addresses are the usual case of a migration, so only a certain match counts. */
+/* Returns whether one end lies inside the other. Equal names at two addresses are the usual case of a migration, so
+ * only a certain match counts. */
 static bool lies_in(const struct rec_job_end *inner, const struct rec_job_end *outer)
 {
     struct store_name a, b;
@@ -207,13 +209,14 @@ static bool lies_in(const struct rec_job_end *inner, const struct rec_job_end *o
     return store_compare(&a, &b) == STORE_SAME && store_name_is_within(&a, &b);
 }
 
-/* The source may lie inside the destination unless --delete would remove it there. */
+/* Returns whether source and destination overlap. The source may lie inside the destination unless --delete would
+ * remove it there. */
 static bool overlap(const struct job_order *o, const struct rec_job_end *from, const struct rec_job_end *to)
 {
     return lies_in(to, from) || (o->job.flags & JOB_DELETE && lies_in(from, to));
 }
 
-/* Where a path below an attachment is in its store. */
+/* Translates a path below an attachment to its place in the store. */
 static struct rec_job_end stored_at(const struct wire_list *attachments, struct rec_job_end e, char uri[JOB_PATH_SIZE])
 {
     rec_for_each (attachment, m, attachments)
@@ -225,7 +228,7 @@ static struct rec_job_end stored_at(const struct wire_list *attachments, struct 
     return e;
 }
 
-/* Does the attachment begin below the destination, in no directory that is excluded? */
+/* Returns whether the attachment begins below the destination, and in no excluded directory. */
 static bool is_reached(const struct job_order *o, const struct rec_attachment *m)
 {
     const struct text top = o->spec.to.place;

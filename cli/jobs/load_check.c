@@ -12,7 +12,7 @@ struct check {
     struct curvine *cv;
     const struct cluster_map *map;
     const struct rec_job_spec *spec;
-    size_t top_n;                                       /* of the path of the directory that was named */
+    size_t top_n;                                       /* the length of the named directory's path */
     uint64_t inodes[PRESENCE_MAX], sizes[PRESENCE_MAX]; /* the workers are queried in batches */
     bool written[PRESENCE_MAX]; /* the file may have written blocks, since its attachment is not read-only */
     unsigned n;
@@ -21,8 +21,8 @@ struct check {
 
 struct file {
     struct block_states states;
-    uint64_t cached, bytes; /* of its blocks */
-    bool is_held;           /* some worker has a part of it */
+    uint64_t cached, bytes; /* the cached and the total bytes of the file's blocks */
+    bool is_held;           /* some worker has a part of the file */
 };
 
 static uint64_t cached_at(struct file *f, unsigned w, const struct block_place *b)
@@ -50,8 +50,8 @@ static int add_block(const struct block_place *b, void *arg)
     return 0;
 }
 
-/* A block that several workers have counts once. A written file is whole without its holes, and also if the master has
- * its content. */
+/* Computes the cached bytes of one file. A block that several workers have counts once. A written file is whole
+ * without its holes, and also if the master has its content. */
 static int count_once(const struct check *w, unsigned i, const struct held *sum, uint64_t *ret, bool *ret_whole)
 {
     struct file f = {.cached = sum->most, .is_held = sum->cached > 0};
@@ -68,7 +68,8 @@ static int count_once(const struct check *w, unsigned i, const struct held *sum,
     return tree_is_gone(r) ? 0 : r;
 }
 
-/* Most files have one block, and its owner has it. Only the other files need all workers: a copy may lie on any of them. */
+/* Queries the workers for the cached bytes of a batch of files. Most files have one block, and its owner has it.
+ * Only the other files need all workers: a copy may lie on any of them. */
 static int query_held(const struct check *w, struct held *sums)
 {
     uint64_t owners[PRESENCE_MAX] = {0}, lacking[PRESENCE_MAX];
@@ -120,7 +121,8 @@ static int check_entry(const struct tree_entry *e, void *arg)
     return w->n == PRESENCE_MAX ? check_portion(w) : 0;
 }
 
-/* The share is rounded down, so 100 % means everything. A path without files has no share. */
+/* Adds the row of one argument. The share is rounded down, so 100 % means everything. A path without files has no
+ * share. */
 static void add_row(struct out *o, const char *name, const struct check *w)
 {
     char share[16];

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves the hf:// names of models and data sets to paths of the namespace, for jobs (models.h). */
 #include "cli/jobs/models.h"
 
 #include <fcntl.h>
@@ -34,7 +35,8 @@ static uint32_t span_to(struct text t, uint32_t at, const char *ends)
     return at;
 }
 
-/* In an argument a revision has "%2F" for a slash, and a path may follow it. In the URI of an attachment none does. */
+/* Parses the name of a model. In an argument a revision has "%2F" for a slash, and a path may follow it. In the URI
+ * of an attachment none does. */
 static bool parse(struct text uri, bool has_path, struct model *ret)
 {
     if (uri.n <= strlen(SCHEME) || strncasecmp(uri.p, SCHEME, strlen(SCHEME)) != 0)
@@ -61,7 +63,8 @@ static bool is_whole_hub(const struct rec_attachment *a)
     return a->uri.n == strlen(SCHEME) && strncasecmp(a->uri.p, SCHEME, a->uri.n) == 0;
 }
 
-/* Returns 0 if the attachment does not have the model. An attachment of this one repository ranks above hf://. */
+/* Ranks an attachment as the source of a model. Returns 0 if the attachment does not have the model. An attachment
+ * of this one repository ranks above hf://. */
 static int rank_of(const struct rec_attachment *a, const struct model *m)
 {
     struct buf allowed cleanup(buf_fini) = {0};
@@ -129,7 +132,8 @@ static int resolve_revision(struct job_order *o, const char *folder, struct text
                  : CLI_OK;
 }
 
-/* A gateway needs the Hub's record of the commit. It is no part of the model, so a failure does not count. */
+/* Fetches the Hub's record of the commit, which a gateway needs. The record is no part of the model, so a failure
+ * does not count. */
 static void fetch_record(struct job_order *o, struct text top, const char *folder, const char *commit)
 {
     struct buf path cleanup(buf_fini) = {0};

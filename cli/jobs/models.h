@@ -7,8 +7,8 @@
 
 bool model_is_name(const char *argument);
 
-/* These return an exit status. model_add() adds the paths of hf://[datasets/]ORG/NAME[@REVISION][/PATH] to the job,
- * which becomes recursive. */
+/* These functions return an exit status. model_add() adds the paths of hf://[datasets/]ORG/NAME[@REVISION][/PATH] to
+ * the job, which becomes recursive. */
 int model_add(struct job_order *o, const char *argument);
 /* Without -r, refuses a directory among the job's other paths, since a model has made the job recursive. */
 int model_check_others(struct job_order *o);

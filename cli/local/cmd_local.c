@@ -33,7 +33,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     const uint64_t capacity = cli_number(cli, "capacity", 0);
     const unsigned masters = (unsigned)cli_number(cli, "masters", 0), workers = (unsigned)cli_number(cli, "workers", 0);
     const bool gateway = cli_flag(cli, "gateway");
-    static char dir[4096]; /* cli->dir borrows it */
+    static char dir[4096]; /* static, because cli->dir borrows it */
     int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;
@@ -90,7 +90,8 @@ static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
     return l.status;
 }
 
-/* A directory that still has a configuration may be that of an installed cluster. */
+/* Stops the daemons of a local cluster whose directory was deleted. A directory that still has a configuration may
+ * be that of an installed cluster. */
 static int stop_deleted(struct cli *cli, const char *dir, enum unmount_how how)
 {
     char config[LOCAL_DIR_MAX + 32];
@@ -105,7 +106,7 @@ static int stop_deleted(struct cli *cli, const char *dir, enum unmount_how how)
 int cmd_local_down(struct cli *cli, int argc, char **argv)
 {
     const enum unmount_how how = cli_flag(cli, "force") ? UNMOUNT_FORCE : UNMOUNT_NORMAL;
-    static char dir[4096]; /* cli->dir borrows it */
+    static char dir[4096]; /* static, because cli->dir borrows it */
     int status = find_dir(cli, dir, sizeof(dir));
     if (status != CLI_OK)
         return status;

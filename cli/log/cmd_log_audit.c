@@ -17,7 +17,7 @@ static const char *member(const json_t *line, const char *name)
     return json_string_value(json_object_get(line, name));
 }
 
-/* Returns 0 for a truncated line. */
+/* Returns the time of an audit line, or 0 if the line is truncated. */
 static uint64_t time_of(const json_t *line)
 {
     struct tm tm = {0};

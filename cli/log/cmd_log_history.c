@@ -14,11 +14,11 @@
 
 struct history {
     struct log_view view;
-    char path[PATH_MAX]; /* empty: any */
+    char path[PATH_MAX]; /* the path to filter by; empty: any */
     const char *host;
-    uint64_t user;      /* as in an entry; 0: any */
+    uint64_t user;      /* the uid + 1 to filter by; 0: any */
     struct buf bodies;  /* struct buf: the responses, which the view borrows from */
-    uint64_t oldest_ns; /* of all entries; 0: there are none */
+    uint64_t oldest_ns; /* the time of the oldest entry; 0: there are none */
     uint32_t damaged;
 };
 
@@ -59,7 +59,7 @@ static bool concerns(struct text path, struct text wanted, bool or_above)
     }
 }
 
-/* Workers and masters are named host:port. */
+/* Returns whether a process's name belongs to the given host. Workers and masters are named host:port. */
 static bool is_host(struct text name, const char *host)
 {
     const size_t n = strlen(host);

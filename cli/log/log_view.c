@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Filters the entries of cv log by time, and prints the latest ones (log_view.h). */
 #include "cli/log/log_view.h"
 
 #include "base/clock.h"

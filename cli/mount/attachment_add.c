@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Attaches a store to a path of the namespace for cv mount, and explains refusals (mount.h). */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -20,7 +21,7 @@
 
 #define IS_ROOT 1
 
-/* Is something there already? Then *ret is the status, and nothing is left to do. */
+/* Returns whether the path already has an attachment. Then *ret is the exit status, and nothing is left to do. */
 static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *a, int *ret)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -38,7 +39,7 @@ static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *
     return false;
 }
 
-/* Which attachment is in the way; false: none that is known. */
+/* Prints the attachment that overlaps the new one. Returns false if none is known. */
 static bool print_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -59,7 +60,8 @@ static bool print_overlap(struct cli *cli, struct curvine *cv, const struct atta
     return false;
 }
 
-/* The services see less of their host than the person who types this. */
+/* Gives advice when a local directory cannot be attached. The services can access less of their host than the user
+ * can. */
 static void advise_on_directory(struct cli *cli, const char *uri, int r)
 {
     char dir[4096];
@@ -75,7 +77,7 @@ static void advise_on_directory(struct cli *cli, const char *uri, int r)
             "  try: a directory that all masters and workers have; the services have their own /tmp and /var/tmp\n");
 }
 
-/* *ret borrows from body, and also has the reason of a refusal. */
+/* Sends the request to attach. *ret borrows from body, and also has the reason of a refusal. */
 static int query_leader(struct cli *cli, struct curvine *cv, const struct attachment *a, struct buf *body,
                         struct msg_attachment_add_response *ret)
 {
@@ -100,7 +102,7 @@ static int query_leader(struct cli *cli, struct curvine *cv, const struct attach
     for (uint32_t i = 0; r == 0 && i < a->params.n; i++) {
         const struct rec_attachment_param p = {text_of(a->params.name[i]), text_of(a->params.value[i])};
         if (!p.value.n)
-            continue; /* the default */
+            continue; /* an empty value means the default */
         r = rec_attachment_param_append(&params, &p);
         n++;
     }
@@ -114,7 +116,7 @@ static int query_leader(struct cli *cli, struct curvine *cv, const struct attach
     return r ?: -(int)ret->error;
 }
 
-/* Its files may go at any time, so it need not guard them. */
+/* Chooses the settings for scratch space that evicts. Its files may go at any time, so they need no protection. */
 static int choose_for_eviction(struct cli *cli, struct attachment *a)
 {
     const char *limit = attachment_params_value(&a->params, ATTACHMENT_EVICT);
@@ -154,12 +156,14 @@ static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment 
     }
     const bool can_be_written =
         !text_equal(ours.family, TEXT("hf")) && strncasecmp(a->uri, "http", strlen("http")) != 0;
-    if (can_be_written && cli->form == OUT_TABLE && isatty(STDERR_FILENO)) /* another cluster may have written it */
+    /* Another cluster may have written the store. */
+    if (can_be_written && cli->form == OUT_TABLE && isatty(STDERR_FILENO))
         cli_say(cli, "if Curvine wrote these objects, their symlinks and modes need --param attributes=metadata\n");
     return CLI_OK;
 }
 
-/* A path below another attachment is refused first, because its directories would reach that bucket. */
+/* Creates the directories above the attachment. A path below another attachment is refused first, because its
+ * directories would reach that bucket. */
 static int make_parents(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     if (!cli_flag(cli, "parents") || a->flags & ATTACHMENT_CHECK || strrchr(a->path, '/') == a->path)
@@ -171,7 +175,8 @@ static int make_parents(struct cli *cli, struct curvine *cv, const struct attach
     return r < 0 ? cli_fail(cli, r, NULL, "make the directories above :%s", a->path) : CLI_OK;
 }
 
-/* The first stat of the top directory asks a bucket for its time. Neither a reader nor a listing of :/ should be the first. */
+/* Stats the top directory once, which requests its time from the bucket. Neither a reader nor a listing of :/ should
+ * wait for that. */
 static void request_date(struct curvine *cv, uint64_t inode)
 {
     (void)curvine_run(cv, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = inode, .timeout_ms = 2000});
@@ -195,7 +200,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
         return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
     if (cli->form == OUT_TABLE)
         attachment_params_print_sources(&a->params);
-    if (r < 0 && response.reason.n) { /* the store's words, or the master's: they name the call and the fix */
+    if (r < 0 && response.reason.n) { /* the store's or the master's message names the call and the fix */
         print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(response.reason),
                    failure_name(r), attachment_refusal_outcome(response.reason));
         attachment_refusal_advise(&a->params, response.reason);
@@ -209,7 +214,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     temporary_keys_warn(cli, &a->params, text_of(a->path));
     if (*a->uri && !(a->flags & ATTACHMENT_CHECK))
         request_date(cv, response.attr.inode);
-    if (response.reason.n) /* a remark */
+    if (response.reason.n) /* after a success, the reason is a remark for the user */
         cli_say(cli, TEXT_FMT "\n", TEXT_ARG(response.reason));
     if (cli->form == OUT_TABLE && (a->flags & ATTACHMENT_CHECK))
         print_text(stdout, "%s can be attached at :%s; nothing was changed\n", a->uri, a->path);

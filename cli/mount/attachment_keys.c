@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the credentials, region and endpoint for s3:// where AWS's tools keep them (attachment_keys.h). */
 #include "cli/mount/attachment_keys.h"
 
 #include <errno.h>
@@ -7,7 +8,7 @@
 #include "base/cleanup.h"
 #include "ufs/s3/aws_profile.h"
 
-/* In the order of preference. */
+/* The environment variables for the region and the keys, in the order of preference. */
 static const struct {
     const char *variable, *name;
 } places[] = {{"AWS_REGION", "region"}, {"AWS_DEFAULT_REGION", "region"}},
@@ -26,7 +27,7 @@ static const char *environment(const char *variable)
     return value && *value ? value : NULL;
 }
 
-/* Keys from one source are never combined with the token of another. */
+/* Returns whether p has any credential parameter. Keys from one source are never combined with the token of another. */
 static bool has_keys(const struct attachment_params *p)
 {
     return has(p, "access_key") || has(p, "secret_key") || has(p, "session_token") || has(p, "credentials");
@@ -64,7 +65,8 @@ static int take_keys_of_profile(struct attachment_params *p, const struct aws_pr
     return r;
 }
 
-/* A web identity of the environment comes after the role of the usual profile, and before its keys. */
+/* Takes the keys of a profile or of a web identity. A web identity of the environment comes after the role of the
+ * usual profile, and before its keys. */
 static int take_keys(struct attachment_params *p, const struct aws_profile *a, bool named, char *why, size_t size)
 {
     const char *reason = NULL;
@@ -78,14 +80,15 @@ static int take_keys(struct attachment_params *p, const struct aws_profile *a, b
     return way;
 }
 
-/* If `a` is NULL, only the environment counts. */
+/* Takes the endpoint from the environment or the profile. `a` may be NULL. */
 static int take_endpoint(struct attachment_params *p, const struct aws_profile *a)
 {
     const char *variable, *endpoint = aws_profile_endpoint(a, AWS_SETTING_S3_ENDPOINT, &variable);
     return take_setting(p, "endpoint", endpoint, variable ? variable : p->profile);
 }
 
-/* Keys that were given by --param are for another service than the profile's, unless AWS is meant. */
+/* Takes the endpoint, region and addressing from the profile. Keys that were given by --param are for another
+ * service than the profile's, unless AWS is meant. */
 static int take_place(struct attachment_params *p, const struct aws_profile *a, bool keys_given)
 {
     const char *style = a->value[AWS_SETTING_ADDRESSING];

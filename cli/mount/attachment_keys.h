@@ -15,5 +15,6 @@
 
 #include "cli/mount/attachment_params.h"
 
-/* Errors: -EINVAL, with the reason in why, if a named profile is missing or only other tools can read it; -ENOMEM. */
+/* Adds the missing credentials and settings to p. Errors: -EINVAL, with the reason in why, if a named profile is
+ * missing or only other tools can read it; -ENOMEM. */
 int attachment_keys_find(struct attachment_params *p, char *why, size_t size);

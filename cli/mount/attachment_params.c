@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Collects and validates the parameters of a store that the user gives to cv (attachment_params.h). */
 #include "cli/mount/attachment_params.h"
 #include "cli/units.h"
 
@@ -75,7 +76,8 @@ const char *attachment_store_of(const char *scheme)
     return "";
 }
 
-/* The parameters of the store "any" apply to every attachment. */
+/* Returns whether a parameter's row applies to this scheme. The parameters of the store "any" apply to every
+ * attachment. */
 static bool is_for(size_t row, const char *scheme)
 {
     return strcmp(parameter_rows[row].store, attachment_store_of(scheme)) == 0 ||
@@ -107,7 +109,7 @@ static int add(struct attachment_params *p, struct text name, const char *value,
 {
     if (p->n == ATTACHMENT_PARAMS_MAX)
         return -E2BIG;
-    /* The daemons have another working directory. */
+    /* Make ca_file absolute, because the daemons have another working directory. */
     char *whole = text_equal(name, TEXT("ca_file")) && *value != '/' ? realpath(value, NULL) : NULL;
     char *n = strndup(name.p, name.n), *v = whole ?: strdup(value);
     if (!n || !v) {
@@ -122,7 +124,8 @@ static int add(struct attachment_params *p, struct text name, const char *value,
     return 0;
 }
 
-/* Only two values from one source count as a mistake, since --param may override a file. */
+/* Notes a parameter that was given twice. Only two values from one source count as a mistake, since --param may
+ * override a file. */
 static void note_twice(struct attachment_params *p, struct text name, const char *value, const char *from)
 {
     for (uint32_t i = 0; i < p->n; i++)

@@ -21,19 +21,21 @@ extern const struct parameter_row {
 
 struct attachment_params {
     char *name[ATTACHMENT_PARAMS_MAX], *value[ATTACHMENT_PARAMS_MAX];
-    const char *from[ATTACHMENT_PARAMS_MAX]; /* "--param", a file's name, "AWS_REGION": borrowed */
-    bool found[ATTACHMENT_PARAMS_MAX];       /* found rather than given; its source is printed when it is used */
+    /* Each parameter's origin: "--param", a file's name, "AWS_REGION"; borrowed. */
+    const char *from[ATTACHMENT_PARAMS_MAX];
+    /* The parameter was found rather than given; its source is printed when it is used. */
+    bool found[ATTACHMENT_PARAMS_MAX];
     uint32_t n;
-    char ca_file[4096];          /* that the profile names; "": none */
+    char ca_file[4096];          /* the CA file that the profile names; "": none */
     char twice[64];              /* a name that was given again with another value, which does not count; "": none */
-    char temporary_profile[128]; /* its keys were taken, and have a session token; "": none */
+    char temporary_profile[128]; /* a profile whose keys were taken and have a session token; "": none */
     char profile[4300];          /* the string that `from` points to for a profile's settings */
 };
 
 void attachment_params_fini(struct attachment_params *p);
 
-/* Each of these returns 0, or -EINVAL with the reason in why. Of two values for one name, the first counts. scheme is
- * like "s3". */
+/* The functions that add parameters return 0, or -EINVAL with the reason in why. Of two values for one name, the
+ * first counts. scheme is like "s3". */
 int attachment_params_add(struct attachment_params *p, const char *scheme, const char *setting, const char *from,
                           char *why, size_t size);
 
@@ -64,7 +66,7 @@ const char *attachment_store_of(const char *scheme);
 void attachment_params_print_sources(const struct attachment_params *p);
 void attachment_params_warn_duplicates(const struct attachment_params *p); /* prints only that a name was given twice */
 
-/* These add a found parameter of ufs/ufs_params.def, and remove a parameter. Errors: -E2BIG, -ENOMEM. */
+/* These functions add a found parameter of ufs/ufs_params.def, and remove a parameter. Errors: -E2BIG, -ENOMEM. */
 int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from);
 void attachment_params_drop(struct attachment_params *p, const char *name);
 

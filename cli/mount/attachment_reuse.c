@@ -15,7 +15,7 @@
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
-/* Ignores final slashes. */
+/* Returns whether two URIs are equal, ignoring final slashes. */
 static bool same_uri(struct text a, struct text b)
 {
     while (a.n && a.p[a.n - 1] == '/')
@@ -29,7 +29,7 @@ bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char
 {
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
-    if (cli_attachment_list(cv, &body, &list) < 0) /* attachment_add() reports that */
+    if (cli_attachment_list(cv, &body, &list) < 0) /* attachment_add() reports this failure */
         return false;
     rec_for_each (attachment, m, &list.attachments)
         if (text_equal(m.path, text_of(same_uri(m.uri, text_of(uri)) ? other : path)))
@@ -71,8 +71,9 @@ static int check_mode(struct cli *cli, const struct attachment *a, const struct 
     return CLI_OK;
 }
 
-/* The leader tries the stored keys. A caller that may not request that gets the leader's last error instead. A store
- * that is down does not fail the command, because cached data can still be read. */
+/* Checks the attachment's keys: the leader tries the stored keys. A caller that may not request that gets the
+ * leader's last error instead. A store that is down does not fail the command, because cached data can still be
+ * read. */
 static int check_keys(struct cli *cli, struct curvine *cv, const struct attachment *a, const struct rec_attachment *m)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -90,7 +91,7 @@ static int check_keys(struct cli *cli, struct curvine *cv, const struct attachme
                 cli->command->name, a->path, TEXT_ARG(response.reason), SHELL(a->path));
         return CLI_FAILED;
     }
-    if (response.error && response.error != ENOENT) /* it may have become empty */
+    if (response.error && response.error != ENOENT) /* the store may have become empty */
         cli_say(cli, "the store of ':%s' fails, so only what is cached can be read: " TEXT_FMT "\n", a->path,
                 TEXT_ARG(response.reason));
     return CLI_OK;
@@ -124,8 +125,8 @@ static void print_surplus(struct cli *cli, const struct attachment *a, const str
                     TEXT_ARG(attachment_stored_value(m, deleting[i])));
 }
 
-/* Given parameters always count. Found ones count only if the path was given too, so that a host which mounts what
- * others have attached does not change their keys. */
+/* Compares the requested attachment with the existing one. Given parameters always count. Found ones count only if
+ * the path was given too, so that a host which mounts what others have attached does not change their keys. */
 int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, const struct rec_attachment *m)
 {
     struct attachment_params p = {0};

@@ -241,7 +241,7 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
     if (r < 0)
         return cli_fail(cli, r, attachment_hint_for(r), "change the parameters of :" TEXT_FMT, TEXT_ARG(m->path));
     temporary_keys_warn(cli, p, m->path);
-    if (response.reason.n) /* a remark */
+    if (response.reason.n) /* after a success, the reason is a remark for the user */
         cli_say(cli, TEXT_FMT "\n", TEXT_ARG(response.reason));
     if (cli->form == OUT_TABLE)
         print_update(m, p, flags, response.same);

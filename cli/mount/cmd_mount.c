@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv mount: the forms of its arguments say which of three it does.
+ * cv mount attaches a store, mounts the namespace, or both. The forms of its arguments decide which.
  *
  *      cv mount s3://b :/data        attach: the bucket's names appear in the namespace, for all hosts
  *      cv mount :/data /mnt/d        mount: the namespace appears on this host
@@ -35,7 +35,7 @@
 
 /* ---- list ----------------------------------------------------------------------------------------------------------------- */
 
-/* "tier=MEM,SSD ttl=1d" */
+/* Adds the cell with the cache parameters, such as "tier=MEM,SSD ttl=1d". */
 static void add_caching(struct out *o, const struct wire_list *params)
 {
     struct buf words cleanup(buf_fini) = {0};
@@ -92,7 +92,8 @@ static int list_attached(struct cli *cli, struct out *o)
     return CLI_OK;
 }
 
-/* A mount may hang. So each is probed on its own thread while the master is asked, and --timeout holds for all of them. */
+/* One mount of this host in the list. A mount may hang, so each is probed on a separate thread while the master is
+ * queried. --timeout covers all of them. */
 struct mounted {
     struct list link;
     struct host_mount mount;
@@ -169,7 +170,7 @@ static int list_attachments(struct cli *cli)
     struct out *o = out_table(columns, array_size(columns));
     struct listing l = {cli, LIST_INIT(l.mounted)};
     const int r = mounts_each(find_mounted, &l);
-    int attached = list_attached(cli, o); /* without a master what is mounted here is still shown */
+    int attached = list_attached(cli, o); /* without a master, this host's mounts are still shown */
     for (struct list *e; (e = list_pop_front(&l.mounted));) {
         struct mounted *m cleanup(freep) = list_entry(e, struct mounted, link);
         thread_join(&m->probe);
@@ -202,14 +203,14 @@ static int parse_mode(const char *name, uint8_t *ret)
     return -EINVAL;
 }
 
-/* Sort the arguments by their form. */
+/* Classifies the arguments by their form: a URI, a path of the namespace, or a mount point. */
 static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish *w)
 {
     if (n > 2)
         return cli_usage(cli, "takes what to mount and where: two arguments");
     for (int i = 0; i < n; i++) {
         const char *a = arguments[i], **to = &w->point;
-        if (namespace_url_rest(a)) /* cli_translate() has left it, because it has a host */
+        if (namespace_url_rest(a)) /* cli_translate() has not rewritten this URL, because it has a host */
             return cli_path(cli, a, &w->path);
         if (strstr(a, "://") && a[0] != ':' && a[0] != '/')
             to = &w->uri;
@@ -256,7 +257,7 @@ static int read_flags(struct cli *cli, struct wish *w)
     return CLI_OK;
 }
 
-/* Hadoop and fsspec have other names for some schemes. */
+/* Reports an invalid URI. Hadoop and fsspec have other names for some schemes. */
 static int refuse_uri(struct cli *cli, const char *uri, const char *why)
 {
     struct store_name s;
@@ -270,7 +271,7 @@ static int refuse_uri(struct cli *cli, const char *uri, const char *why)
                : cli_usage(cli, "%s", why);
 }
 
-/* Everything that can be known without asking anybody. */
+/* Fills in all fields of the attachment that need no request. */
 static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a)
 {
     char scheme[16] = "", why[512];
@@ -301,7 +302,7 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
     return CLI_OK;
 }
 
-/* A path of the namespace without doubled or final slashes, as the list shows it. */
+/* Removes doubled and final slashes from a path of the namespace, as the list shows it. */
 static void tidy_path(char *p)
 {
     char *to = p;
@@ -313,7 +314,7 @@ static void tidy_path(char *p)
     *to = '\0';
 }
 
-/* The path for a URI whose last word is taken: "/s3-bucket-images". */
+/* Builds a longer path, such as "/s3-bucket-images", for a URI whose last name is already in use. */
 static void long_path_of(const char *uri, char out[NAME_MAX + 1])
 {
     size_t n = 0;
@@ -348,9 +349,9 @@ static int print_result(struct cli *cli, const struct wish *w, const char *path,
 {
     static const struct out_column columns[] = {
         {"path", OUT_TEXT}, {"uri", OUT_TEXT}, {"mode", OUT_TEXT}, {"mount_point", OUT_TEXT}};
-    char shown[4096 + 1]; /* and the colon */
+    char shown[4096 + 1]; /* one more byte for the colon */
     if (cli->form == OUT_TABLE)
-        return CLI_OK; /* told step by step */
+        return CLI_OK; /* each step has already printed its result */
     snprintf(shown, sizeof(shown), ":%s", path);
     struct out *o = out_record(columns, array_size(columns));
     out_text(o, shown);

@@ -25,7 +25,8 @@ struct restarting {
     int status;
 };
 
-/* Errors: -ECONNREFUSED the mount has no supervisor; -CV_DEADLINE; -CV_CLOSED; errno. */
+/* Sends one restart request to the mount's supervisor. Errors: -ECONNREFUSED the mount has no supervisor;
+ * -CV_DEADLINE; -CV_CLOSED; errno. */
 static int request_once(pid_t pid, const char *program, uint64_t until_ms, struct supervisor_message *ret)
 {
     char name[64];
@@ -82,7 +83,7 @@ static int restart(struct restarting *t, const char *point)
     return CLI_OK;
 }
 
-/* Bind mounts have no separate cv-fuse, and dead mounts have nothing to restart. */
+/* Restarts the daemon of one mount. Bind mounts have no separate cv-fuse, and dead mounts have nothing to restart. */
 static int restart_each(const struct host_mount *m, void *arg)
 {
     struct restarting *t = arg;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv mount update :/PATH: other keys and parameters for what is attached there, while it is used. */
+/* cv mount update :/PATH changes the keys and parameters of an attachment while it is in use. */
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,7 +17,7 @@ struct wish {
     const char *path;
     bool check, ack_given;
     uint8_t ack;
-    uint32_t access; /* the flags of attachment_update that make it read-only or writable; 0: it stays */
+    uint32_t access; /* the flags of attachment_update that make the attachment read-only or writable; 0: no change */
 };
 
 static int read_wish(struct cli *cli, int argc, char **argv, struct wish *w)
@@ -40,7 +40,7 @@ static int read_wish(struct cli *cli, int argc, char **argv, struct wish *w)
     return cli_any_path(cli, argv[0], w->argument + 1, sizeof(w->argument) - 1);
 }
 
-/* Without any the keys of who types are meant, found as when attaching. */
+/* Collects the new parameters. If none is given, finds the current user's keys, as when attaching. */
 static int fill_params(struct cli *cli, const struct wish *w, struct text uri, struct attachment_params *p)
 {
     char scheme[16] = "", why[512], whole[4097];
@@ -65,7 +65,8 @@ static int fill_params(struct cli *cli, const struct wish *w, struct text uri, s
     return CLI_OK;
 }
 
-/* Its default follows write-back. The names that the cluster knows were listed under the old value, so that has to stay. */
+/* Keeps the value of the parameter `attributes`, whose default depends on write-back. The known names were listed
+ * under the old value, so it has to stay. */
 static int keep_attributes(struct cli *cli, const struct rec_attachment *m, struct attachment_params *p)
 {
     bool has_metadata = m->flags & ATTACHMENT_WRITEBACK;
@@ -85,7 +86,7 @@ static int keep_attributes(struct cli *cli, const struct rec_attachment *m, stru
     return r < 0 ? cli_usage(cli, "%s", why) : CLI_OK;
 }
 
-/* For scripts: whether anything differs from what the attachment had. */
+/* Prints for scripts whether the attachment has changed. */
 static int print_result(struct cli *cli, const struct wish *w, bool changed)
 {
     static const struct out_column columns[] = {{"path", OUT_TEXT}, {"changed", OUT_BOOL}};

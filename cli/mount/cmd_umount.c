@@ -43,8 +43,9 @@ static int report_busy(struct cli *cli, const char *point)
     return CLI_FAILED;
 }
 
-/* A copy of the mount in another mount namespace (made with propagation off: unshare --mount, a container) keeps the
- * super block alive, so the kernel does not notify cv-fuse of an unmount here. */
+/* Reports a mount that another mount namespace still has. A copy of the mount in another mount namespace (made with
+ * propagation off: unshare --mount, a container) keeps the super block alive, so the kernel does not notify cv-fuse
+ * of an unmount here. */
 static int report_elsewhere(struct cli *cli, const char *point, pid_t other, pid_t pid)
 {
     cli_say(cli,
@@ -167,7 +168,8 @@ static void say_unsaved(const struct cli *cli, const struct served *s)
     config_free(its.config);
 }
 
-/* config is the file of the mount's cv-fuse, whose cluster may differ from this command's. "" means unknown. */
+/* Removes a mount from those that its local cluster remembers. config is the file of the mount's cv-fuse, whose
+ * cluster may differ from this command's. "" means unknown. */
 static void forget_mount(struct cli *cli, const char *point, const char *config)
 {
     char dir[PATH_MAX];
@@ -223,7 +225,7 @@ struct detaching {
     bool prompts;
 };
 
-/* Only the mounts of this host are found. */
+/* Prints a mount of the detached path. Only the mounts of this host are found. */
 static int print_mounted(const struct host_mount *m, void *arg)
 {
     const struct detaching *d = arg;
@@ -249,7 +251,8 @@ static int confirm_with_user(const char *path, struct text uri)
     return cli_reads_yes();
 }
 
-/* The keys are deleted with the attachment, so no worker can abort its uploads. */
+/* Warns of unfinished uploads in the store. The keys are deleted with the attachment, so no worker can abort its
+ * uploads. */
 static void warn_of_parts(struct cli *cli, struct text uri)
 {
     static const char *const remedies[][2] = {
@@ -301,7 +304,7 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
     return r < 0 ? cli_fail(cli, r, NULL, "detach :%s", path) : CLI_OK;
 }
 
-/* The trash is purged last, when nothing else prevents detaching. */
+/* Uploads all unsaved changes before a detach. The trash is purged last, when nothing else prevents detaching. */
 static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment, const char *argument)
 {
     /* No attachment has the id 0, so this only checks the caller's rights. */
@@ -317,8 +320,8 @@ static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attach
     return status == CLI_OK ? sync_flush(cli, argument, FLUSH_OPEN_FILES) : status;
 }
 
-/* New unsaved changes can appear after a flush: the master deletes the copies of removed files when their last readers
- * close them. */
+/* Flushes and detaches, and repeats that if necessary. New unsaved changes can appear after a flush: the master
+ * deletes the copies of removed files when their last readers close them. */
 static int save_and_remove(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment,
                            const char *argument, bool force)
 {

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* cv cost --sizes estimates the hit ratio for other cache sizes (cost_sizes.h). */
 #include "cli/mount/cost_sizes.h"
 
 #include <inttypes.h>
@@ -9,14 +10,14 @@
 #define QUARTERS_MAX 32
 #define TODAY        4
 #define SAMPLES_MIN  1000
-#define NEAR_POINTS  2 /* a smaller gain is within the error of the sample */
+#define NEAR_POINTS  2 /* a gain of fewer percentage points is within the error of the sample */
 #define BAR_WIDTH    40
 
 struct curve {
     uint64_t capacity, read_bytes, samples;
     uint64_t missed_bytes[QUARTERS_MAX + 1];
     bool has[QUARTERS_MAX + 1];
-    uint64_t served_bytes, fetched_bytes; /* measured, this month */
+    uint64_t served_bytes, fetched_bytes; /* the bytes that were served and fetched this month, as measured */
 };
 
 static double hits_at(const struct curve *c, unsigned quarters)
@@ -29,7 +30,7 @@ static bool is_known(const struct curve *c)
     return c->samples >= SAMPLES_MIN && c->read_bytes && c->has[TODAY];
 }
 
-/* Returns how many workers that are in the cluster have given no curve. */
+/* Sums the workers' curves. Returns how many workers that are in the cluster have given no curve. */
 static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster_map *map, struct curve *c)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -54,7 +55,8 @@ static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster
     return missing;
 }
 
-/* Workers do not see how much of an opened block a program on their host reads. So only the clients can measure the hit rate. */
+/* Adds the measured traffic. Workers do not know how much of an opened block a program on their host reads. So only
+ * the clients can measure the hit rate. */
 static void add_served(struct curvine *cv, struct curve *c)
 {
     const struct msg_costs request = {.head = cli_head()};
@@ -87,7 +89,7 @@ static int name_sources(const struct curve *c, struct buf *out)
     return r;
 }
 
-/* The least size that comes near the best one. */
+/* Returns the smallest cache size, in quarters of the capacity, whose hit ratio is near the best. */
 static unsigned enough_quarters(const struct curve *c)
 {
     unsigned best = TODAY, enough = 1;

@@ -4,5 +4,5 @@
 
 #include "cli/rpc/connect.h"
 
-/* Returns the exit status. */
+/* Prints the hit ratio for each cache size. Returns the exit status. */
 int cost_sizes_show(struct cli *cli, struct curvine *cv);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Starts a local cluster for cv mount on a host that has none (first_cluster.h). */
 #include "cli/mount/first_cluster.h"
 
 #include <limits.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores and reads the command lines with which the mounts of a local cluster are started again (launch.h). */
 #include "cli/mount/launch.h"
 
 #include <dirent.h>
@@ -74,7 +75,8 @@ bool launch_has_started(const struct buf *launch, pid_t pid)
     return line.n == name_n + n && memcmp(line.p + name_n, argv[1], n) == 0 && process_shares_variables(pid, variables);
 }
 
-/* The length comes first, so that names sort outer mount points before inner ones. */
+/* Builds the file name for a mount point. The length comes first, so that names sort outer mount points before inner
+ * ones. */
 static void name_of(const char *point, char out[NAME_MAX])
 {
     snprintf(out, NAME_MAX, "%04zu-%016" PRIx64 SUFFIX, strlen(point), hash_bytes(0, point, strlen(point)));

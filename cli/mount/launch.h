@@ -13,7 +13,7 @@
 
 #define LAUNCH_ARGUMENTS_MAX 128
 
-/* Uses the variables of this process. argv ends with NULL. Errors: -ENOMEM. */
+/* Builds a launch from argv and the variables of this process. argv ends with NULL. Errors: -ENOMEM. */
 int launch_make(const char *const *argv, struct buf *ret);
 /* Fills argv, which borrows from the launch. Returns the mount point, or NULL if the launch is invalid. */
 const char *launch_arguments(const struct buf *launch, const char *argv[LAUNCH_ARGUMENTS_MAX]);
@@ -22,8 +22,8 @@ int launch_set_variables(const struct buf *launch);
 /* Returns whether pid was started with this launch. The launch must have the variables of this process. */
 bool launch_has_started(const struct buf *launch, pid_t pid);
 
-/* dir is the directory of the local cluster. Errors: errno. */
+/* Stores the launch of a mount point in the directory of the local cluster. Errors: errno. */
 int launch_remember(const char *dir, const char *point, const struct buf *launch);
 void launch_forget(const char *dir, const char *point);
-/* Outer mount points come first. Errors: errno. */
+/* Calls each() for every stored launch, outer mount points first. Errors: errno. */
 int launch_each(const char *dir, void (*each)(const struct buf *launch, void *arg), void *arg);

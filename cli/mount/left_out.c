@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reports the names in a store that the namespace cannot represent (left_out.h). */
 #include "cli/mount/left_out.h"
 
 #include <stdio.h>

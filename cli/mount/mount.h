@@ -11,11 +11,12 @@
 #include "client/curvine.h"
 #include "wire/message.h"
 
-#define ATTACHMENT_REQUEST_MS 60000 /* the leader contacts the store, perhaps more than once */
+/* The timeout for attaching: the leader contacts the store, perhaps more than once. */
+#define ATTACHMENT_REQUEST_MS 60000
 
 struct attachment {
     const char *uri;   /* "" for a scratch attachment */
-    const char *path;  /* in the namespace: "/data" */
+    const char *path;  /* the path in the namespace: "/data" */
     uint8_t mode;      /* enum attachment_mode */
     uint32_t flags;    /* enum attachment_flag */
     uint8_t ack_mode;  /* enum attachment_ack */
@@ -46,7 +47,7 @@ int attachment_ack_parse(const char *name, uint8_t *ret); /* -EINVAL: unknown na
 /* Returns advice for an error, or NULL. */
 const char *attachment_hint_for(int r);
 
-/* Parameters of write-back need an attachment with ATTACHMENT_WRITEBACK. Returns a status. */
+/* Checks that write-back parameters are only given to an attachment with ATTACHMENT_WRITEBACK. Returns a status. */
 int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags);
 
 /* Returns the origin of a found (or with also_given, a given) parameter that would point the attachment at another
@@ -63,7 +64,7 @@ int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, ui
 
 struct host_mounting {
     const char *path;  /* "/data" */
-    const char *point; /* as the user wrote it */
+    const char *point; /* the mount point as the user wrote it */
     const struct mount_options *options;
     bool lasts;   /* the mount outlives this command, so a local cluster remembers it */
     pid_t server; /* mount_point_check() has found exactly this mount, with this cv-fuse; 0: none */

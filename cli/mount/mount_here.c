@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Mounts a path of the namespace on this host: checks the mount point, and starts cv-fuse (mount.h). */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -24,14 +25,15 @@
 #include "cli/rpc/connect.h"
 
 #define READY_MS     30000
-#define PROBE_MS     2000 /* a mount that takes longer to answer is not dead */
+#define PROBE_MS     2000 /* a mount that takes longer to respond is slow, not dead */
 #define DYING_MS     200
 #define DYING_CHECKS 5
 #define RETRY_S      3
 
 /* ---- the command line of cv-fuse ---- */
 
-/* cv-fuse starts in the root directory. Links stay as they are: a rotation may point them elsewhere. */
+/* Makes the key file's path absolute, because cv-fuse starts in the root directory. Symlinks stay, since a rotation
+ * may point them elsewhere. */
 static int make_key_file_absolute(void)
 {
     const char *file = getenv("CURVINE_KEY_FILE");
@@ -44,7 +46,7 @@ static int make_key_file_absolute(void)
     return setenv("CURVINE_KEY_FILE", whole, 1) < 0 ? -errno : 0;
 }
 
-/* Returns a status. */
+/* Builds the launch (launch.h) of the mount's cv-fuse. Returns an exit status. */
 static int launch_of(struct cli *cli, const struct host_mounting *m, const char *point, struct buf *ret)
 {
     char config[PATH_MAX], masters[4096], path[4096], kernel[600];
@@ -133,15 +135,16 @@ static int host_check(struct cli *cli)
     return CLI_OK;
 }
 
-/* Does an automounter (x-systemd.automount in fstab) wait there for us? Whoever goes near the directory waits for the mount as well;
- * the kernel lets only the automounter's group of processes pass, which is ours, and has to be cv-fuse's. */
+/* Returns whether an automounter (x-systemd.automount in fstab) waits at this directory for our mount. Any access to
+ * the directory then waits too. The kernel lets only the automounter's process group pass, which is ours, and must
+ * be cv-fuse's. */
 static bool is_awaited(const char *point)
 {
     struct host_mount there;
     return mounts_find(point, &there) == 0 && strcmp(there.type, "autofs") == 0;
 }
 
-/* When a supervisor was killed, its daemon serves for another moment. */
+/* Returns whether the mount has lost its server. When a supervisor was killed, its daemon serves for another moment. */
 static bool is_dead(const char *point)
 {
     int r = mount_probe(point, PROBE_MS);
@@ -154,7 +157,8 @@ static bool is_dead(const char *point)
     return r == -ENOTCONN;
 }
 
-/* Something is mounted there. What a cv-fuse that died has left is fine: the next one takes it away when it mounts. */
+/* Checks a mount point that already has a mount. The remains of a dead cv-fuse are fine, because the next one
+ * removes them. */
 static int check_mounted(struct cli *cli, struct host_mounting *m, const struct host_mount *there, const char *point)
 {
     struct buf launch cleanup(buf_fini) = {0};
@@ -204,8 +208,9 @@ int mount_point_check(struct cli *cli, struct host_mounting *m, char *out, size_
     return CLI_OK;
 }
 
-/* cv-fuse@ covers the directory with a tmpfs. A mount unit cannot: systemd takes any mount at its path for the unit, and would start the
- * jobs that need it. So the directory itself refuses. That lasts, and so covers the next boot from its first moment. */
+/* Makes the bare mount point refuse writes. cv-fuse@ covers the directory with a tmpfs. A mount unit cannot: systemd
+ * takes any mount at its path for the unit, and would start the jobs that need it. So the directory itself refuses.
+ * That lasts, and so covers the next boot from its first moment. */
 static int lock_directory(const char *point)
 {
     int fd cleanup(closep) = open(point, O_RDONLY | O_DIRECTORY | O_CLOEXEC), flags = 0;
@@ -226,7 +231,7 @@ int mount_await_cluster(struct cli *cli, const struct host_mounting *m, const ch
         cli_say(cli, "cv mount: cannot make '%s' immutable: %s. Root can write to it while nothing is mounted there\n",
                 point, cv_error_text(r));
     int status;
-    /* Even a refusal may pass: at a boot, the clock may not be set yet. */
+    /* Even a refusal may be transient: at boot, the clock may not be set yet. */
     while ((status = cli_connect(cli, ret)) != CLI_OK && status != CLI_USAGE)
         sleep(RETRY_S);
     return status;
@@ -247,7 +252,8 @@ static int make_dirs(const char *path)
         }
 }
 
-/* "…/fuse-mnt-d.log": beside the logs of a local cluster, else where logs of this user belong. */
+/* Builds the path of a mount's log, "…/fuse-mnt-d.log": beside the logs of a local cluster, or else in this user's
+ * log directory. */
 static int log_path(struct cli *cli, const char *point, char *out, size_t size)
 {
     char dir[3000], local[LOCAL_DIR_MAX + 1];
@@ -268,7 +274,7 @@ static int log_path(struct cli *cli, const char *point, char *out, size_t size)
     return r < 0 ? r : n >= (int)size ? -ENAMETOOLONG : 0;
 }
 
-/* Returns a status. */
+/* Starts cv-fuse, and waits until it serves. Returns an exit status. */
 static int start(struct cli *cli, const char *const *argv, const char *path, const char *point)
 {
     char log[4096];
@@ -284,7 +290,8 @@ static int start(struct cli *cli, const char *const *argv, const char *path, con
         return cli_fail(cli, r, NULL, "cv-fuse ended while it mounted :%s at '%s'", path, point);
     if (cli->form == OUT_TABLE)
         print_text(cli->command == cli_command_named("local up") ? stderr
-                                                                 : stdout, /* a shell may evaluate its output */
+                                                                 /* A shell may evaluate the command's stdout. */
+                                                                 : stdout,
                    "mounted :%s at %s (pid %d, log %s)\n", path, point, (int)pid, log);
     return CLI_OK;
 }
@@ -374,7 +381,7 @@ int mount_change(struct cli *cli, const struct host_mounting *m)
     if (r < 0 || !there.ours)
         return cli_fail(cli, r < 0 ? r : -EINVAL, "cv mount lists what is mounted", "'%s' is not a Curvine mount",
                         m->point);
-    /* nosuid and nodev are what a FUSE mount has unless told otherwise; a remount would drop them. */
+    /* nosuid and nodev are what a FUSE mount has by default; a remount would drop them. */
     snprintf(options, sizeof(options), "remount,nosuid,nodev,%s", m->options->kernel);
     /* -i: not by way of mount.curvine, which would come here again. Since util-linux 2.39, mount prefers fsconfig(2),
      * by which FUSE refuses the options that it has already. */

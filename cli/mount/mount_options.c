@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the mount options of fstab and mount(8) into settings for the kernel and cv-fuse (mount_options.h). */
 #include "cli/mount/mount_options.h"
 
 #include <errno.h>
@@ -8,10 +9,10 @@
 #include "conf/nearest.h"
 
 enum meaning {
-    KERNEL,  /* cv-fuse passes it to the kernel, or acts on it: fuse.mount_options */
-    IMPLIES, /* stands for the options in argument; later options may override them */
+    KERNEL,  /* cv-fuse passes the option to the kernel, or acts on it: fuse.mount_options */
+    IMPLIES, /* the option stands for those in `argument`; later options may override them */
     NOTHING, /* meant for mount(8) or systemd, or always true */
-    REFUSED, /* cannot be supported; argument gives the reason */
+    REFUSED, /* the option cannot be supported; `argument` gives the reason */
     REMOUNT,
     OVER,
     WAIT,
@@ -22,7 +23,7 @@ enum meaning {
     AUTHORITY,
     TIMEOUT,
     NAMES,
-    KEEP_SECONDS, /* seconds, for the setting that argument names */
+    KEEP_SECONDS, /* the value is in seconds, for the setting that `argument` names */
 };
 
 static const struct row {
@@ -92,9 +93,9 @@ static const struct row {
     {"iversion", NOTHING, NULL},
     {"noiversion", NOTHING, NULL},
     {"nomand", NOTHING, NULL},
-    {"default_permissions", NOTHING, NULL}, /* always */
-    {"auto_cache", NOTHING, NULL},          /* always: pages stay while the content is the same */
-    {"big_writes", NOTHING, NULL},          /* always */
+    {"default_permissions", NOTHING, NULL}, /* always in effect */
+    {"auto_cache", NOTHING, NULL},          /* always in effect: pages stay while the content is the same */
+    {"big_writes", NOTHING, NULL},          /* always in effect */
 
     {"mand", REFUSED, "Linux has no mandatory locks any more"},
     {"allow_root", REFUSED, "allow_other lets all users in; permissions decide"},

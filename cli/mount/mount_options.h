@@ -13,10 +13,10 @@
 
 struct mount_options {
     bool over, allow_other;
-    bool waits;                 /* for the masters, without a limit; the bare directory is locked */
+    bool waits;                 /* wait for the masters without a limit, and lock the bare directory until then */
     bool remount;               /* change the kernel's options of an existing mount */
-    char kernel[512];           /* for the kernel, in order: "noexec,sync" */
-    char *sets[MOUNT_SETS_MAX]; /* for cv-fuse: "fuse.attr_timeout_ms=2000ms" */
+    char kernel[512];           /* the options for the kernel, in order: "noexec,sync" */
+    char *sets[MOUNT_SETS_MAX]; /* the settings for cv-fuse: "fuse.attr_timeout_ms=2000ms" */
     unsigned n_sets;
     char *copy; /* the values point into this string */
 };

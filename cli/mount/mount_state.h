@@ -7,7 +7,7 @@
 /* Returns whether a mount's configuration file ("" for the default) is the same as the command's. */
 bool mount_shares_config(struct cli *cli, const char *config);
 
-/* How long a mount may take to respond: two seconds, or a shorter --timeout. */
+/* Returns how long a mount may take to respond: two seconds, or a shorter --timeout. */
 uint32_t mount_patience_ms(const struct cli *cli);
 
 /* Probes the mount, from any thread. Returns NULL if the mount works, or if this user has no access. */

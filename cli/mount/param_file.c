@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the NAME=VALUE lines of a --param-file (param_file.h). */
 #include "cli/mount/param_file.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds a store's missing credentials where its vendor's tools keep them (store_keys.h). */
 #include "cli/mount/store_keys.h"
 
 #include <errno.h>
@@ -14,7 +15,8 @@
 
 #define TOKEN_FILE_MAX 4096
 
-/* A way applies if its first variable is set. The parameter gets the variable's value, or a fixed one. */
+/* One way to find a cloud's credentials in the environment. It applies if its first variable is set. The parameter
+ * gets the variable's value, or a fixed one. */
 struct way {
     struct setting {
         const char *variable, *parameter, *fixed;
@@ -125,8 +127,8 @@ static int take_hub_token_file(struct attachment_params *p)
     return *token ? attachment_params_find(p, "token", token, p->profile) : 0;
 }
 
-/* The user's token is meant for the server that HF_ENDPOINT names. It may grant far more access than its owner wants to
- * share with a cluster. */
+/* Finds the token and the endpoint for hf://. The user's token is meant for the server that HF_ENDPOINT names. It
+ * may grant far more access than its owner wants to share with a cluster. */
 static int find_for_hub(struct attachment_params *p, const char *uri)
 {
     static const struct way endpoint = {{{"HF_ENDPOINT", "endpoint"}}}, token = {{{"HF_TOKEN", "token"}}};

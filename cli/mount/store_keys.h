@@ -5,7 +5,7 @@
 
 #include "cli/mount/attachment_params.h"
 
-/* Errors: -EINVAL with the reason in why; -ENOMEM. */
+/* Adds the missing credentials and settings to p. Errors: -EINVAL with the reason in why; -ENOMEM. */
 int store_keys_find(struct attachment_params *p, const char *scheme, const char *uri, char *why, size_t size);
 
 /* After the leader has failed to reach the store, adds this shell's proxy or CA if that may help. Returns whether one

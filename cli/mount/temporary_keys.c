@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Warns of temporary keys in an attachment, or replaces them by their AWS profile (temporary_keys.h). */
 #include "cli/mount/temporary_keys.h"
 
 #include "base/printable.h"
@@ -6,7 +7,8 @@
 #include "cli/host/process.h"
 #include "cli/rpc/connect.h"
 
-/* This can be determined only for a local cluster. */
+/* Returns whether the daemons read the same AWS profiles as this user. That can be determined only for a local
+ * cluster. */
 static bool daemons_read_our_profiles(struct cli *cli)
 {
     static const char *const variables[] = {"HOME", "AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE", NULL};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keys with a session token expire within hours, and an attachment stays for months. */
+/* Handles temporary keys in an attachment. Keys with a session token expire within hours, and an attachment stays
+ * for months. */
 #pragma once
 
 #include "cli/cli.h"

@@ -11,7 +11,8 @@ enum unmount_how {
     UNMOUNT_FORCE,  /* for a hung mount: fails pending requests, and stops cv-fuse */
 };
 
-/* point and m come from mounts_find(). Reports failures, with the processes that use the mount. Returns a status. */
+/* Unmounts a mount of this host. point and m come from mounts_find(). Reports failures, with the processes that use
+ * the mount. Returns a status. */
 int unmount_here(struct cli *cli, const char *point, const struct host_mount *m, enum unmount_how how);
 
 /* As unmount_here(), for a mount that is gone here while its cv-fuse, pid, serves another mount namespace. It fails

@@ -29,10 +29,10 @@ struct node {
     struct cli *cli;
     struct curvine *cv;
     struct cluster_map map;
-    const char *name; /* as typed */
+    const char *name; /* the worker's name as the user typed it */
     struct rec_worker worker;
     bool is_former;     /* a restore has removed the worker */
-    struct buf records; /* a former worker borrows from this buffer */
+    struct buf records; /* the NODE records, from which a former worker borrows */
     bool dry_run, force;
     uint64_t wait_ms;
     uint32_t lease_ms;
@@ -61,7 +61,8 @@ static bool has_name(const struct rec_worker *w, const char *name)
            (is_id(name) && strtoull(name, NULL, 16) == w->worker);
 }
 
-/* A worker is replaced if its host was reinstalled, so that another worker responds at its address. */
+/* Returns whether the worker was replaced. A worker is replaced if its host was reinstalled, so that another worker
+ * responds at its address. */
 static bool is_replaced(const struct cluster_map *map, const struct rec_worker *w)
 {
     for (unsigned i = 0; !w->up && i < map->count; i++)
@@ -91,7 +92,7 @@ static bool find_former(struct node *n, struct rec_worker *ret)
     return false;
 }
 
-/* A removed worker is not in the map: only its id names it. */
+/* Finds the worker that the user has named. A removed worker is not in the map: only its id names it. */
 static int find_worker(struct node *n, enum worker_duty duty)
 {
     const bool also_removed = duty == WORKER_SERVING;
@@ -205,8 +206,8 @@ static int move_frozen(struct node *n)
     return CLI_FAILED;
 }
 
-/* Frozen files do not count in `left`: a drained worker keeps its cached copies, and scripts wait for that field to
- * reach 0. */
+/* Counts the frozen files that must move. Frozen files do not count in `left`: a drained worker keeps its cached
+ * copies, and scripts wait for that field to reach 0. */
 static int count_frozen(const struct node *n)
 {
     struct drain_frozen f;
@@ -251,7 +252,7 @@ static int drain(struct node *n)
     return CLI_FAILED;
 }
 
-/* Readers may use a layout from before the last move until its lease ends. */
+/* Removes a drained worker. Readers may use a layout from before the last move until its lease ends. */
 static int remove_drained(struct node *n)
 {
     for (uint32_t ms = 0; ms < n->lease_ms && n->worker.up && !interrupted(); ms += STEP_MS)
@@ -322,7 +323,7 @@ static bool find_record(const struct node *n, bool of_gateway, struct buf *body,
     return false;
 }
 
-/* A gateway that still runs registers again. */
+/* Deletes a gateway's record. A gateway that still runs registers again. */
 static int forget_gateway(struct node *n, const struct rec_record *gateway)
 {
     n->worker = (struct rec_worker){get_be64(gateway->key.p), gateway->value};
@@ -334,7 +335,8 @@ static int forget_gateway(struct node *n, const struct rec_record *gateway)
                  : print(n, n->dry_run ? "unchanged" : "removed");
 }
 
-/* Sets *ret_done if the name does not refer to exactly one worker, so that there is no drain to undo. */
+/* Ends the maintenance of the named nodes. Sets *ret_done if the name does not refer to exactly one worker, so that
+ * there is no drain to undo. */
 static int end_maintenance(const struct node *n, bool *ret_done)
 {
     struct node_set s cleanup(node_set_fini) = {n->cli};

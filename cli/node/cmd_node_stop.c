@@ -19,7 +19,8 @@
 struct verdict {
     uint32_t voters, voters_left, masters_left, workers_left;
     bool stops_voter, stops_worker;
-    uint64_t files, bytes, named[FILES_NAMED]; /* that could not be read */
+    /* The files and bytes that would become unreadable, and the first such inodes. */
+    uint64_t files, bytes, named[FILES_NAMED];
 };
 
 static bool loses_quorum(const struct verdict *v)

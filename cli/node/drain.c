@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Monitors the drain of a worker, and records the files that its removal loses (drain.h). */
 #include "cli/node/drain.h"
 
 #include <errno.h>
@@ -17,11 +18,11 @@
 #include "cli/rpc/repair.h"
 #include "client/rpc/client_query.h"
 
-#define PAUSE_MS      250ull /* between two polls */
+#define PAUSE_MS      250ull /* the pause between two polls */
 #define STEP_MS       50
 #define RETRY_MS      3000ull   /* the master stops choosing a full or dead target within seconds */
-#define STALL_MS      120000ull /* when nothing moves, and the leader knows no reason */
-#define REQUESTED_MAX 100u      /* files */
+#define STALL_MS      120000ull /* a drain gives up after this time if nothing moves, and the leader knows no reason */
+#define REQUESTED_MAX 100u      /* the most files whose repair state one poll requests */
 #define WAITS_SHOWN   10
 
 typedef int block_fn(void *arg, const struct rec_drain_block *b, bool first_of_file);
@@ -100,7 +101,7 @@ struct drain {
     struct progress progress;
     struct drain_count left, done;
     struct buf requested; /* packed inodes of the first remaining files that can be read */
-    uint64_t inode;       /* the last of them */
+    uint64_t inode;       /* the last inode in `requested` */
     unsigned waits_shown;
 };
 
@@ -120,7 +121,7 @@ static int visit_block(void *arg, const struct rec_drain_block *b, bool first_of
     return buf_append(&d->requested, id, sizeof(id));
 }
 
-/* Returns 1 if something has moved. */
+/* Polls the drain's progress. Returns 1 if something has moved. */
 static int poll_drain(struct drain *d, const struct drain_count *expected)
 {
     const struct drain_count before = d->left;
@@ -172,7 +173,7 @@ static int should_give_up(struct drain *d, uint64_t idle_ms)
     if (r < 0)
         return r;
     rec_for_each (repair_failure, f, &a.files)
-        open += f.error == ETXTBSY || f.error == CV_STALE_EPOCH; /* its writer has overtaken the copy */
+        open += f.error == ETXTBSY || f.error == CV_STALE_EPOCH; /* the file's writer has overtaken the copy */
     bool all_held_up = a.files.count == d->requested.n / sizeof(uint64_t);
     bool is_final =
         all_held_up ? idle_ms >= (open ? d->o->wait_ms : RETRY_MS) : idle_ms >= max(d->o->wait_ms, STALL_MS);
@@ -182,7 +183,7 @@ static int should_give_up(struct drain *d, uint64_t idle_ms)
     return is_final;
 }
 
-/* Each poll reads all extent rows, so the pause lasts twice as long as the poll. */
+/* Polls until the drain ends. Each poll reads all extent rows, so the pause lasts twice as long as the poll. */
 static int watch(struct drain *d, const struct drain_count *expected)
 {
     for (uint64_t moved_ms = clock_ms();;) {

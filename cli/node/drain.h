@@ -7,7 +7,7 @@
 
 struct drain_count {
     uint64_t files, bytes;
-    uint64_t sole_bytes; /* of these, bytes that no other worker has */
+    uint64_t sole_bytes; /* the part of the bytes that no other worker has */
 };
 
 /* Counts the data that the worker holds now. Errors: of the master; -CV_CANCELLED. */
@@ -15,8 +15,8 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret);
 
 struct drain_options {
     uint64_t worker;
-    bool up;          /* false: only blocks that have another replica can move */
-    uint64_t wait_ms; /* for files that are open for writing, since the last block moved */
+    bool up;          /* the worker is up; otherwise only blocks that have another replica can move */
+    uint64_t wait_ms; /* how long to wait for files that are open for writing, since the last block moved */
 };
 
 /* Waits while blocks move, and shows progress and failures on stderr. ret_left is the data that the worker still holds.
@@ -30,7 +30,7 @@ int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved);
 
 struct drain_frozen {
     unsigned sets;  /* frozen sets that have no versions */
-    uint64_t bytes; /* their bytes that had to move */
+    uint64_t bytes; /* the bytes of those sets that had to move */
     uint64_t files_left, bytes_left;
 };
 

@@ -41,7 +41,7 @@ static int fill(const struct move *m, const struct block_place *b, uint32_t firs
                                BLOCK_MS, &body);
 }
 
-/* The worker may have only some chunks of a block. The others may be lost already. */
+/* Has the new owner copy one block. The worker may have only some chunks of a block. The others may be lost already. */
 static int move_block(const struct block_place *b, void *arg)
 {
     const struct move *m = arg;

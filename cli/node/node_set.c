@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Selects nodes by id, address or host, and puts them in maintenance (node_set.h). */
 #include "cli/node/node_set.h"
 
 #include <errno.h>
@@ -43,7 +44,7 @@ static void add(struct node_set *s, struct set_node n)
     s->nodes[s->count++] = n;
 }
 
-/* The worker runs, but some clients cannot rely on it. */
+/* Returns whether the worker runs, but some clients cannot rely on it. */
 static bool is_useless(const struct node_set *s, uint64_t worker)
 {
     rec_for_each (node_info, n, &s->view.leader->response.nodes)
@@ -126,7 +127,7 @@ static bool is_at(const struct set_node *n, struct text host)
                       (colon && text_equal((struct text){n->address.p, (uint32_t)(colon - n->address.p)}, host)));
 }
 
-/* A master stops with the journal beside it. */
+/* Returns whether the name refers to this voter's master. A master stops with the journal beside it. */
 static bool has_master(const struct node_set *s, const struct set_node *voter, const char *name)
 {
     const struct raft_view_member *member = raft_view_find(&s->view.voters, voter->id);
@@ -182,7 +183,8 @@ static bool map_lags(const struct node_set *s, bool absent)
     return false;
 }
 
-/* The leader copies the record to its map at its next tick, and a drain chooses workers by the map. An old leader never does. */
+/* Waits until the map of workers shows the maintenance. The leader copies the record to its map at its next tick,
+ * and a drain chooses workers by the map. An old leader never does. */
 static void await_map(const struct node_set *s, bool absent)
 {
     for (const uint64_t end_ms = clock_ms() + MAP_MS; clock_ms() < end_ms && map_lags(s, absent);)

@@ -12,13 +12,13 @@ struct set_node {
     uint64_t id;
     enum node_role role;
     struct text host, address; /* the host may be unknown */
-    bool up;                   /* a voter must also have caught up */
-    bool absent;               /* in maintenance */
-    bool sick;                 /* up, but slow or failing */
+    bool up;                   /* a voter counts as up only if it has also caught up */
+    bool absent;               /* the node is in maintenance */
+    bool sick;                 /* the node is up, but slow or failing */
     const char *chosen;        /* the argument that selected the node, or NULL */
 };
 
-/* Initialize cli, and zero the rest. */
+/* The nodes of the cluster. The caller sets `cli`, and zeroes the rest. */
 struct node_set {
     struct cli *cli;
     struct curvine *cv;
@@ -28,8 +28,8 @@ struct node_set {
     struct set_node *nodes;
     uint32_t count;
     struct buf record;
-    struct wire_list absences; /* REC absence */
-    uint64_t revision;         /* of the absences' record */
+    struct wire_list absences; /* the nodes in maintenance, as REC absence */
+    uint64_t revision;         /* the revision of the maintenance record */
 };
 void node_set_fini(struct node_set *s);
 
@@ -41,8 +41,8 @@ int node_set_refresh(struct node_set *s);
 /* Selects one node by id or address, or all nodes of a host. Returns their number. */
 uint32_t node_set_choose(struct node_set *s, const char *name);
 
-/* Puts the chosen nodes in maintenance until until_ns, or ends it with 0. Errors: -CV_CONFLICT the record has changed
- * meanwhile; of cli_record_put(). */
+/* Puts the chosen nodes in maintenance until until_ns, or ends it with 0. Errors: -CV_CONFLICT the record has
+ * changed since it was read; those of cli_record_put(). */
 int node_set_store(const struct node_set *s, uint64_t until_ns);
 
 /* Prints the chosen nodes. Returns a status. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Prints a command's failure as a line of JSON, if CURVINE_ERRORS requests that (failure.h). */
 #include "cli/out/failure.h"
 
 #include <stdatomic.h>
@@ -25,7 +26,7 @@ static ssize_t keep_and_write(void *cookie, const char *p, size_t size)
     memmove(said, said + said_bytes - kept, kept);
     memcpy(said + kept, p + size - added, added);
     said_bytes = kept + added;
-    return (ssize_t)fwrite(p, 1, size, plain); /* raw: its writer has escaped it */
+    return (ssize_t)fwrite(p, 1, size, plain); /* raw: the writer has escaped this text */
 }
 
 void failure_init(void)
@@ -56,7 +57,7 @@ int failure_report(int status)
         return status;
     struct buf line cleanup(buf_fini) = {0};
     const int error = first_error;
-    fflush(stdout); /* both may go to one file */
+    fflush(stdout); /* stdout and stderr may go to one file */
     flockfile(stderr);
     const bool ends_line = said_bytes && said[said_bytes - 1] == '\n';
     said[said_bytes - ends_line] = 0;

@@ -10,13 +10,14 @@
  */
 #pragma once
 
-/* Must be called before any thread starts. The programs that cv starts do not inherit CURVINE_ERRORS. */
+/* Reads CURVINE_ERRORS. Must be called before any thread starts. The programs that cv starts do not inherit
+ * CURVINE_ERRORS. */
 void failure_init(void);
 
 /* Returns cv_error_name() of an error that a message reports. The first such error becomes "error". Thread-safe. */
 const char *failure_name(int r);
 
-/* Prints the line, if it was requested and status is not 0. Returns status. */
+/* Prints the JSON line of the failure, if that was requested and status is not 0. Returns status. */
 int failure_report(int status);
 
 /* Reports that --timeout has passed. This is safe in a signal handler. */

@@ -110,7 +110,7 @@ static void print_rows(struct out *o)
 static int print_end(struct out *o)
 {
     bool scripts = o->form == OUT_AS_JSON || o->form == OUT_AS_YAML;
-    if (o->n || !scripts) /* people get the headings of a table without rows */
+    if (o->n || !scripts) /* people get the headings even for a table without rows */
         print_rows(o);
     if (scripts)
         out_scripts_end(&o->sheet, o->form, o->begun);
@@ -240,7 +240,7 @@ int out_print(struct out *o, FILE *to, enum out_form form, bool colour)
             (void)print_end(o);
         return -ENOMEM;
     }
-    assert(o->n % o->n_columns == 0); /* whole rows */
+    assert(o->n % o->n_columns == 0); /* the cells must fill whole rows */
     if (o->flows)
         return print_end(o);
     struct out_sheet s cleanup(out_sheet_fini) = {.to = to};

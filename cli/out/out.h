@@ -43,8 +43,8 @@ enum out_type { OUT_TEXT, OUT_NUMBER, OUT_SIZE, OUT_TIME, OUT_DURATION, OUT_BOOL
 struct out_column {
     const char *name; /* key in json; the heading is the same in capitals, '_' as ' ' */
     enum out_type type;
-    bool wide;           /* left out of "table" */
-    const char *heading; /* for people, in place of a released name */
+    bool wide;           /* the column appears only with -o wide, and in JSON and YAML */
+    const char *heading; /* the heading for people, in place of a released name */
 };
 
 enum out_form { OUT_TABLE, OUT_WIDE, OUT_AS_JSON, OUT_AS_YAML };

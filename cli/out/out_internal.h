@@ -28,7 +28,7 @@ struct out_child {
 struct out_sheet {
     FILE *to;
     struct buf text;
-    int error; /* the first one */
+    int error; /* the first write error */
 };
 
 struct out {
@@ -41,7 +41,7 @@ struct out {
     struct out_child *children;
     uint32_t n_children;
 
-    /* These fields serve a flowing table. */
+    /* The fields below serve a table that is printed while it grows (out_flow()). */
     bool flows, begun; /* begun: rows have been printed */
     enum out_form form;
     bool colours;

@@ -21,7 +21,7 @@ static const char *const colours[] = {
 /* A formatted cell. p points to the cell's text or to small, or else to the allocated string `made`. */
 struct shown {
     const char *p;
-    int width; /* columns of a terminal */
+    int width; /* the text's width in terminal columns */
     char small[64];
     char *made;
 };
@@ -109,7 +109,7 @@ static void show_number(uint64_t value, enum out_type type, char *out, size_t si
     }
 }
 
-/* The caller frees ret with shown_fini(). ret->p is NULL without memory. */
+/* Formats a cell for people. The caller frees ret with shown_fini(). ret->p is NULL without memory. */
 static void show(const struct out *o, const struct cell *c, enum out_type type, struct shown *ret)
 {
     *ret = (struct shown){.p = "-", .width = 1};

@@ -19,7 +19,8 @@
 /* Escapes one character for a JSON string. */
 static void put_escaped(struct out_sheet *s, unsigned char c)
 {
-    static const char letters[] = "\"\"\\\\\bb\ff\nn\rr\tt"; /* character, letter after the backslash */
+    /* Pairs of a character and the letter that follows its backslash. */
+    static const char letters[] = "\"\"\\\\\bb\ff\nn\rr\tt";
     char text[8];
     const char *l = letters;
     while (*l && (unsigned char)*l != c)
@@ -92,7 +93,8 @@ static void put_tree(struct out_sheet *s, const json_t *value, int depth)
     char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_INDENT(INDENT));
     if (!text)
         out_no_memory(s);
-    for (char *rest = text, *line; rest && (line = strsep(&rest, "\n"));) { /* in strings a newline is \n */
+    /* A newline inside a JSON string is escaped, so this splits only between lines. */
+    for (char *rest = text, *line; rest && (line = strsep(&rest, "\n"));) {
         out_puts(s, line);
         if (rest)
             new_line(s, depth);
@@ -166,7 +168,7 @@ static void write_json_document(const struct out *o, struct out_sheet *s, int de
 
 /* ---- yaml ----------------------------------------------------------------------------------------------------------------- */
 
-/* A plain string needs no quotes, because no YAML reader takes it for anything else. */
+/* Returns whether a string needs no quotes in YAML, because no reader takes it for anything else. */
 static bool is_plain(const char *s)
 {
     static const char *const words[] = {"true", "false", "yes", "no", "on", "off", "null", "y", "n", "nan", "inf"};
@@ -185,7 +187,7 @@ static bool is_plain(const char *s)
 static void write_yaml_key(struct out_sheet *s, const char *name, int depth, bool beside_dash)
 {
     out_blanks(s, beside_dash ? 1 : depth * INDENT);
-    out_puts(s, name); /* the name of a column: a plain word */
+    out_puts(s, name); /* a column's name is a plain word, and needs no quotes */
     out_puts(s, ":");
 }
 
@@ -200,7 +202,7 @@ static void write_yaml_tree(struct out_sheet *s, const json_t *value, int depth,
         if (json_is_string(value) && is_plain(json_string_value(value)))
             out_puts(s, json_string_value(value));
         else
-            put_tree(s, value, 0); /* json's scalars and empty containers are YAML */
+            put_tree(s, value, 0); /* JSON's scalars and empty containers are valid YAML */
         out_puts(s, "\n");
         return;
     }
@@ -212,7 +214,7 @@ static void write_yaml_tree(struct out_sheet *s, const json_t *value, int depth,
         out_puts(s, "-");
         write_yaml_tree(s, member, depth + 1, true);
     }
-    bool beside_dash = after_dash; /* the first key stands in the dash's line */
+    bool beside_dash = after_dash; /* the first key of a list's item goes on the same line as the item's "-" */
     json_object_foreach ((json_t *)(uintptr_t)value, key, member) {
         write_yaml_key(s, key, depth, beside_dash);
         beside_dash = false;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Handles Ctrl-C and SIGTERM in long commands (interrupt.h). */
 #include "cli/progress/interrupt.h"
 
 #include <pthread.h>
@@ -10,7 +11,7 @@
 #include "base/thread.h"
 #include "cli/cli.h"
 
-#define PATIENCE_US 500000 /* for the command to end by itself */
+#define PATIENCE_US 500000 /* the time that the command gets to end by itself */
 #define HELD_TIMES  6
 
 static _Atomic bool held;

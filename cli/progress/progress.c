@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Shows the progress and the summary of a long command, from a separate thread (progress.h). */
 #include "cli/progress/progress.h"
 
 #include <assert.h>
@@ -233,7 +234,7 @@ static void summary(struct progress *p)
 static void print_interrupted(void *arg)
 {
     struct progress *p = arg;
-    pthread_mutex_lock(&p->mutex); /* never unlocked */
+    pthread_mutex_lock(&p->mutex); /* never unlocked, because the process is about to end */
     clear_line(p);
     fflush(p->to);
     summary(p);

@@ -25,11 +25,11 @@
 #include "base/thread.h"
 #include "cli/cli.h"
 
-#define PROGRESS_SAMPLES  16 /* of bytes done, for the current rate: 4 s on a terminal */
-#define PROGRESS_FAILURES 20 /* shown to people one by one; json has all */
+#define PROGRESS_SAMPLES  16 /* samples of the bytes done, for the current rate: 4 s on a terminal */
+#define PROGRESS_FAILURES 20 /* failures that people get one by one; the JSON has all */
 
 enum progress_form {
-    PROGRESS_LIVE,  /* one line in place */
+    PROGRESS_LIVE,  /* one line that is redrawn in place */
     PROGRESS_LINES, /* a line every few seconds */
     PROGRESS_JSON,
 };
@@ -44,7 +44,7 @@ struct progress_view {
 };
 
 struct progress_style {
-    unsigned width; /* columns; LIVE only */
+    unsigned width; /* the terminal's columns; only for PROGRESS_LIVE */
     bool colour, utf8;
 };
 
@@ -75,13 +75,15 @@ struct progress {
     unsigned samples;
 };
 
-/* summary_to receives the summary and the JSON. NULL means stdout. Commands that write data to stdout pass stderr. */
+/* Starts to show progress. summary_to receives the summary and the JSON. NULL means stdout. Commands that write data
+ * to stdout pass stderr. */
 void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE *summary_to);
 
 void progress_expect(struct progress *p, uint64_t files, uint64_t bytes);
 void progress_counted(struct progress *p);
 void progress_add(struct progress *p, uint64_t files, uint64_t bytes);
-void progress_forget(struct progress *p, uint64_t bytes); /* of a file that failed: totals count whole files */
+/* Takes back the bytes of a failed file: totals count whole files. */
+void progress_forget(struct progress *p, uint64_t bytes);
 
 /* Reports a failed file. path is in the form that the user knows. If why is NULL, the error's text is used. */
 void progress_fail(struct progress *p, int r, const char *path, const char *why);

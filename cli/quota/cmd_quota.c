@@ -17,7 +17,7 @@ static int show(const struct quota_command *c, bool wait)
     return cli_print(c->cli, o);
 }
 
-/* 0 is refused, because it would mean "no limit" to some users and "no space" to others. */
+/* Parses a limit. 0 is refused, because it would mean "no limit" to some users and "no space" to others. */
 static bool parse_limit(const char *text, uint64_t *ret)
 {
     *ret = 0;

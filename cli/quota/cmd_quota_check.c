@@ -10,7 +10,7 @@
 #include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
-#define TRIES 3 /* the first listing itself may bring names from a store */
+#define TRIES 3 /* a comparison is repeated, since the first listing itself may bring names from a store */
 
 enum verdict { SAME, DIFFERS, IN_USE, REPAIRED };
 
@@ -25,7 +25,7 @@ static int by_number(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Returns 1 or 0, or -ENOMEM. */
+/* Returns 1 if the walk has met this inode before, and otherwise records it and returns 0. Errors: -ENOMEM. */
 static int met_before(struct found *f, uint64_t inode)
 {
     uint64_t *key = malloc(sizeof(*key));
@@ -54,7 +54,7 @@ static int compare(const struct quota_command *c, struct rec_quota *quota, struc
 {
     char where[PATH_MAX + 256], top[PATH_MAX + 2];
     struct msg_quota_get_response before, after;
-    snprintf(top, sizeof(top), "%s/.", c->path); /* its last name may be a symlink */
+    snprintf(top, sizeof(top), "%s/.", c->path); /* the path's last name may be a symlink */
     *ret = IN_USE;
     for (int tries = 0; *ret == IN_USE && tries < TRIES; tries++) {
         int status = quota_wait(c, true, &before);

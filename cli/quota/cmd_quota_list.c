@@ -15,7 +15,7 @@
 #define DEPTH_MAX (PATH_MAX / 2)
 
 struct directory {
-    struct link link; /* key: its inode */
+    struct link link; /* keyed by the directory's inode */
     struct directory *older;
     uint64_t above;
     bool listed;
@@ -90,7 +90,8 @@ static int name_those_in(struct finder *f, struct directory *dir)
     return 0;
 }
 
-/* A directory that has moved meanwhile, or whose name the caller may not read, shows as its inode. */
+/* Builds a directory's path. One that has moved during the listing, or whose name the caller may not read, shows as
+ * its inode. */
 static int path_of(struct finder *f, uint64_t inode, char **ret)
 {
     struct buf path cleanup(buf_fini) = {0};

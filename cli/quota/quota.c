@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers of the cv quota commands: they resolve the directory, and query and show its quota (quota.h). */
 #include "cli/quota/quota.h"
 
 #include <errno.h>

@@ -26,7 +26,7 @@ int quota_open(struct quota_command *c, const char *argument);
 void quota_fini(struct quota_command *c);
 
 int quota_query(const struct quota_command *c, uint64_t directory,
-                struct msg_quota_get_response *ret); /* 0 or an error */
+                struct msg_quota_get_response *ret); /* returns 0 or an error */
 int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_limit, uint64_t files_limit);
 /* Polls until the tree is counted, or with `all`, until all trees are. */
 int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_response *ret);

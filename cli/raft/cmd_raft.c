@@ -17,7 +17,7 @@
 #include "cli/rpc/connect.h"
 
 #define POLL_MS     10000
-#define SETTLE_MS   1500 /* every member has responded to a new leader by then */
+#define SETTLE_MS   1500 /* within this time every member has responded to a new leader */
 #define AGAIN_MS    100
 #define CHANGE_MS   30000
 #define CATCH_UP_MS 600000
@@ -26,7 +26,7 @@
 
 struct findings {
     struct cli *cli;
-    struct out *table; /* what, try */
+    struct out *table; /* the table of problems, with the columns "what" and "try" */
     uint32_t n;
 };
 
@@ -349,7 +349,8 @@ int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("snapshot")};
     for (uint32_t i = 0; i < c.view.known; i++) {
         const struct master_says *master = &c.view.list[i];
-        int r = master->journal.error; /* from the last poll: a silent master would use up the whole deadline */
+        /* The error of the last poll, since a silent master would use up the whole deadline. */
+        int r = master->journal.error;
         if (r < 0 && !master->configured)
             continue;
         struct buf text cleanup(buf_fini) = {0};

@@ -104,7 +104,8 @@ static int identify(struct wanted *w, const char *address, uint64_t *ret)
     return *ret ? CLI_OK : cli_fail(cli, -CV_BAD_MESSAGE, NULL, "ask who is at %s", address);
 }
 
-/* A master that listens only on loopback could become a leader that the new host cannot reach. */
+/* Checks that other hosts can reach the masters. A master that listens only on loopback could become a leader that
+ * the new host cannot reach. */
 static int check_reached(struct cli *cli, const char *address)
 {
     struct cluster_view m cleanup(cluster_view_fini) = {.count = 0};
@@ -166,7 +167,8 @@ static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind
     const struct raft_view_member *m = raft_view_find(&c->view.voters, node);
     uint32_t full = raft_view_voters(&c->view.voters, true);
     const struct raft_view_member *other = c->count ? raft_view_find(&c->view.voters, c->steps[0].node) : NULL;
-    uint32_t added = c->count && !w->journal_only && !w->learner && !(other && other->voter); /* its replacement */
+    /* Counts the member's replacement. */
+    uint32_t added = c->count && !w->journal_only && !w->learner && !(other && other->voter);
     if (m && m->voter && !m->journal_only && full + added == 1)
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first",
                         "%s is the last full voter: no other member has the namespace", m->address);
@@ -174,7 +176,7 @@ static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first, or use --force",
                         "%s is one of two full voters: if the other is lost, everything is lost", m->address);
     if (c->view.voters.leader == node && m && full > 1)
-        raft_change_step(c, STEP_HAND_OVER, node); /* first, to avoid an election */
+        raft_change_step(c, STEP_HAND_OVER, node); /* hand over the leadership first, to avoid an election */
     raft_change_step(c, kind, node)->flags = w->force ? LINK_ADMIN_FORCE : 0;
     return CLI_OK;
 }
@@ -189,8 +191,8 @@ static int name_member(struct wanted *w, const char *name, bool gone_is_fine, ui
     return raft_view_fail_name(w->change.cli, r, name);
 }
 
-/* Clients are redirected to the leader's client address. So a wrong one is reported now, while it is easy to correct,
- * rather than when that member leads. */
+/* Runs the change, and checks the member's client address. Clients are redirected to the leader's client address. So
+ * a wrong one is reported now, while it is easy to correct, rather than when that member leads. */
 static int run_and_check(struct wanted *w, const struct raft_step *s)
 {
     struct raft_change *c = &w->change;
@@ -308,7 +310,7 @@ int cmd_raft_remove(struct cli *cli, int argc, char **argv)
     return change_one(cli, argc, argv, STEP_REMOVE);
 }
 
-/* A master that had the host name of its journal gets the new one, too. */
+/* Updates the client address: a master that had the host name of its journal gets the new one, too. */
 static void follow_journal(const struct raft_view_member *m, struct raft_step *s)
 {
     const char *port = m ? strrchr(m->client_address, ':') : NULL;

@@ -19,15 +19,15 @@
 #include "cli/rpc/connect.h"
 
 #define COMPARE_MS 600000
-#define ONE_MS     15000 /* for one request; the forwarding journal waits 8 s */
-#define PIECE      1024  /* entries: DIGEST_ENTRIES_MAX of the journal */
+#define ONE_MS     15000 /* the timeout of one request; the forwarding journal waits 8 s */
+#define PIECE      1024  /* entries in one digest: DIGEST_ENTRIES_MAX of the journal */
 
 /* One member's log. */
 struct copy {
     const struct raft_view_member *member;
     char reason[300];     /* why the log is not compared, or "" */
     uint64_t first, last; /* the entries that the member has and knows to be committed */
-    bool takes_part;      /* in this piece; its response follows */
+    bool takes_part;      /* the log takes part in the current piece; the fields below have its response */
     uint64_t covered, damaged;
     char digest[20], before[20];
 };
@@ -41,7 +41,7 @@ struct compare {
     uint64_t from, to;   /* the requested range */
     uint64_t low, high;  /* the compared range */
     uint64_t difference; /* the first entry that differs; 0: none found */
-    bool earlier;        /* the difference is at or before that entry, in the truncated part of the logs */
+    bool earlier;        /* the logs differ at or before `difference`, in their truncated part */
 };
 
 /* ---- requests ---------------------------------------------------------------------------------------------------- */
@@ -57,8 +57,8 @@ static uint64_t number(const json_t *o, const char *key)
     return (uint64_t)json_integer_value(json_object_get(o, key));
 }
 
-/* Requests the digest of from..to in this log. With from 0, requests only the log's bounds. Errors include -ENOENT: the
- * log was truncated meanwhile. */
+/* Requests the digest of from..to in this log. With from 0, requests only the log's bounds. Errors include -ENOENT:
+ * the log was truncated during the comparison. */
 static int request_digest(struct compare *c, struct copy *k, uint64_t from, uint64_t to)
 {
     struct buf text cleanup(buf_fini) = {0};
@@ -96,7 +96,7 @@ static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
         struct copy *k = &c->copies[i];
         k->takes_part = has(k, from) && has(k, to) && request_digest(c, k, from, to) == 0;
         if (!k->takes_part && *k->reason && k->first > from)
-            k->reason[0] = '\0'; /* truncated meanwhile: the log rejoins at a later piece */
+            k->reason[0] = '\0'; /* the log was just truncated, and rejoins at a later piece */
         n += k->takes_part;
     }
     return n;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the steps of a change of the Raft membership, and prints the members (raft_change.h). */
 #include "cli/raft/raft_change.h"
 
 #include <errno.h>
@@ -28,7 +29,8 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
 
 /* ---- the state of a step ----------------------------------------------------------------------------------------- */
 
-/* To the leader, a member that has just died still has every entry. So only a response after the step began counts. */
+/* Returns whether the member is alive. To the leader, a member that has just died still has every entry. So only a
+ * response after the step began counts. */
 static bool is_in_contact(const struct raft_view *v, const struct raft_step *s, const struct raft_view_member *m)
 {
     uint64_t since_ms = s->begun_ns ? (v->checked_ns - min(s->begun_ns, v->checked_ns)) / NS_PER_MS : NOW_MS;

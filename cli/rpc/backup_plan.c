@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the record with the backup schedule (backup_plan.h). */
 #include "cli/rpc/backup_plan.h"
 
 #include <errno.h>

@@ -4,9 +4,9 @@
 
 #include "cli/rpc/records.h"
 
-/* *ret borrows from *body. Errors: -ENOENT there is no schedule. */
+/* Fetches the schedule. *ret borrows from *body. Errors: -ENOENT there is no schedule. */
 int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan *ret, uint64_t *ret_revision);
-/* The leader encrypts the plan's secrets first. */
+/* Stores the schedule. The leader encrypts its secrets first. */
 int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if_revision, uint64_t *ret_revision);
 int backup_plan_delete(struct curvine *cv);
 /* Encrypts the plan again with the newest cluster key. The next backup then follows at once, and needs no older key. */

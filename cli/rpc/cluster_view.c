@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Polls all masters for their status, and finds the leader (cluster_view.h). */
 #include "cli/rpc/cluster_view.h"
 
 #include <errno.h>
@@ -12,7 +13,7 @@
 #include "conf/common_options.h"
 #include "rpc/rpc_incarnation.h"
 
-#define ONE_MS    2000 /* for one response */
+#define ONE_MS    2000 /* the timeout of one response */
 #define GLANCE_MS 500
 #define AGAIN_MS  100
 
@@ -37,7 +38,7 @@ bool cluster_view_any_left(const struct cluster_view *m)
     return false;
 }
 
-/* A master leads if it is attached to the leading journal. */
+/* Returns whether the master leads, which it does if it is attached to the leading journal. */
 static bool says_leads(const struct master_says *m)
 {
     if (m->error < 0 || !m->response.leader)
@@ -48,7 +49,7 @@ static bool says_leads(const struct master_says *m)
     return false;
 }
 
-/* Between two leaders, the later incarnation wins, and then the later term. */
+/* Returns whether leader a supersedes b. Between two leaders, the later incarnation wins, and then the later term. */
 static bool is_ahead(const struct master_says *a, const struct master_says *b)
 {
     return a->response.incarnation != b->response.incarnation ? a->response.incarnation > b->response.incarnation
@@ -135,7 +136,7 @@ int cluster_view_glance(struct cli *cli, struct cluster_view *v)
     return status;
 }
 
-/* All masters use unix sockets of this host, as with cv local. Only their owner would restart them. */
+/* Returns whether all masters use unix sockets of this host, as with cv local. Only their owner would restart them. */
 static bool is_here(const struct cluster_view *m)
 {
     uint32_t n = 0;
@@ -180,7 +181,7 @@ void cluster_view_widen(struct cli *cli, struct cluster_view *v)
 
 bool cluster_view_serves(const struct cluster_view *v)
 {
-    struct rec_node_info self; /* trouble with its disk hides the state */
+    struct rec_node_info self; /* a problem with the leader's disk hides its state */
     return v->leader && master_self(v->leader, &self) && (text_equal(self.state, TEXT("leading")) || self.detail.n);
 }
 

@@ -19,7 +19,7 @@
 
 struct master_says {
     char address[256];
-    bool configured;  /* if false, a voter has named this master */
+    bool configured;  /* the configuration names this master; otherwise a voter has named it */
     int error;        /* 0, or why the master did not respond */
     char reason[160]; /* details of the error, or "" */
     bool absent;      /* no process listens at the address */
@@ -27,14 +27,14 @@ struct master_says {
     struct msg_cluster_status_response response; /* valid if error is 0; borrows from body */
     struct buf body;
     struct journal_says {
-        int error;  /* of the last request, or 0 */
+        int error;  /* the result of the last request to the journal */
         bool there; /* the master responded, perhaps with its journal's error */
         uint64_t node;
         char reason[256];
     } journal;
 };
 
-/* Zero it before the first poll, and always free it with cluster_view_fini(). */
+/* The status of all masters. Zero it before the first poll, and always free it with cluster_view_fini(). */
 struct cluster_view {
     struct master_says list[MASTERS_MAX];
     uint32_t count, responses;        /* the first `count` masters are polled for their status */
@@ -59,10 +59,10 @@ int cluster_view_glance(struct cli *cli, struct cluster_view *v);
 void cluster_view_widen(struct cli *cli, struct cluster_view *v);
 void cluster_view_fini(struct cluster_view *v);
 
-/* True if no process listens at any address: the cluster is stopped, rather than slow or without a leader. */
+/* Returns true if no process listens at any address: the cluster is stopped, rather than slow or without a leader. */
 bool cluster_view_absent(const struct cluster_view *v);
 
-/* True if the leader has taken over, so that its list of workers is complete. */
+/* Returns true if the leader has taken over, so that its list of workers is complete. */
 bool cluster_view_serves(const struct cluster_view *v);
 
 /* Sends the leader a request that needs no session, and waits a second at most. *body gets the response. Errors:
@@ -75,7 +75,7 @@ bool cluster_view_any_left(const struct cluster_view *v);
 /* Finds the master's entry for itself among its nodes. Returns false if there is none. */
 bool master_self(const struct master_says *m, struct rec_node_info *ret);
 
-/* Returns the address's index in the list, or MASTERS_MAX if the list is full. */
+/* Adds a master unless it is known. Returns the address's index in the list, or MASTERS_MAX if the list is full. */
 uint32_t cluster_view_add(struct cluster_view *v, const char *address);
 
 /* ---- voters; these need an open view ----------------------------------------------------------------------------- */

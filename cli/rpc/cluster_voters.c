@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Polls the journals for their Raft status, and merges the responses (cluster_voters.h). */
 #include "cli/rpc/cluster_view.h"
 
 #include <errno.h>
@@ -15,10 +16,10 @@
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
 
-#define ONE_MS    3000 /* for the status of one master */
-#define GRACE_MS  700  /* for the other masters, once the leader has responded */
+#define ONE_MS    3000 /* the timeout for the status of one master */
+#define GRACE_MS  700  /* the wait for the other masters, once the leader has responded */
 #define POLL_US   1000
-#define SILENT_MS 3000 /* a pause of the machine is shorter */
+#define SILENT_MS 3000 /* a member counts as down after this silence; a pause of the machine is shorter */
 
 char *raft_node_text(uint64_t node, char out[17])
 {
@@ -205,7 +206,8 @@ static void take_leader(struct raft_view *v, const json_t *status)
     self->can_lead = !self->journal_only;
 }
 
-/* An empty log only has the number that it was given, so it represents no incarnation. */
+/* Returns the incarnation that a journal's status represents. An empty log only has the number that it was given, so
+ * it represents no incarnation. */
 static uint64_t speaks_for(const json_t *status)
 {
     return number(status, "conf_index") ? number(status, "incarnation") : 0;

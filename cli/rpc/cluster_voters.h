@@ -19,15 +19,16 @@ struct raft_view_member {
     char address[RAFT_VIEW_ADDRESS], client_address[RAFT_VIEW_ADDRESS];
 
     /* These fields come from the leader. For the leader itself, they describe the end of its log. */
-    bool followed;               /* the leader reports on this member */
-    char progress[16];           /* "probe", "replicate", "snapshot"; "" for the leader */
-    uint64_t match, flushed;     /* entries it has acknowledged; its master's state on disk */
-    uint64_t lag;                /* entries behind the leader's last */
+    bool followed;     /* the leader reports on this member */
+    char progress[16]; /* Raft's replication state: "probe", "replicate", "snapshot"; "" for the leader */
+    /* The last entry that the member has acknowledged, and the last that its master has on disk. */
+    uint64_t match, flushed;
+    uint64_t lag;                /* how many entries the member is behind the leader */
     int64_t last_contact_ago_ms; /* -1: never in this term; the leader: 0 */
-    uint64_t snapshot_index;     /* being fetched; 0: none */
+    uint64_t snapshot_index;     /* the snapshot that the member is fetching; 0: none */
     bool caught_up, can_lead;
-    char reason[200]; /* why the leader cannot reach it, or "" */
-    char error[32];   /* the name of that error: "ECONNREFUSED" */
+    char reason[200]; /* why the leader cannot reach the member, or "" */
+    char error[32];   /* the name of the error in `reason`: "ECONNREFUSED" */
 
     /* These fields come from the member's journal, if its master was polled. */
     bool responded;
@@ -45,12 +46,12 @@ static inline bool raft_view_disk_is_slow(const struct raft_view_member *m)
 struct raft_view {
     uint64_t checked_ns; /* clock_ns() at the start of the poll */
     uint32_t responses;
-    uint64_t leader;        /* node; 0: no journal claims to lead */
-    uint32_t leader_master; /* its index in the list of masters */
+    uint64_t leader;        /* the leader's node id; 0: no journal claims to lead */
+    uint32_t leader_master; /* the leader's index in the list of masters */
     uint64_t term, commit, last, conf_index;
     bool conf_committed;
     uint64_t transfer_to;
-    uint32_t warnings; /* the leader's, enum raft_view_warning */
+    uint32_t warnings; /* the leader's warnings, as bits of enum raft_view_warning */
     char cluster[40];
     uint32_t incarnation;
     struct raft_view_member members[RAFT_VIEW_MEMBERS];

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Opens a command's session with the cluster, and resolves its arguments to paths of the namespace (connect.h). */
 #include "cli/rpc/connect.h"
 
 #include <errno.h>
@@ -49,7 +50,7 @@ const char *cli_leaderless_hint(struct cli *cli)
                                                : "who is missing, and what to type: cv raft status";
 }
 
-/* No session came about. Is anybody there at all? */
+/* Reports that no session could be opened, and whether any master responds at all. */
 static int fail_connect(struct cli *cli, int r, const char *named, const struct cluster_view *m)
 {
     if (rpc_hello_is_refusal(r))
@@ -60,7 +61,7 @@ static int fail_connect(struct cli *cli, int r, const char *named, const struct 
     if (m->responses && !m->leader)
         return cli_fail(cli, -CV_UNREACHABLE, cli_leaderless_hint(cli),
                         "there is no leader, though %u of %u masters answer", m->responses, m->count);
-    if (m->leader) { /* it answers what needs no entry in the log; a session does */
+    if (m->leader) { /* the leader serves requests without a log entry, but a session needs one */
         cli_fail(cli, -CV_DEADLINE, "a full disk of a master does that: cv cluster status",
                  "the leader answers, but takes no clients now");
         return CLI_UNREACHABLE;
@@ -68,7 +69,7 @@ static int fail_connect(struct cli *cli, int r, const char *named, const struct 
     return cli_fail(cli, r, cli_start_hint(cli), "no master at %s", named);
 }
 
-/* Nobody listens on the socket of a local cluster's master: known without waiting. */
+/* Returns whether nobody listens on the socket of a local cluster's master, which is known without waiting. */
 static bool is_stopped(const struct option_list *masters)
 {
     uint32_t n = 0;
@@ -84,7 +85,8 @@ static bool is_stopped(const struct option_list *masters)
     return n == masters->n;
 }
 
-/* Whoever mounts at boot says how long the masters may take to come; all others hear soon that nobody listens. */
+/* Opens the session. A mount at boot sets how long the masters may take to start. Other commands fail soon if nobody
+ * listens. */
 static int open_session(struct cli *cli, struct curvine_options *o, struct cluster_view *m, struct curvine **ret)
 {
     bool patient = cli->timeout_ms && cli->command && strcmp(cli->command->name, "mount") == 0;
@@ -101,7 +103,7 @@ static int open_session(struct cli *cli, struct curvine_options *o, struct clust
             (void)cluster_view_glance(cli, m);
     }
     if (r == 0)
-        client_timeout_set(*ret, timeout_ms); /* of what is asked from now on */
+        client_timeout_set(*ret, timeout_ms); /* the timeout of all later requests */
     return r;
 }
 
@@ -161,7 +163,7 @@ int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct cu
 }
 
 struct below {
-    const char *path; /* absolute */
+    const char *path; /* an absolute path */
     char *out;
     size_t size, longest;
     int r;
@@ -200,7 +202,8 @@ bool cli_begins_in_mount(const char *missing)
     return b.r == 0;
 }
 
-/* The master is asked once, also for a long list of URLs. */
+/* Translates a store's URL to a path of the namespace. The master is queried only once, even for a long list of
+ * URLs. */
 static int path_of_url(struct cli *cli, const char *url, char *out, size_t size)
 {
     static struct buf body;
@@ -254,7 +257,7 @@ int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
 
 int cli_fail_path(struct cli *cli, int r, const char *what, const char *path)
 {
-    bool pattern = r == -ENOENT && strpbrk(path, "*?["); /* shells find nothing that begins with ":/" */
+    bool pattern = r == -ENOENT && strpbrk(path, "*?["); /* shells do not expand a pattern that begins with ":/" */
     return cli_fail(
         cli, r, pattern ? "a pattern stands for itself here; names that match: cv fs find :/DIR -name PATTERN" : NULL,
         "%s :%s", what, path);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps many requests in flight at once, for commands that work on trees (fan.h). */
 #include "cli/rpc/fan.h"
 
 #include <assert.h>

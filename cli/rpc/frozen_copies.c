@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the frozen files of which the cache may have the only copy (frozen_copies.h). */
 #include "cli/rpc/frozen_copies.h"
 
 #include <stdio.h>
@@ -13,7 +14,7 @@
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
-#define COMPARE_MS 3600000 /* one directory with millions of names, in a distant store */
+#define COMPARE_MS 3600000 /* the timeout for one directory with millions of names, in a distant store */
 
 struct frozen_directory {
     uint64_t inode;

@@ -12,8 +12,8 @@
 struct frozen_copy {
     char *path;
     uint64_t inode, size;
-    uint64_t bytes;    /* cached on the chosen workers; never 0 */
-    bool is_pinned;    /* on a chosen worker */
+    uint64_t bytes;    /* the file's bytes that the chosen workers have cached; never 0 */
+    bool is_pinned;    /* the file is pinned on a chosen worker */
     bool is_elsewhere; /* another, safe worker has the whole file */
 };
 
@@ -24,7 +24,7 @@ struct frozen_search {
     bool (*is_chosen)(struct frozen_search *s, uint64_t worker);
     /* Receives a batch of files of one directory. An error ends the search. */
     int (*found)(struct frozen_search *s, const struct frozen_copy *files, unsigned count);
-    bool skips_forbidden; /* directories that the caller may not list */
+    bool skips_forbidden; /* skip the directories that the caller may not list */
 
     unsigned sets;                      /* result: the number of sets searched */
     struct frozen_directory *directory; /* private */
@@ -35,7 +35,7 @@ bool frozen_lacks_versions(const struct rec_attachment *m);
 /* Returns whether the worker is up, and neither failing nor about to leave. */
 bool frozen_is_safe_on(const struct rec_worker *w);
 
-/* Errors: of found(); of requests to the leader or a worker; -CV_CANCELLED. */
+/* Runs the search. Errors: of found(); of requests to the leader or a worker; -CV_CANCELLED. */
 int frozen_search_run(struct frozen_search *s);
 
 /* For use inside found(): returns whether the store may lack this file's bytes. The first call for a directory lists it

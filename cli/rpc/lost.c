@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Changes the cluster's list of files that have lost data (lost.h). */
 #include "cli/rpc/lost.h"
 
 #include <errno.h>

@@ -12,8 +12,8 @@
  * leader does not respond. */
 bool cli_is_saved(struct curvine *cv, uint64_t inode);
 
-/* block is the first lost block. Nothing changes if the file is already on the list. */
+/* Adds a file to the list, with its first lost block. Nothing changes if the file is already on the list. */
 int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block);
 
-/* Nothing changes if the file's record has another revision by now. */
+/* Removes a file from the list. Nothing changes if the file's record has another revision by now. */
 int cli_lost_remove(struct curvine *cv, uint64_t inode, uint64_t revision);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Tests whether one path of the namespace lies within another. */
 #pragma once
 
 #include "base/text.h"

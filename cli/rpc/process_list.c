@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches the leader's list of all daemons and mounts (process_list.h). */
 #include "cli/rpc/process_list.h"
 
 #include <pwd.h>

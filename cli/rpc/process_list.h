@@ -6,19 +6,19 @@
 #include "rpc/rpc_hello.h"
 #include "wire/membership.h"
 
-/* Zero it before the first fetch. */
+/* All daemons and mounts of the cluster. Zero it before the first fetch. */
 struct process_list {
-    struct rec_process *processes; /* by role, host and name */
+    struct rec_process *processes; /* sorted by role, host and name */
     uint32_t count;
     bool complete;
     uint64_t revision;
-    struct wire_list settings; /* REC setting */
+    struct wire_list settings; /* the cluster's settings, as REC setting */
     struct buf texts, page;
 };
 
 void process_list_fini(struct process_list *r);
 
-/* Errors: those of client_query(). */
+/* Fetches the list from the leader. Errors: those of client_query(). */
 int process_list_fetch(struct process_list *r, struct curvine *cv);
 
 /* Polls until awaited() (may be NULL) is false for every present process, or until deadline_ns. Processes that have
@@ -26,7 +26,7 @@ int process_list_fetch(struct process_list *r, struct curvine *cv);
 int process_list_wait(struct process_list *r, struct curvine *cv, uint64_t deadline_ns,
                       bool (*awaited)(const struct rec_process *p, void *arg), void *arg);
 
-/* "master", "journal", "worker", "mount" */
+/* Returns "master", "journal", "worker" or "mount". */
 const char *process_role_name(uint8_t role);
 
 /* Adds a cell to an OUT_JSON column: the user's name for people, the number for scripts. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A client for requests to masters and workers that need no session (query_client.h). */
 #include "cli/rpc/query_client.h"
 
 #include <errno.h>
@@ -178,7 +179,7 @@ struct trials {
     struct rdma_trial *first, *end;
 };
 
-/* Returns how many are still under way. */
+/* Advances the RDMA trials. Returns how many are still under way. */
 static int advance_trials(void *arg)
 {
     const struct trials *all = arg;

@@ -11,24 +11,24 @@
 
 struct query_client; /* opaque; for use by one thread */
 
-/* Errors: those of loop_new(). */
+/* Creates a client with its event loop. Errors: those of loop_new(). */
 int query_client_new(struct query_client **ret);
 void query_client_free(struct query_client *a); /* no request may be in flight; accepts NULL */
 
 struct question {
-    const char *address; /* of the master; borrowed until the request ends, like message */
+    const char *address; /* the master's address; borrowed until the request ends, like `message` */
     uint16_t type;
     const struct wire_desc *desc;
     const void *message;
     uint64_t deadline_ns;
 
     /* These fields are valid when the request has ended. */
-    int result;       /* as rpc_call.done */
+    int result;       /* 0 or an error, as for rpc_call.done */
     bool absent;      /* no process listens at the address */
     char reason[256]; /* why the master cannot be reached, or "" */
-    struct buf body;  /* of the response; the caller frees it */
+    struct buf body;  /* the body of the response; the caller frees it */
 
-    /* Private. */
+    /* The fields below are private. */
     struct query_client *query_client;
     struct query_client_line *line;
     struct rpc_call call;
@@ -44,7 +44,7 @@ void question_cancel(struct question *q); /* the request ends soon, with -CV_CAN
 /* Tests whether large transfers between this host and a worker would use RDMA. */
 struct rdma_trial {
     char address[256];
-    int result; /* as rpc_client_try_rdma(); -EINPROGRESS: the worker did not respond in time */
+    int result; /* the result of rpc_client_try_rdma(); -EINPROGRESS: the worker did not respond in time */
     char reason[RDMA_REASON_MAX];
 };
 void query_client_try_rdma(struct rdma_trial *trials, unsigned count, uint64_t deadline_ns);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Puts, gets, lists and deletes the administrators' records at the leader (records.h). */
 #include "cli/rpc/records.h"
 
 #include "base/error.h"

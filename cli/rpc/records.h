@@ -8,11 +8,11 @@
 #include "cli/rpc/connect.h"
 #include "wire/record.h"
 
-/* These fill in the head of the message. ret_revision may be NULL. */
+/* Put and delete a record. Both fill in the head of the message. ret_revision may be NULL. */
 int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_revision);
 int cli_record_delete(struct curvine *cv, struct msg_record_delete m);
 
-/* The record borrows from *body. */
+/* Fetches a record, which borrows from *body. */
 int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, struct buf *body,
                    struct rec_record *ret);
 

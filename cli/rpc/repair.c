@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Fetches and prints the status of replica repair (repair.h). */
 #include "cli/rpc/repair.h"
 
 #include <inttypes.h>

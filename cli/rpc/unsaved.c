@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Warns of changes that have not reached their bucket (unsaved.h). */
 #include "cli/rpc/unsaved.h"
 
 #include <inttypes.h>

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Queries the workers for their volumes, and prints them for cv fs df --volumes (volumes.h). */
 #include "cli/rpc/volumes.h"
 
 #include "attachment/tier.h"

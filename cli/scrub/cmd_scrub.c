@@ -88,7 +88,8 @@ static int print(const struct scrub *s)
     return cli_print(s->cli, o);
 }
 
-/* A paused pass resumes rather than restarts. The order's time must increase, even if this host's clock is behind. */
+/* Stores the order to start or pause the scrub. A paused pass resumes rather than restarts. The order's time must
+ * increase, even if this host's clock is behind. */
 static int give_order(struct scrub *s, bool paused)
 {
     struct buf value cleanup(buf_fini) = {0};

@@ -39,7 +39,8 @@ static int start(struct cli *cli, struct support_part *p, uint32_t timeout_ms)
     _exit(status);
 }
 
-/* Does not wait for a killed process, since a disk may block it uninterruptibly. */
+/* Waits for a part's process until the deadline. Does not wait for a killed process, since a disk may block it
+ * uninterruptibly. */
 static bool ends_in_time(pid_t pid, uint64_t deadline_ns)
 {
     while (waitpid(pid, NULL, WNOHANG) == 0) {

@@ -18,20 +18,20 @@
 #define SUPPORT_NAME_MAX   80
 
 struct support_part {
-    char name[SUPPORT_NAME_MAX]; /* in the archive */
+    char name[SUPPORT_NAME_MAX]; /* the part's file name in the archive */
     /* Runs in the part's process. Writes the part to stdout and errors to stderr. Returns an exit status. */
     int (*gather)(struct cli *cli, char *source);
     char source[1024];
     pid_t pid;
-    int out, err; /* files in memory */
+    int out, err; /* the part's stdout and stderr, as files in memory */
 };
 
-/* Returns the number of parts. */
+/* Lists the parts of the archive. Returns their number. */
 unsigned support_parts(struct cli *cli, struct support_part ret[SUPPORT_PARTS_MAX]);
 
 /* Appends the text with "***" in place of keys, tokens, signatures and passwords. Errors: -ENOMEM. */
 int support_without_secrets(struct text text, struct buf *out);
 
-/* These append a file, or the end marker, to a .tar.gz. Errors: -ENOMEM. */
+/* These functions append a file, or the end marker, to a .tar.gz. Errors: -ENOMEM. */
 int support_tar_add(struct buf *archive, const char *name, struct text content);
 int support_tar_end(struct buf *archive);

@@ -74,7 +74,7 @@ static int copy_out(int fd, const char *what)
     return n < 0 ? complain(what, -errno) : CLI_OK;
 }
 
-/* The daemons' user can write to the log directory, so root must not follow a link there. */
+/* Copies a log file. The daemons' user can write to the log directory, so root must not follow a link there. */
 static int from_file(struct cli *cli, char *path)
 {
     struct stat st;
@@ -88,7 +88,8 @@ static int from_file(struct cli *cli, char *path)
 
 #define GET_METRICS "GET /metrics HTTP/1.0\r\n\r\n"
 
-/* The request goes to a daemon of this host and carries no secret, so the certificate is not checked. */
+/* Fetches a daemon's metrics over TLS. The request goes to a daemon of this host and carries no secret, so the
+ * certificate is not checked. */
 static int get_by_tls(int fd, const char *address)
 {
     struct auth_tls tls cleanup(auth_tls_fini) = {0};
@@ -121,7 +122,7 @@ static int from_metrics(struct cli *cli, char *section)
     return dprintf(fd, GET_METRICS) < 0 ? complain(address, -errno) : copy_out(fd, address);
 }
 
-/* This does not run cv mount, which would probe the mounts of this host. */
+/* Lists the attachments. This does not run cv mount, which would probe the mounts of this host. */
 static int from_buckets(struct cli *cli, char *unused)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

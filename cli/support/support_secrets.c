@@ -8,15 +8,16 @@
 #include "cli/support/support.h"
 
 #define AWS_ID_BYTES  20
-#define NAME_REST_MAX 32 /* of a name, after the word that marks it */
-#define KNOWN_MIN     6  /* a shorter value would match ordinary words */
+#define NAME_REST_MAX 32 /* the most characters of a name after the word that marks it as secret */
+#define KNOWN_MIN     6  /* the shortest known secret that is searched for; a shorter one would match ordinary words */
 
 static const char *const marks[] = {
     "secret", "token", "passw", "signature", "credential=", "authorization", "access_key", "access-key", "accesskey"};
 static const char *const variables[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",
                                         "AWS_CONTAINER_AUTHORIZATION_TOKEN"};
 
-/* NAME=VALUE, NAME: VALUE, "NAME": "VALUE" or <NAME>VALUE, where p is at a mark in the name. */
+/* Returns the value in NAME=VALUE, NAME: VALUE, "NAME": "VALUE" or <NAME>VALUE. p points at the word in NAME that
+ * marks a secret. */
 static struct text value_after(const char *p, const char *mark)
 {
     p += strcspn(mark, "=");

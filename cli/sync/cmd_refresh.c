@@ -31,14 +31,14 @@ struct refresh {
     struct out *out;
     uint64_t directories, added, changed, gone, unsaved, left_out, unnamed;
     int status;
-    _Atomic bool no_response; /* from the store */
+    _Atomic bool no_response; /* the store has not responded */
 };
 
 /* A directory to be compared. */
 struct task {
     struct refresh *refresh;
     uint64_t inode;
-    bool argument; /* the user named it, so it is compared even if it was never listed */
+    bool argument; /* the user named the directory, so it is compared even if it was never listed */
     struct thread_task task;
     char path[];
 };
@@ -49,7 +49,8 @@ static const char *const says[STORE_CHANGES] = {
     [STORE_LEFT_OUT] = "left out",
 };
 
-/* The caller holds the lock. A store that fails for one directory will fail for the next. */
+/* Reports a directory that could not be compared. The caller holds the lock. A store that fails for one directory
+ * will fail for the next. */
 static void say_failed(struct refresh *s, const struct task *t, int r)
 {
     if (s->status != CLI_OK && (r == -CV_UFS_FAILED || r == -EOPNOTSUPP))

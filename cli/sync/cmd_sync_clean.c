@@ -8,7 +8,8 @@
 #include "cli/sync/sync.h"
 #include "client/rpc/client_query.h"
 
-/* The orphan keys of one attachment, as rec_listed_object. A directory follows its segments. */
+/* The staging objects of one attachment that no file owns, as a list of rec_listed_object. A directory of segments
+ * (ufs/ufs_segments.h) is listed after the objects in it. */
 struct orphan_keys {
     struct rec_writeback_attachment attachment;
     struct buf keys;
@@ -35,7 +36,7 @@ static bool is_directory(const struct rec_listed_object *o)
     return o->key.n && o->key.p[o->key.n - 1] == '/';
 }
 
-/* m may borrow from the earlier response in body. */
+/* Sends one writeback_strays request. m may borrow from the earlier response in `body`. */
 static int send_command(struct clean *c, const struct msg_writeback_strays *m, struct buf *body,
                         struct msg_writeback_strays_response *ret)
 {
@@ -85,7 +86,8 @@ static int print(const struct clean *c)
     return cli_print(c->view.cli, o);
 }
 
-/* The keys of one request are deleted in parallel, so directories go in separate requests. */
+/* Deletes the listed objects, or the listed directories. The keys of one request are deleted in parallel, so
+ * directories go in separate requests. */
 static int delete_keys(struct clean *c, const struct orphan_keys *s, bool directories)
 {
     struct buf batch cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};

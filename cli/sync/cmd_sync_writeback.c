@@ -10,7 +10,7 @@
 #include "cli/sync/sync.h"
 
 #define WAITS_SHOWN    5u
-#define WAITS_SEARCHED 20000u /* with more pending, reading every entry would slow the status down */
+#define WAITS_SEARCHED 20000u /* with more pending changes, reading every entry would slow the status down */
 
 /* Returns "pause" for "sync pause". */
 static const char *verb_of(const struct cli *cli)
@@ -168,7 +168,7 @@ int cmd_sync_status(struct cli *cli, int argc, char **argv)
 
 struct errors {
     struct out *out;
-    const char *hints[8]; /* without duplicates */
+    const char *hints[8]; /* the advice for the listed errors, without duplicates */
     unsigned hint_count;
 };
 

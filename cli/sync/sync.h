@@ -12,15 +12,15 @@ struct sync_view {
     struct curvine *cv;
     char path[PATH_MAX]; /* the view covers this path and all below it; no final '/' */
     struct buf list;
-    struct wire_list attachments; /* rec_writeback_attachment: those that path touches */
-    uint64_t now_ns;              /* the leader's */
+    struct wire_list attachments; /* the attachments that `path` touches, as rec_writeback_attachment */
+    uint64_t now_ns;              /* the leader's time */
     bool calls_in;                /* mounts send their changes before the leader responds */
     bool reasons;                 /* also request the reason why each object waits */
 };
 void sync_view_fini(struct sync_view *v);
 
-/* argument is ":/PATH", a path in a mount of this host, or NULL for all attachments. Returns CLI_OK, or reports the
- * failure. */
+/* Opens a view of the unsaved changes. `argument` is ":/PATH", a path in a mount of this host, or NULL for all
+ * attachments. Returns CLI_OK, or reports the failure. */
 int sync_view_open(struct sync_view *v, struct cli *cli, const char *argument);
 int sync_view_renew(struct sync_view *v);
 
@@ -28,7 +28,7 @@ struct sync_object {
     const struct rec_writeback_attachment *attachment;
     struct rec_writeback_entry entry;
     const char *path;    /* ":/data/x" */
-    const char *reason;  /* of its error */
+    const char *reason;  /* the reason of the object's error */
     const char *awaited; /* the path of an older file that has to arrive first, or NULL */
 };
 /* Calls each() for the unsaved objects, until it returns nonzero. Returns that value, or an error. */
@@ -37,7 +37,7 @@ int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync
 int sync_view_each_of(struct sync_view *v, const struct rec_writeback_attachment *m, bool kept,
                       int (*each)(void *arg, const struct sync_object *o), void *arg);
 
-/* Follows an object's chain of waits, which needs `reasons`, and calls each() for the object at its end. */
+/* Follows an object's chain of dependencies, which needs `reasons`, and calls each() for the object at its end. */
 int sync_view_cause(struct sync_view *v, const struct sync_object *o,
                     int (*each)(void *arg, const struct sync_object *o), void *arg);
 bool sync_view_is_whole(const struct sync_view *v, const struct rec_writeback_attachment *m);

@@ -14,14 +14,15 @@
 #include "cli/sync/sync.h"
 
 #define POLL_NS     (100 * NS_PER_MS)
-#define POLL_SHARE  10              /* the pause is this multiple of a poll's duration */
-#define PAUSE_NS    (2 * NS_PER_S)  /* the longest pause, unless the poll took longer */
-#define WONDER_NS   (5 * NS_PER_S)  /* after this time without progress, the flush requests the reasons for the waits */
-#define CAUSES_MAX  8u              /* objects whose waits one poll follows */
-#define HURRIED_MAX 100u            /* in one poll */
-#define CLOSING_NS  (2 * NS_PER_S)  /* a mount reports a close after close(2) has returned */
-#define STALL_NS    (90 * NS_PER_S) /* longer than a lease and a fence of the default length */
-#define BEHIND_NS   (15 * NS_PER_S) /* longer than write-back waits between two checks of an inode */
+#define POLL_SHARE  10             /* the pause is this multiple of a poll's duration */
+#define PAUSE_NS    (2 * NS_PER_S) /* the longest pause, unless the poll took longer */
+#define WONDER_NS   (5 * NS_PER_S) /* after this time without progress, the flush requests why uploads wait */
+#define CAUSES_MAX  8u             /* objects whose dependencies one poll follows */
+#define HURRIED_MAX 100u           /* the most files whose upload one poll speeds up */
+#define CLOSING_NS  (2 * NS_PER_S) /* a mount reports a close after close(2) has returned */
+/* The limit without progress: longer than a lease and a fence of the default length. */
+#define STALL_NS  (90 * NS_PER_S)
+#define BEHIND_NS (15 * NS_PER_S) /* longer than write-back waits between two checks of an inode */
 
 struct left {
     uint64_t files, bytes, blocked, open, running;
@@ -34,9 +35,9 @@ struct flush {
     bool open_files, first;
     struct left left, shown;
     uint64_t work;                  /* grows while the attachments save anything */
-    unsigned causes, hurried;       /* in this poll */
-    bool runs, is_queued;           /* a cause is running, or waits for a worker */
-    char stuck[2 * PATH_MAX + 600]; /* why a cause cannot proceed */
+    unsigned causes, hurried;       /* dependencies followed and uploads sped up in this poll */
+    bool runs, is_queued;           /* an upload that the flush depends on is running, or waits for a worker */
+    char stuck[2 * PATH_MAX + 600]; /* why an upload that the flush depends on cannot proceed */
 };
 
 static bool is_skipped(const struct flush *f, const struct sync_object *o)
@@ -44,7 +45,8 @@ static bool is_skipped(const struct flush *f, const struct sync_object *o)
     return o->entry.since_ns > f->before_ns || (o->entry.state == WRITEBACK_OPEN && !f->open_files);
 }
 
-/* Only the files of this path may lose their delay, or be sent while they are open. */
+/* Requests the upload of one file now. Only the files of this path may lose their delay, or be sent while they are
+ * open. */
 static int hurry_one(struct flush *f, const struct sync_object *o)
 {
     if (o->entry.state == WRITEBACK_OPEN && !sync_view_is_whole(f->view, o->attachment))
@@ -94,7 +96,8 @@ static int print_blocked(void *arg, const struct sync_object *o)
     return 0;
 }
 
-/* The work may grow, since the files of a renamed directory are queued later. Returns whether anything has changed. */
+/* Updates the progress. The work may grow, since the files of a renamed directory are queued later. Returns whether
+ * anything has changed. */
 static bool show(struct flush *f)
 {
     const struct left was = f->shown, is = f->left;
@@ -106,7 +109,8 @@ static bool show(struct flush *f)
     return is.files != was.files || is.bytes != was.bytes;
 }
 
-/* A removal also waits for the uploads of other jobs. Their progress then counts as progress of this flush. */
+/* Returns whether the uploads that this flush depends on advance. A removal also waits for the uploads of other
+ * jobs. Their progress then counts as progress of this flush. */
 static bool causes_advance(struct flush *f)
 {
     const uint64_t before = f->work;
@@ -150,7 +154,8 @@ static int wait_for_all(struct flush *f)
     }
 }
 
-/* An older master refuses a flush, and a read-only key may not request one. The wait then only takes longer. */
+/* Notifies the leader of the flush. An older master refuses a flush, and a read-only key may not request one. The
+ * wait then only takes longer. */
 static void request_flush(struct sync_view *v, const struct rec_writeback_attachment *m)
 {
     if (sync_view_is_whole(v, m) || sync_control(v, m->attachment, WRITEBACK_FLUSH_PART, 0) == -EINVAL)

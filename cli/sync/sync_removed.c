@@ -38,7 +38,7 @@ static int count_copy(void *copies, const struct sync_object *o)
     return c->checks > 1 ? 0 : buf_append(c->first, o->path, n);
 }
 
-/* A copy leaves the first list when its deletion enters the second one. */
+/* Finds the staging copies of removed files. A copy leaves the first list when its deletion enters the second one. */
 static int find_copies(struct sync_view *v, const struct rec_writeback_attachment *m, struct copies *c)
 {
     *c = (struct copies){c->first, c->checks + 1};

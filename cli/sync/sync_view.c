@@ -8,7 +8,7 @@
 #include "cli/sync/sync.h"
 #include "client/rpc/client_query.h"
 
-#define CAUSES_MAX 16u /* in one chain of waits */
+#define CAUSES_MAX 16u /* the longest chain of dependencies that is followed */
 
 void sync_view_fini(struct sync_view *v)
 {
@@ -135,7 +135,7 @@ struct cause {
     void *arg;
 };
 
-/* An inode may have several entries. Its write comes last. */
+/* Takes one entry of the awaited inode. An inode may have several entries. Its write comes last. */
 static int follow(void *cause, const struct sync_object *o)
 {
     struct cause *c = cause;

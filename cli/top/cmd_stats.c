@@ -18,7 +18,7 @@
 
 #define RESPONSE_MS     5000
 #define INTERVAL_MAX_MS 3600000
-#define HEADING_EVERY   20 /* lines, on a terminal */
+#define HEADING_EVERY   20 /* lines between two headings on a terminal */
 
 // clang-format off
 static const struct dash_view stats_view = {

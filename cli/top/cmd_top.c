@@ -114,8 +114,8 @@ static int open_replay(struct dash *d, const struct top_args *a)
     return CLI_OK;
 }
 
-/* A cluster without a leader is worth watching. If no master listens, the cluster is stopped or the address is
- * wrong. */
+/* Checks that a master listens. A cluster without a leader is worth watching. If no master listens, the cluster is
+ * stopped or the address is wrong. */
 static int check_cluster(struct cli *cli, const struct cluster_options *cluster)
 {
     struct cluster_view masters cleanup(cluster_view_fini) = {.count = 0};

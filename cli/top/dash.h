@@ -23,7 +23,7 @@
 #include "cli/top/dash_options.h"
 #include "cli/top/dash_table.h"
 
-#define DASH_POINTS 120 /* of a graph */
+#define DASH_POINTS 120 /* the points of a graph */
 
 enum dash_page { PAGE_TABLE, PAGE_DETAIL, PAGE_HELP, PAGE_OUTPUT };
 enum dash_prompt { PROMPT_NONE, PROMPT_FILTER, PROMPT_SEARCH, PROMPT_CONFIRM };
@@ -35,7 +35,7 @@ struct dash {
 
     /* The source of frames. */
     struct dash_live *live; /* NULL: a replay */
-    uint32_t interval_ms;   /* of a replay: how long one recorded second takes */
+    uint32_t interval_ms;   /* in a replay: how long one recorded second takes */
     struct dash_history history;
     int record_fd;
 
@@ -48,7 +48,7 @@ struct dash {
     int scroll, page_lines; /* the page's offset; the screen lines available for a page or for rows */
     enum dash_prompt prompt;
     char typed[DASH_TYPED_BYTES], search[DASH_TYPED_BYTES];
-    char notice[512]; /* in the footer, until the next key */
+    char notice[512]; /* the message in the footer, until the next key */
 
     /* The row of the detail page, and its history. */
     uint64_t detail_key, graphs_ms;
@@ -62,20 +62,20 @@ static inline struct text dash_frame(const struct dash *d)
     return (struct text){(const char *)d->frame.p, (uint32_t)d->frame.n};
 }
 
-/* Both return an exit status. count 0 means no limit. */
+/* Run cv top interactively, or in batch mode. Both return an exit status. count 0 means no limit. */
 int dash_screen(struct dash *d);
 int dash_batch(struct dash *d, uint64_t count, int width);
 
 void dash_key(struct dash *d, int key);
 
-/* dash_draw.c and the files below it do no I/O. */
+/* Draws the whole screen. dash_draw.c and the files below it do no I/O. */
 void dash_draw(struct dash *d, struct canvas *c);
 int dash_header(const struct dash *d, struct canvas *c, bool compact); /* returns its number of lines */
 #define DASH_HEADER_LINES 5
-/* returns how many of its lines are below the screen. */
+/* Draws a page. Returns how many of its lines are below the screen. */
 int dash_page(struct dash *d, struct canvas *c, int top, int bottom);
 
-/* dash_state.c */
+/* Defined in dash_state.c. */
 int dash_show(struct dash *d, uint32_t index); /* shows a frame of the history. Errors: of dash_history_load() */
 int dash_take(struct dash *d);     /* takes the live frame. Errors: of recording it, which ends the recording */
 void dash_refresh(struct dash *d); /* call after the frame, view, order or filter has changed */
@@ -83,8 +83,8 @@ void dash_open_detail(struct dash *d);
 bool dash_detail_row(const struct dash *d, struct row *ret); /* false: the row is not in this frame */
 void dash_notice(struct dash *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* dash_json.c. These return NULL without memory. */
+/* These functions convert to JSON (dash_json.c), and return NULL if memory runs out. */
 json_t *dash_json(struct dash *d, bool all_views);
 json_t *dash_json_row(const struct dash_column *columns, struct row row, bool other_cells);
-/* prints one line, or one YAML document; frees object. */
+/* Prints `object` as one line or one YAML document, and frees it. */
 int dash_json_print(json_t *object, enum out_form form, FILE *to);

@@ -15,7 +15,7 @@
 static int print_tables(struct dash *d, int width)
 {
     struct canvas c cleanup(canvas_fini) = {.ascii = d->ascii};
-    if (!d->all_views) /* only the table, for awk and its like */
+    if (!d->all_views) /* print only the table, so that awk can parse it */
         return dash_table_print(d->table, &c, width, d->cli->colour);
     int r = canvas_reset(&c, min(width, HEADER_WIDTH), DASH_HEADER_LINES);
     if (r == 0)
@@ -39,7 +39,7 @@ static int print_frame(struct dash *d, int width, bool first)
     return r == 0 && (fflush(stdout) != 0 || ferror(stdout)) ? -errno : r;
 }
 
-/* Returns false at the deadline. A deadline of 0 means none. */
+/* Waits for the next frame. Returns false at the deadline. A deadline of 0 means none. */
 static bool wait_for_frame(struct dash_live *l, uint64_t deadline_ms)
 {
     struct pollfd fds[DASH_LIVE_FDS];

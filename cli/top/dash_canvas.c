@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The grid of styled characters on which cv top draws (dash_canvas.h). */
 #include "cli/top/dash_canvas.h"
 
 #include <errno.h>
@@ -57,7 +58,7 @@ void canvas_print(const struct canvas *c, int lines, bool colour, FILE *to)
 /* ---- text ------------------------------------------------------------------------------------------------------- */
 
 struct glyph {
-    wchar_t character; /* 0: one byte, to be escaped */
+    wchar_t character; /* 0: a single byte that must be escaped */
     int width;
     uint32_t bytes;
 };

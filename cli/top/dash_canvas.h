@@ -11,7 +11,7 @@
 #include "base/text.h"
 
 enum style {
-    STYLE_PLAIN, /* one colour, */
+    STYLE_PLAIN, /* a style is one of the colours from here on */
     STYLE_RED,
     STYLE_GREEN,
     STYLE_YELLOW,
@@ -19,7 +19,7 @@ enum style {
     STYLE_MAGENTA,
     STYLE_CYAN,
     STYLE_COLOUR_MASK = 7,
-    STYLE_BOLD = 8, /* and any of these */
+    STYLE_BOLD = 8, /* a style may add any of the attributes from here on */
     STYLE_DIM = 16,
     STYLE_REVERSE = 32,
 };
@@ -28,7 +28,7 @@ struct canvas {
     int width, height;
     bool ascii;
     struct spot {
-        wchar_t character; /* 0: the right half of a wide one */
+        wchar_t character; /* 0: the right half of a wide character */
         unsigned style;
     } * spots;
 };
@@ -42,7 +42,7 @@ void canvas_print(const struct canvas *c, int lines, bool colour, FILE *to);
 
 int canvas_measure(const struct canvas *c, struct text text);
 
-/* Writes from x to the right, up to end. */
+/* A cursor on the canvas, which writes from x to the right, up to end. */
 struct pen {
     struct canvas *canvas;
     int y, x, end;
@@ -53,7 +53,7 @@ static inline struct pen pen_at(struct canvas *c, int y, int x)
     return (struct pen){c, y, x, c->width};
 }
 
-/* Returns the bytes that fitted. */
+/* Draws a text. Returns the number of bytes that fitted. */
 uint32_t pen_text(struct pen *p, unsigned style, struct text text);
 void pen_printf(struct pen *p, unsigned style, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Writes the text only if all of it fits. */

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Runs another cv command in a child process for cv top, and collects its output (dash_child.h). */
 #include "cli/top/dash_child.h"
 
 #include <errno.h>
@@ -11,8 +12,8 @@
 #include "base/printable.h"
 #include "cli/top/dash_format.h"
 
-#define OUTPUT_BYTES (256u << 10) /* the rest is dropped */
-#define TIDY_MS      1000         /* commands end half a second after an interrupt */
+#define OUTPUT_BYTES (256u << 10) /* the most output of a child that is kept */
+#define TIDY_MS      1000         /* the wait for an interrupted child; commands end half a second after an interrupt */
 
 #define for_each_word(word, words)                                                                                     \
     for (char *word = (char *)(words)->p; word && word < (char *)(words)->p + (words)->n; word += strlen(word) + 1)
@@ -67,7 +68,7 @@ struct text dash_command_line(const struct buf *words, struct buf *line)
     return line->n ? (struct text){(const char *)line->p, (uint32_t)line->n} : TEXT("");
 }
 
-/* The child gets a new session, so it can neither read nor write the terminal. */
+/* Starts the child. It gets a new session, so it can neither read nor write the terminal. */
 static int spawn(char **argv, int out, bool with_stderr, pid_t *ret)
 {
     posix_spawn_file_actions_t files;

@@ -5,9 +5,9 @@
 #include "cli/cli.h"
 #include "report/rows.h"
 
-/* All zero means no child. */
+/* A child process and its output. A zeroed struct has no child. */
 struct dash_child {
-    struct buf words; /* its arguments, each with a final zero */
+    struct buf words; /* the child's arguments, each with a final zero */
     pid_t pid;        /* 0: the child is not running */
     int fd;
     int status; /* valid after the child has ended */

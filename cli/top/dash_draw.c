@@ -4,10 +4,10 @@
 
 #define WIDTH_MIN        20
 #define HEIGHT_MIN       7
-#define FULL_HEADER_FROM 16 /* lines */
-#define ALL_TABS_FROM    80 /* columns */
+#define FULL_HEADER_FROM 16 /* a terminal with so many lines gets the full header */
+#define ALL_TABS_FROM    80 /* a terminal with so many columns shows all tabs */
 
-/* Past events do not count as trouble. */
+/* Returns whether a row of this kind shows trouble. Past events do not count as trouble. */
 static bool has_trouble(struct text frame, enum row_kind kind)
 {
     for (struct row row; row_next(&frame, &row);)

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The thread that polls the leader for cv top (dash_feed.h). */
 #include "cli/top/dash_feed.h"
 
 #include <errno.h>
@@ -20,12 +21,12 @@ struct dash_feed {
     struct rpc_call call;
     uint64_t requested_ms;
     bool running, stopping;
-    _Atomic uint32_t interval_ms; /* any thread */
+    _Atomic uint32_t interval_ms; /* the polling interval, which any thread may change */
     int fd;
 
     pthread_mutex_t lock; /* guards the fields below */
     uint64_t responded_ms;
-    struct buf rows; /* empty once they were taken */
+    struct buf rows; /* the leader's latest rows; empty once they were taken */
     int error;
 };
 
@@ -90,7 +91,7 @@ static int start_here(void *arg)
     return 0;
 }
 
-/* Signals of the terminal belong to the main thread. */
+/* Starts the polling thread with the terminal's signals blocked, since those belong to the main thread. */
 static int start_thread(struct dash_feed *f)
 {
     static const int theirs[] = {SIGINT, SIGTERM, SIGWINCH, SIGTSTP};

@@ -11,15 +11,15 @@ struct dash_feed;
 
 struct dash_news {
     int error;           /* 0: rows are new; else the poll failed, and rows are unchanged */
-    uint64_t silence_ms; /* since the last response */
+    uint64_t silence_ms; /* the time since the leader's last response */
     struct buf rows;
 };
 
-/* Errors: -EINVAL an address; those of loop_new(). */
+/* Starts the thread. Errors: -EINVAL an address; those of loop_new(). */
 int dash_feed_start(const struct option_list *masters, uint32_t interval_ms, struct dash_feed **ret);
 void dash_feed_stop(struct dash_feed *f); /* accepts NULL */
 
 void dash_feed_set_interval(struct dash_feed *f, uint32_t interval_ms);
 int dash_feed_fd(const struct dash_feed *f); /* readable when there is news */
-/* Does not wait. Returns false if there is no news. */
+/* Takes the latest news, without waiting. Returns false if there is no news. */
 bool dash_feed_take(struct dash_feed *f, struct dash_news *news);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Formats the numbers of cv top for people, and names its fields for JSON (dash_format.h). */
 #include "cli/top/dash_format.h"
 
 #include <inttypes.h>

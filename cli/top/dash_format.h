@@ -9,12 +9,12 @@ struct words {
 };
 
 struct words dash_format(enum unit unit, uint64_t value);
-struct words dash_format_of(struct row row, enum field field); /* a number; "-" if it is absent */
+struct words dash_format_of(struct row row, enum field field); /* formats a number; "-" if it is absent */
 
 bool unit_is_text(enum unit unit);
-int unit_width(enum unit unit); /* columns that its numbers need; 0: variable */
+int unit_width(enum unit unit); /* the columns that numbers of this unit need; 0: variable */
 
-/* The name in JSON, with its unit: read_bytes_per_s. */
+/* Returns a field's name in JSON, with its unit: read_bytes_per_s. */
 struct words field_json_name(enum field field);
-/* Accepts the plain or the JSON name. Returns F_NONE if there is no such field. */
+/* Finds a field by its plain or its JSON name. Returns F_NONE if there is no such field. */
 enum field field_by_name(const char *name);

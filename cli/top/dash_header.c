@@ -3,9 +3,9 @@
  * edge. */
 #include "cli/top/dash.h"
 
-#define HALVES_FROM 60 /* columns */
+#define HALVES_FROM 60 /* from this width in columns, a header line has two halves */
 #define HALF_MAX    100
-#define HALF_WORDS  40 /* columns of a half that are not its graph */
+#define HALF_WORDS  40 /* the columns of half a line that are not its graph */
 #define GRAPH_MIN   8
 
 /* Draws " label value unit", if the row has the value and it fits the line. */
@@ -41,7 +41,7 @@ static struct words mode_of(const struct dash *d)
     return w;
 }
 
-/* Returns the column where the clock begins. */
+/* Draws the clock. Returns the column where the clock begins. */
 static int draw_clock(const struct dash *d, struct canvas *c, struct row viewer)
 {
     const struct words clock = dash_format_of(viewer, F_time), mode = mode_of(d);

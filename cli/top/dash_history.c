@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the earlier frames of cv top in memory, and reads and writes recordings (dash_history.h). */
 #include "cli/top/dash_history.h"
 
 #include <errno.h>
@@ -161,7 +162,7 @@ int dash_history_write(const struct dash_history *h, uint32_t index, int fd)
 
 int dash_history_record(const struct dash_history *h, const char *path)
 {
-    /* private, since it contains file names. */
+    /* The recording is private, since it contains file names. */
     int fd cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;

@@ -18,10 +18,10 @@ struct dash_history {
     struct dash_entry {
         uint64_t at_ms, offset;
         uint32_t bytes;
-        uint8_t *p; /* NULL: at offset in the file */
+        uint8_t *p; /* the compressed frame; NULL: it is in the file, at `offset` */
     } * entries;
     uint32_t count, capacity;
-    uint64_t bytes; /* in memory */
+    uint64_t bytes; /* the size of all frames in memory */
     int fd;
     struct ZSTD_CCtx_s *packer;
 };
@@ -29,15 +29,16 @@ struct dash_history {
 
 void dash_history_fini(struct dash_history *h);
 
-/* at_ms must increase. Errors: -ENOMEM. */
+/* Stores a frame. at_ms must increase. Errors: -ENOMEM. */
 int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame);
 
-/* Errors: -EILSEQ the file is not a recording; -CV_FORMAT_TOO_NEW; -ENODATA it has no frame; errno. */
+/* Opens a recording. Errors: -EILSEQ the file is not a recording; -CV_FORMAT_TOO_NEW; -ENODATA it has no frame;
+ * errno. */
 int dash_history_open(struct dash_history *h, const char *path);
 
 /* Returns the last frame at or before at_ms, or the first if all are later. */
 uint32_t dash_history_find(const struct dash_history *h, uint64_t at_ms);
-/* Replaces *frame, which is unchanged on an error. Errors: -CV_BAD_CHECKSUM; -ENOMEM. */
+/* Decompresses a frame into *frame, which is unchanged on an error. Errors: -CV_BAD_CHECKSUM; -ENOMEM. */
 int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *frame);
 
 /* Creates a recording that begins with the stored frames. Returns its descriptor. Errors: -EEXIST; errno. */

@@ -9,7 +9,7 @@
 #include "cli/top/dash_term.h"
 
 #define MINUTE_MS 60000ull
-#define FAR       (1 << 24) /* lines */
+#define FAR       (1 << 24) /* a jump of so many lines reaches either end */
 #define CONTROL_U 21
 
 /* ---- pages and actions ------------------------------------------------------------------------------------------ */
@@ -44,7 +44,8 @@ static void run_action(struct dash *d)
     }
 }
 
-/* The command is built here, so the confirmed command runs even if the rows move meanwhile. */
+/* Selects an action for a row. Its command is built now, so the confirmed command runs even if the rows move before
+ * the confirmation. */
 static void choose_action(struct dash *d, const struct dash_action *a, struct row row)
 {
     if (!a)
@@ -89,7 +90,7 @@ static void edit(char text[DASH_TYPED_BYTES], int key)
     else if (key >= ' ' && key < TERM_UP && n + 1 < DASH_TYPED_BYTES)
         text[n++] = (char)key;
     else if (key == TERM_ERASE)
-        while (n && (text[--n] & 0xc0) == 0x80) /* all bytes of the last character */
+        while (n && (text[--n] & 0xc0) == 0x80) /* delete all bytes of the last UTF-8 character */
             continue;
     text[n] = '\0';
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the frames of cv top from the leader's rows and the output of cv health (dash_live.h). */
 #include "cli/top/dash_live.h"
 
 #include "base/clock.h"
@@ -6,7 +7,7 @@
 #include "base/hash.h"
 
 #define CHECK_MS       30000
-#define CHECK_SOON_MS  10000 /* while something is wrong */
+#define CHECK_SOON_MS  10000 /* the interval of health checks while something is wrong */
 #define CHECK_PAUSE_MS 2000
 #define EARLIER_EVENTS 256
 
@@ -85,7 +86,7 @@ void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w)
 {
     for (struct row row; row_next(&rows, &row);) {
         struct text state = row_text(row, F_state);
-        bool past = row.kind == ROW_EVENT || row.kind == ROW_TREND; /* these rows stay true */
+        bool past = row.kind == ROW_EVENT || row.kind == ROW_TREND; /* rows about the past stay true without a leader */
         bool lost = text_equal(state, TEXT("leader")) || text_equal(state, TEXT("LOST"));
         rows_add(w, row.kind);
         if (!past)
@@ -113,8 +114,8 @@ static void add_silence(const struct dash_live *l, struct rows *w)
     rows_text(w, F_text, (struct text){(const char *)why.p, (uint32_t)why.n});
 }
 
-/* A new leader begins without events and graphs, just when the cause of its election matters. So keep them from the
- * last frame. */
+/* Keeps the events and the trend across a change of leader. A new leader begins without events and graphs, just when
+ * the cause of its election matters. So keep them from the last frame. */
 static void keep_the_past(struct dash_live *l, struct row cluster)
 {
     const uint64_t leadership = row_number(cluster, F_leadership);

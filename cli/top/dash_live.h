@@ -18,12 +18,12 @@ struct dash_live {
     struct dash_feed *feed;
     struct dash_news news;
     struct rows frame;
-    uint64_t frame_ms;  /* since 1970, but monotonic */
+    uint64_t frame_ms;  /* the time of the frame: since 1970, but monotonic */
     uint64_t origin_ms; /* frame_ms - clock_ms() */
 
     struct dash_child check;
     uint64_t checked_ms, checked_states;
-    bool checked;       /* at least once */
+    bool checked;       /* the health has been checked at least once */
     bool recheck;       /* an action may have changed the health */
     const char *health; /* "OK", "DEGRADED", "DOWN"; "": unknown */
     struct rows problems;
@@ -33,13 +33,14 @@ struct dash_live {
     struct rows earlier_trend;
 };
 
-/* l must be zeroed, and must be stopped even after an error. Errors: those of dash_feed_start(). */
+/* Starts to poll the cluster. l must be zeroed, and must be stopped even after an error. Errors: those of
+ * dash_feed_start(). */
 int dash_live_start(struct dash_live *l, const struct cli *cli, const struct cluster_options *cluster,
                     uint32_t interval_ms);
 void dash_live_stop(struct dash_live *l);
 
 void dash_live_fds(const struct dash_live *l, struct pollfd fds[DASH_LIVE_FDS]);
-/* Call it after poll(). Returns true when there is a new frame. */
+/* Handles the news of the feed and of the health check, after poll(). Returns true when there is a new frame. */
 bool dash_live_step(struct dash_live *l);
 
 /* Appends rows as they appear while the leader is silent: aged, and without load figures. */

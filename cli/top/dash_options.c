@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The options and terminal checks that cv top, cv stats and cv profile share (dash_options.h). */
 #include "cli/top/dash_options.h"
 
 #include <errno.h>
@@ -46,7 +47,8 @@ int dash_print_width(const struct cli *cli)
     return known && cli->form != OUT_WIDE ? size.ws_col : UNLIMITED_WIDTH;
 }
 
-/* The fonts of the console and of serial terminals lack the bars of graphs. */
+/* Returns whether the terminal needs plain ASCII. The fonts of the console and of serial terminals lack the bars of
+ * graphs. */
 bool dash_needs_ascii(void)
 {
     const char *term = getenv("TERM");

@@ -59,7 +59,7 @@ static const enum field in_order[] = {
 #undef CELL
 };
 
-/* Short texts share a line. */
+/* Adds the text cells of a row. Short texts share a line. */
 static void add_texts(struct sheet *s, struct row row)
 {
     struct pen p = next_line(s);
@@ -143,7 +143,7 @@ static void add_detail(const struct dash *d, struct sheet *s)
     struct row row;
     if (!dash_detail_row(d, &row))
         return add_lines(s, TEXT("This row is not there at this time. [ steps back."));
-    add_same_as(d, &foot, row); /* only counts its lines */
+    add_same_as(d, &foot, row); /* this call only counts the lines */
     int foot_top = max(s->bottom - foot.y, (s->top + s->bottom + 1) / 2);
     add_same_as(d, &(struct sheet){s->canvas, foot_top, s->bottom, foot_top}, row);
     s->bottom = foot_top;

@@ -37,7 +37,7 @@ static void add_point(struct dash *d, struct text frame)
     }
 }
 
-/* Going forward unpacks only the frames that the graphs lack. */
+/* Updates the graphs of the detail page. Going forward unpacks only the frames that the graphs lack. */
 static void update_graphs(struct dash *d)
 {
     struct buf frame cleanup(buf_fini) = {0};

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Filters, sorts and lays out the rows of one view of cv top (dash_table.h). */
 #include "cli/top/dash_table.h"
 
 #include "base/cleanup.h"
@@ -6,7 +7,7 @@
 #include "base/hash.h"
 
 #define TEXT_WIDTH  15 /* a text is truncated to this before a column is dropped for it */
-#define STORY_WIDTH 28 /* the same for the view's main text */
+#define STORY_WIDTH 28 /* the view's main text is truncated to this width before a column is dropped */
 #define SLOW_NS     (10 * NS_PER_MS)
 #define SLOWER_NS   (100 * NS_PER_MS)
 #define COLD_SHARE  900
@@ -43,7 +44,8 @@ static bool contains(struct text text, struct text word)
     return false;
 }
 
-/* An identifier matches only as a whole, since its digits would match by chance. */
+/* Returns whether the word occurs in the row. An identifier matches only as a whole, since its digits would match by
+ * chance. */
 static bool has_word(struct row row, struct text word)
 {
     for (struct cell c; cell_next(&row.cells, &c);) {

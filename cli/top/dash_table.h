@@ -11,7 +11,7 @@
 struct dash_table {
     const struct dash_view *view;
     struct dash_column columns[DASH_COLUMNS_MAX + 1];
-    bool chosen; /* by --columns */
+    bool chosen; /* the user has chosen the columns with --columns */
     enum field sort;
     bool sorted_by_user, reversed; /* unless reversed, texts ascend and numbers descend */
     bool unmarked;                 /* no mark at the sorted column, since scripts read the headings */
@@ -19,15 +19,16 @@ struct dash_table {
 
     struct dash_line {
         struct row row; /* borrows from the frame */
-        struct cell by; /* field F_NONE: absent */
+        struct cell by; /* the cell by which the line is sorted; field F_NONE: absent */
         struct text name;
         uint64_t key, ops;
     } * lines;
     uint32_t count, unfiltered, capacity;
 
-    uint32_t cursor, first;       /* the selected line, and the line at the top of the screen */
-    uint64_t selected;            /* the key that the cursor follows; 0: the cursor stays at the top */
-    int widest[DASH_COLUMNS_MAX]; /* so far, so that columns do not jump back and forth */
+    uint32_t cursor, first; /* the selected line, and the line at the top of the screen */
+    uint64_t selected;      /* the key that the cursor follows; 0: the cursor stays at the top */
+    /* The widest cell of each column so far, so that columns do not jump back and forth. */
+    int widest[DASH_COLUMNS_MAX];
     int widths[DASH_COLUMNS_MAX]; /* 0: the column does not fit */
     int gap;
 };
@@ -38,7 +39,7 @@ void dash_table_fini(struct dash_table *t);
 void dash_table_fill(struct dash_table *t, struct text frame);
 void dash_table_select(struct dash_table *t, int64_t line); /* clamps line to the table */
 
-/* Returns the width that is used. */
+/* Fits the columns into `width`. Returns the width that is used. */
 int dash_table_lay_out(struct dash_table *t, const struct canvas *c, int width);
 void dash_table_draw_heading(const struct dash_table *t, struct pen p);
 void dash_table_draw_row(const struct dash_table *t, struct row row, struct pen p);
@@ -47,8 +48,8 @@ int dash_table_print(struct dash_table *t, struct canvas *c, int width, bool col
 
 /* Returns a key that identifies the row's subject across frames. */
 uint64_t dash_row_key(struct row row);
-/* A row matches if each word of the pattern occurs in one of its texts or identifiers, ignoring case. A word after '!'
- * must not occur. */
+/* Returns whether each word of the pattern occurs in one of the row's texts or identifiers, ignoring case. A word
+ * after '!' must not occur. */
 bool dash_row_matches(struct row row, const char *pattern);
 
 unsigned dash_level_style(uint64_t level);

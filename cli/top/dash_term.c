@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Drives the terminal of cv top through curses, and restores it on exit (dash_term.h). */
 #include "cli/top/dash_term.h"
 
 #define NCURSES_WIDECHAR 1
@@ -10,7 +11,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 
-#define ESCAPE_MS   50 /* the rest of a key's sequence follows its Escape within this */
+#define ESCAPE_MS   50 /* the rest of a key's escape sequence follows its Escape within this time */
 #define STACK_BYTES 65536
 #define CONTROL_L   12
 
@@ -18,7 +19,7 @@ static SCREEN *screen;
 static bool coloured;
 static sigset_t mask_before;
 static volatile sig_atomic_t quitting, active;
-/* These are prepared for a signal handler, which must not call curses. */
+/* The variables below restore the terminal from a signal handler, which must not call curses. */
 static struct termios modes_before;
 static char undo[256];
 static struct sigaction handlers_before[NSIG];
@@ -62,7 +63,7 @@ static bool kills(int s)
 
 static void catch_signals(void)
 {
-    static char stack[STACK_BYTES]; /* for a stack overflow */
+    static char stack[STACK_BYTES]; /* a separate stack lets the handler run after a stack overflow */
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof(stack)}, NULL);
     for (int s = 1; s < NSIG; s++) {
         bool polite = s == SIGINT || s == SIGTERM;
@@ -70,7 +71,7 @@ static void catch_signals(void)
         if (kills(s) && sigaction(s, NULL, &handlers_before[s]) == 0 && handlers_before[s].sa_handler != SIG_IGN)
             sigaction(s, &a, NULL);
     }
-    /* These arrive only in term_wait(), so none slips in just before it. */
+    /* These signals are blocked outside term_wait(), so none slips in just before the wait. */
     sigset_t held;
     sigemptyset(&held);
     sigaddset(&held, SIGINT);
@@ -83,7 +84,7 @@ int term_start(bool colour)
 {
     if (!isatty(STDOUT_FILENO) || tcgetattr(STDIN_FILENO, &modes_before) < 0)
         return -ENOTTY;
-    unsetenv("LINES"); /* curses would keep using them after a resize */
+    unsetenv("LINES"); /* curses would keep using LINES and COLUMNS after a resize */
     unsetenv("COLUMNS");
     if (!(screen = newterm(NULL, stdout, stdin)))
         return -ENOTTY;

@@ -23,11 +23,11 @@ enum term_key {
     TERM_END,
     TERM_ENTER,
     TERM_ERASE,
-    TERM_F1, /* and so on */
+    TERM_F1, /* the other function keys follow in order */
 };
 #define TERM_F(n) (TERM_F1 + (n)-1)
 
-/* Errors: -ENOTTY: there is no terminal that can move its cursor. */
+/* Takes over the terminal. Errors: -ENOTTY: there is no terminal that can move its cursor. */
 int term_start(bool colour);
 void term_stop(void);
 

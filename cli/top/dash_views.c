@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* The views of cv top: the columns of each, and the commands that go with a row (dash_views.h). */
 #include "cli/top/dash_views.h"
 
 #include <unistd.h>

@@ -5,7 +5,7 @@
 #include "report/rows.h"
 
 #define DASH_COLUMNS_MAX 28
-#define DASH_ACTIONS_MAX 10 /* nine at most are valid at once */
+#define DASH_ACTIONS_MAX 10 /* a view's actions, of which nine at most are valid at once */
 #define DASH_GRAPHS      4
 
 enum { VIEW_MOUNTS, VIEW_WORKERS, VIEW_MASTERS, VIEW_JOBS, VIEW_BUCKETS, VIEW_HOT, VIEW_OPS, VIEW_EVENTS, VIEWS };
@@ -13,17 +13,17 @@ enum { VIEW_MOUNTS, VIEW_WORKERS, VIEW_MASTERS, VIEW_JOBS, VIEW_BUCKETS, VIEW_HO
 struct dash_column {
     enum field field;    /* F_NONE ends a list */
     int rank;            /* a narrow screen drops the highest ranks first */
-    const char *heading; /* NULL: the field's */
+    const char *heading; /* NULL: the field's default heading */
 };
 
 struct dash_action {
-    const char *label, *command;   /* for dash_command() */
-    bool (*valid)(struct row row); /* NULL: always */
-    bool changes;                  /* needs --rw and a confirmation */
+    const char *label, *command;   /* `command` is a pattern for dash_command() */
+    bool (*valid)(struct row row); /* whether the action applies to a row; NULL: always */
+    bool changes;                  /* the action changes the cluster, so it needs --rw and a confirmation */
 };
 
 extern const struct dash_view {
-    const char *name, *title; /* as an argument and in JSON; on its tab */
+    const char *name, *title; /* `name` is for arguments and JSON, and `title` for the view's tab */
     enum row_kind kind;
     enum field sort;
     const char *empty, *same_as;

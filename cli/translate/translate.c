@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The translation splits a line into arguments and options, finds its row in habits.def, and writes our words.
- * A line that no row matches stays as it was typed.
- */
+/* Translates command lines of the Rust project named Curvine into ours. It splits a line into arguments and options,
+ * finds its row in habits.def, and writes our words. A line that no row matches stays as it was typed. */
 #include <errno.h>
 #include <limits.h>
 #include <stdarg.h>
@@ -13,7 +11,7 @@
 #include "cli/host/mounts.h"
 #include "cli/rpc/connect.h"
 
-/* habits.def explains these. */
+/* The values of `places` and `overlap` in the rows of habits.def, which explains them. */
 enum places { EACH, FIRST, LAST };
 enum overlap { NO_OVERLAP, READS, CHANGES, TAKES_LOCAL, ATTACHES, DETACHES };
 enum effect { TRANSLATED, IGNORED, REFUSED };
@@ -50,8 +48,8 @@ static const struct rust_option {
 
 /* An argument, or an option with its value. */
 struct token {
-    char *word, *next; /* as typed; next: the value, if that is a word of its own */
-    struct text name;  /* of an option, or the KEY of "-c KEY=VALUE"; empty for an argument */
+    char *word, *next; /* the word as typed; `next` is the option's value, if that is a separate word */
+    struct text name;  /* an option's name, or the KEY of "-c KEY=VALUE"; empty for an argument */
     const char *value;
     bool is_key, is_command;
 };
@@ -60,13 +58,13 @@ struct line {
     struct cli *cli;
     struct token *tokens;
     size_t n;
-    const struct cli_command *command; /* ours, as far as the typed words name one */
+    const struct cli_command *command; /* our command, as far as the typed words name one */
     bool is_rust;                      /* the line has a word that only the Rust Curvine knows */
     bool failed;                       /* out of memory */
-    struct buf out;                    /* of char * */
+    struct buf out;                    /* the translated words, as an array of char * */
 };
 
-/* Valid until the program ends. */
+/* Formats a new word, which is valid until the program ends. */
 static __attribute__((format(printf, 2, 3))) char *format_word(struct line *l, const char *format, ...)
 {
     static char nothing[1];
@@ -86,7 +84,7 @@ static __attribute__((format(printf, 2, 3))) char *format_word(struct line *l, c
     return t->text;
 }
 
-/* Takes the next word from a text of habits.def. Empty at the end. */
+/* Takes the next word from a text of habits.def. Returns an empty text at the end. */
 static struct text next_word(const char **p)
 {
     const struct text word = {*p, (uint32_t)strcspn(*p, " ")};
@@ -96,7 +94,8 @@ static struct text next_word(const char **p)
 
 /* ---- matching rows ---- */
 
-/* The pattern is NAME, NAME= for any value, or NAME=VALUE. A value that is not read yet matches. */
+/* Returns whether an option matches a pattern. The pattern is NAME, NAME= for any value, or NAME=VALUE. A value that
+ * is not read yet matches. */
 static bool option_is(const struct token *t, struct text pattern)
 {
     const char *equals = memchr(pattern.p, '=', pattern.n);
@@ -125,7 +124,7 @@ static struct token *find_option(const struct line *l, struct text pattern)
     return NULL;
 }
 
-/* Does the line begin with the pattern's arguments, and has it the pattern's options? */
+/* Returns whether the line begins with the pattern's arguments, and has the pattern's options. */
 static bool line_is(const struct line *l, const char *pattern, bool marks_command)
 {
     struct token *argument = NULL;
@@ -153,7 +152,7 @@ static const struct rust_option *rust_option_of(const struct line *l, const stru
 
 /* ---- splitting the line ---- */
 
-/* Our flag with this letter, or with a long name that begins so. */
+/* Returns our flag with this letter, or with a long name that begins with `name`. */
 static const struct flag_row *flag_of(const struct line *l, struct text name)
 {
     const struct flag_row *tables[] = {l->command ? l->command->flags : cli_global_flags, cli_global_flags};
@@ -178,7 +177,8 @@ static bool takes_value(const struct line *l, struct text name)
     return o ? strchr(o->typed, '=') != NULL : row && row->value;
 }
 
-/* Letters such as "-lH" stay in one word, unless one of them needs translation or a value. */
+/* Returns whether a group of short flags must be split. Letters such as "-lH" stay in one word, unless one of them
+ * needs translation or a value. */
 static bool needs_splitting(const struct line *l, const char *word)
 {
     for (const char *p = word + 1; *p; p++) {
@@ -193,14 +193,14 @@ static bool needs_splitting(const struct line *l, const char *word)
     return false;
 }
 
-/* There "-c KEY=VALUE" is a parameter of a bucket. Here -c names a file. */
+/* Reads "-c KEY=VALUE", which is a parameter of a bucket in the Rust Curvine. In cv, -c names a file. */
 static void read_key(struct token *t)
 {
     const bool is_config =
         text_equal(t->name, TEXT("-c")) || (t->name.n > 5 && strncmp("--config", t->name.p, t->name.n) == 0);
     if (!is_config || !t->value)
         return;
-    const char *key = t->value + (*t->value == '='); /* of -c=KEY=VALUE */
+    const char *key = t->value + (*t->value == '='); /* skip the first '=' of -c=KEY=VALUE */
     const size_t n = strcspn(key, "=/");
     if (n && key[n] == '=' && access(t->value, F_OK) < 0) {
         t->name = (struct text){key, (uint32_t)n};
@@ -249,7 +249,8 @@ static void split(struct line *l, char **words)
 
 /* ---- paths ---- */
 
-/* Nothing of this path exists on this host. readlink() sends no request to a mount, which may hang. */
+/* Returns whether this host lacks even the first directory of the path. readlink() sends no request to a mount,
+ * which may hang. */
 static bool is_foreign(const char *path)
 {
     char top[PATH_MAX], target[1];
@@ -277,7 +278,7 @@ static bool is_rust_user(const struct line *l)
     return l->is_rust || (file && *file);
 }
 
-/* Does this path without a colon mean the namespace? */
+/* Returns whether this path without a colon means the namespace. */
 static bool lacks_colon(struct line *l, const struct line_row *row, const char *path)
 {
     char local[PATH_MAX];
@@ -323,7 +324,8 @@ static void put(struct line *l, char *word)
     l->failed |= buf_append(&l->out, &word, sizeof(word)) < 0;
 }
 
-/* A final "%" in a word stands for the value. With "%ms", a bare number gets that unit. */
+/* Appends the words of a text of habits.def. A final "%" in a word stands for the value. With "%ms", a bare number
+ * gets that unit. */
 static void put_words(struct line *l, const char *text, const char *value)
 {
     for (struct text word; (word = next_word(&text)).n;) {
@@ -334,7 +336,8 @@ static void put_words(struct line *l, const char *text, const char *value)
     }
 }
 
-/* The messages name an option without its value, because the value may be a secret. */
+/* Appends the translation of one token. The messages name an option without its value, because the value may be a
+ * secret. */
 static int put_token(struct line *l, const struct token *t)
 {
     const struct rust_option *o = rust_option_of(l, t);
@@ -399,7 +402,7 @@ static int rewrite(struct line *l)
 
 int cli_translate(struct cli *cli, int *count, char ***words)
 {
-    size_t most = 1; /* of tokens: each letter of a word may become one */
+    size_t most = 1; /* the most tokens: each letter of a word may become one */
     for (int i = 1; i < *count; i++)
         most += (*words)[i][0] == '-' ? strlen((*words)[i]) + 1 : 1;
     struct token *tokens cleanup(freep) = calloc(most, sizeof(*tokens));

@@ -66,7 +66,8 @@ static bool choose(const struct trash *t, struct trash_entries *l)
     return any;
 }
 
-/* Follows no symlink: a user who put one in a directory's place must not receive the files of others. */
+/* Looks up a directory without following symlinks: a user who put one in a directory's place must not receive the
+ * files of others. */
 static int find_directory(struct restore *x, struct text path, uint64_t *ret)
 {
     const struct text last = {(const char *)x->directory.p, (uint32_t)x->directory.n};

@@ -32,7 +32,7 @@ struct trash {
 };
 
 struct trash_entry {
-    char *path; /* below a directory that is unknown: ATTACHMENT/(lost INODE)/NAME */
+    char *path; /* below an unknown directory, the path is ATTACHMENT/(lost INODE)/NAME */
     uint64_t removed_ns, inode, parent, size;
     uint32_t mode, removed_by;
 };
@@ -43,7 +43,7 @@ struct trash_entries {
     size_t count, capacity;
 };
 
-/* cmd_trash.c: silently purges all entries of a path, before its attachment is detached. Returns the status. */
+/* Silently purges all entries of a path, before its attachment is detached. Returns the status. */
 int trash_empty(struct cli *cli, const char *argument);
 
 /* Prints a notice if the trash of this attachment keeps no saved files. */
@@ -56,14 +56,15 @@ int trash_entries_load(struct trash *t, const struct rec_attachment *m, struct t
 void trash_entries_fini(struct trash_entries *l);
 bool trash_is_meant(const struct trash *t, const struct trash_entry *e);
 
-/* The table of cv trash list, for cli_print(). */
+/* Creates the table of cv trash list, for cli_print(). */
 struct out *trash_table(struct trash *t);
 void trash_row(struct out *o, const struct trash_entry *e);
 
 /* ---- trash.c; the functions that return a status report their failures ------------------------------------------- */
 
 int trash_read_flags(struct trash *t);
-/* argument is ":/PATH", or a path below a mount of this host. It need not exist. */
+/* Resolves an argument to a path of the namespace. It is ":/PATH", or a path below a mount of this host. It need not
+ * exist. */
 int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX]);
 int trash_open(struct trash *t, const char *argument);
 void trash_fini(struct trash *t);

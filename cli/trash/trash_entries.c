@@ -12,7 +12,7 @@
 #include "cli/trash/trash.h"
 #include "client/rpc/client_query.h"
 
-#define DEPTH_MAX 2048 /* concurrent renames could form a cycle */
+#define DEPTH_MAX 2048 /* limits the depth of a path, since concurrent renames could form a cycle */
 
 struct directory {
     struct link link; /* key: inode */
@@ -76,7 +76,8 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
     return 0;
 }
 
-/* A key for a subtree cannot list the directories above it. The requested path supplies their names. */
+/* Records the directories on the way to the requested path. A key for a subtree cannot list the directories above
+ * it. The requested path supplies their names. */
 static int remember_way(struct finder *f)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -110,7 +111,7 @@ static int find_directory(struct finder *f, uint64_t inode)
     return remember(f, inode, f->attachment->inode, text_of(lost));
 }
 
-/* On entry, e->path holds only the name. */
+/* Builds the full path of an entry. On entry, e->path holds only the name. */
 static int complete_path(struct finder *f, struct trash_entry *e)
 {
     struct buf path cleanup(buf_fini) = {0};
