@@ -39,7 +39,7 @@
 #define ATTR_PUBLISHES 0x04000000u /* attr.flags: its attachment writes back, and takes MSG publish */
 #define ATTR_IN_BUCKET 0x02000000u /* attr.flags: the inode's store has objects with headers, and no real directories */
 
-/* Further bits of op_head.flags, which an older master ignores. */
+/* op_head.flags. An older master ignores them. */
 #define OP_MAY_BE_OLD  (1u << 25) /* the bucket will check the condition that follows, so a listing may have any age */
 #define OP_QUERY_STORE (1u << 26) /* lookup with --rw: query the store for this one name */
 /* As S3 does: an unlink deletes whatever the key holds, and neither it nor a mkdir makes an object for a directory. A publish takes
