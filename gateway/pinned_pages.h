@@ -19,6 +19,6 @@ void pinned_backlog_collect(struct pinned_backlog *all, uint64_t now_ms);
 struct pinned_pages *pinned_pages_new(struct account *a);
 /* Takes ownership of the pin for the bytes that are sent next, up to position `end` of the response. */
 void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end);
-/* Moves a response's pins to the backlog. Call this when the client sends its next request, or before the socket is
- * closed. The pins time out when the client has read nothing for idle_ms. */
+/* Frees a response's pins, or moves them to the backlog if bytes may be unread. Call this when the client sends its
+ * next request, or before the socket is closed. The pins time out when the client has read nothing for idle_ms. */
 void pinned_pages_end(struct pinned_pages *l, struct pinned_backlog *all, int socket, bool closing, uint64_t idle_ms);

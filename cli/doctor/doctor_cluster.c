@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: checks that each master responds, and how soon, and that all programs have the same version. */
+/* cv doctor: checks that each master responds, and how soon. Also compares the versions of the masters and of this
+ * host's programs with that of cv. */
 #include <stdio.h>
 #include <string.h>
 

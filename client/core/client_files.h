@@ -130,7 +130,7 @@ struct client_content {
     pthread_rwlock_t inodes_lock; /* guards changes of `inodes`, and client_inode_exists() */
     struct link_table inodes;     /* client_inode.link */
     struct list all_inodes;       /* client_inode.of_all */
-    struct list blocks;           /* client_block.lru of all inodes, least recently opened first */
+    struct list blocks;           /* client_block.lru of all inodes, in the order of their creation */
     unsigned block_count;
 
     struct list chunks;                /* client_chunk.lru, least recently used first */

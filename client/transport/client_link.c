@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Connections to workers. A link is the connection of one data loop to one worker. The control loop makes and frees it,
- * and in between reads only silent_ns.
+ * and in between reads only silent_ns and the fields that never change.
  */
 #include <stdio.h>
 #include <stdlib.h>

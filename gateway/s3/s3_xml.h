@@ -33,4 +33,4 @@ const char *xml_text(const struct xml *parent, const char *name);
 void xml_put(struct buf *out, const char *name, const char *value);
 void xml_put_number(struct buf *out, const char *name, uint64_t value);
 void xml_put_time(struct buf *out, const char *name, uint64_t ns);
-void xml_put_etag(struct buf *out, const char *etag); /* appends the ETag in quotes */
+void xml_put_etag(struct buf *out, const char *etag); /* appends an <ETag> element with the value in quotes */

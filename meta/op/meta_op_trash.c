@@ -216,8 +216,8 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
     return 0;
 }
 
-/* Release the page's entries in order, and move *from_ns past them. With `bytes`, release only entries with blocks,
- * until so many bytes are freed. Putting may evict inodes or fill the batch, which ends the page early. */
+/* Release the page's entries in order, and move *from_ns past them. With `bytes`, release only entries with blocks or
+ * open handles, until so many bytes are freed. A release may evict inodes or fill the batch, which ends the page early. */
 static int page_release(struct run *u, const struct page *p, uint64_t *bytes, uint64_t *from_ns)
 {
     struct meta_inode i;

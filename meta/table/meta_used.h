@@ -26,7 +26,7 @@ struct used {
 int used_next_period(struct used *t, uint64_t bits);
 void used_fini(struct used *t);
 
-/* Mark the inode as used. Returns false if the current period had its bit already. */
+/* Mark the inode as used. Returns false if the current period had its bit already, or if there is no table. */
 bool used_note(const struct used *t, uint64_t inode);
 /* Returns false only if nobody has used the inode for at least one whole period. */
 bool used_lately(const struct used *t, uint64_t inode);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes JSON piece by piece into a buffer, for the daemons' pages. The command line uses jansson instead. */
+/* Appends a string to a buffer as a JSON value, for the daemons' pages. The command line uses jansson instead. */
 #pragma once
 
 #include "base/utf8.h"

@@ -86,6 +86,6 @@ void lock_table_drop(struct lock_table *t, struct lock_holder *h);
 struct rec_lock lock_holder_get(const struct lock_holder *h, uint32_t index);
 bool lock_holder_blocks(const struct lock_holder *h, const struct lock_account *a, const struct rec_lock *l,
                         struct rec_lock *ret);
-/* Returns whether l only releases or downgrades some of the locks of h. Then nothing can conflict with it. h may be
- * NULL. */
+/* Returns whether l is an unlock, or h already holds its whole range at least as strongly. Then nothing can conflict
+ * with l. h may be NULL. */
 bool lock_holder_covers(const struct lock_holder *h, const struct rec_lock *l);

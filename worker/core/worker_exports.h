@@ -54,7 +54,8 @@ int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, ui
 bool worker_exports_has(struct worker_exports *x, uint64_t session, uint64_t file_id);
 bool worker_exports_anyone_has(struct worker_exports *x, uint64_t file_id);
 
-/* Count a held file that the kernel will read by itself. false: all such files would exceed bytes_max. */
+/* Count a held file that the kernel will read by itself. Returns false if the session does not hold the file, or if
+ * all such files would exceed bytes_max. */
 bool worker_exports_count_whole(struct worker_exports *x, uint64_t session, uint64_t file_id, uint64_t bytes,
                                 uint64_t bytes_max);
 

@@ -35,7 +35,7 @@ struct change {
     struct text key; /* the new key */
     /* One item moves to the new key, and one leaves the namespace. Each may be NULL. */
     struct writeback_item *coming, *leaving;
-    struct writeback_item *rival; /* an item with the intent of another change, or an expired one */
+    struct writeback_item *rival; /* an item whose intent is that of another change, or was refused */
     bool locked;                  /* an intent above or below blocks the change */
     struct writeback_tree tree;   /* the state of the names below `coming` */
     const struct meta_inode *dir; /* `dir` and `name` are the next component on the way to the new key */
