@@ -96,7 +96,7 @@ add_objects() {
         count_anew
         c free -r ":/data/$names"
         counted
-        (($(requests LIST) <= 4 && $(requests HEAD) <= 7))
+        (($(requests LIST) <= 5 && $(requests HEAD) <= 7)) # four directories, and the leader may list their parent
         [ "$(master_metric curvine_master_inodes)" = "$before" ]
     done
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # A slice of the test of growth. "make growth" runs all of it.
-# run-bats: 30 s
+# It runs alone, because workers that lack processor time count as slow, and their files are then fetched again.
+# run-bats: 30 s, alone
 load ../lib
 load ../growth
 
