@@ -55,12 +55,10 @@ struct session {
 };
 
 #define SESSION_ROW_MAX 1024u
-#define SESSION_EXTRA_SLOTS                                                                                            \
 /* One slot serves the log of delegations (meta_delegation.h), and one the provisional changes (meta_provisional.h). */
-2u
+#define SESSION_EXTRA_SLOTS 2u
 
-    static inline uint32_t
-    session_provisional_slot(const struct session *s)
+static inline uint32_t session_provisional_slot(const struct session *s)
 {
     return s->slot_count + 1;
 }

@@ -51,26 +51,25 @@ enum ledger_kind {
 #define KINDS_RENAME   (KIND(RENAME) | KIND(RENAME_STALLED))
 #define KINDS_ARRIVAL  (KIND(ARRIVAL) | KIND(ARRIVAL_STALLED))
 #define KINDS_RANKED   (KINDS_RENAME | KINDS_WRITE | KINDS_DELETION)
-#define KINDS_NO_INODE /* These kinds count as unsaved, though no queued inode stands for them. */
-(KINDS_RENAME | KINDS_DELETION | KIND(SWEEP))
+/* These kinds count as unsaved, though no queued inode stands for them. */
+#define KINDS_NO_INODE (KINDS_RENAME | KINDS_DELETION | KIND(SWEEP))
 
-    enum ledger_entry_flag {
-        ENTRY_DIRECTORY = 1,
-        ENTRY_HAS_BYTES = 2,  /* `data` is the content of a small marker */
-        ENTRY_RENAMED = 4,    /* a rename of the file itself gave the entry this key */
-        ENTRY_AWAITED = 8,    /* another entry waits for this one */
-        ENTRY_IDLE = 16,      /* a write that has failed or waits (G2) */
-        ENTRY_TOO_LONG = 32,  /* the entry's key is only the start of its path */
-        ENTRY_EXPANDED = 64,  /* a rename whose names were all in the inbox at changed_ns */
-        ENTRY_CARRIED = 128,  /* the rename of a directory gave the entry this key */
-        ENTRY_CLASHES = 256,  /* a deletion that a write needs (K5). It is due in the generation 0 */
-        ENTRY_GUARDED = 512,  /* a write below a private directory that the store may lack (W3) */
-        ENTRY_APPENDS = 1024, /* the version is the key's object plus less than 4 MiB */
-        ENTRY_REMOVED =
-            2048, /* the user has removed the marker that the store has at this key, or renamed it away (W7) */
-        ENTRY_SWAPPED = 4096,     /* with ENTRY_REMOVED: the new marker lies in another directory of the same name */
-        ENTRY_TEMP_PREFIX = 8192, /* a stalled rename that stands for a temporary prefix: ledger_temp_prefix.c */
-    };
+enum ledger_entry_flag {
+    ENTRY_DIRECTORY = 1,
+    ENTRY_HAS_BYTES = 2,  /* `data` is the content of a small marker */
+    ENTRY_RENAMED = 4,    /* a rename of the file itself gave the entry this key */
+    ENTRY_AWAITED = 8,    /* another entry waits for this one */
+    ENTRY_IDLE = 16,      /* a write that has failed or waits (G2) */
+    ENTRY_TOO_LONG = 32,  /* the entry's key is only the start of its path */
+    ENTRY_EXPANDED = 64,  /* a rename whose names were all in the inbox at changed_ns */
+    ENTRY_CARRIED = 128,  /* the rename of a directory gave the entry this key */
+    ENTRY_CLASHES = 256,  /* a deletion that a write needs (K5). It is due in the generation 0 */
+    ENTRY_GUARDED = 512,  /* a write below a private directory that the store may lack (W3) */
+    ENTRY_APPENDS = 1024, /* the version is the key's object plus less than 4 MiB */
+    ENTRY_REMOVED = 2048, /* the user has removed the marker that the store has at this key, or renamed it away (W7) */
+    ENTRY_SWAPPED = 4096, /* with ENTRY_REMOVED: the new marker lies in another directory of the same name */
+    ENTRY_TEMP_PREFIX = 8192, /* a stalled rename that stands for a temporary prefix: ledger_temp_prefix.c */
+};
 
 #define LEDGER_PASSABLE                                                                                                \
     1u /* the order_ns of a log, a temporary prefix or an impossible key: deletions do not wait for it */
