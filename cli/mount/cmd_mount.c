@@ -204,10 +204,26 @@ static int parse_mode(const char *name, uint8_t *ret)
 }
 
 /* Classifies the arguments by their form: a URI, a path of the namespace, or a mount point. */
+/* Returns NAME if the argument is NAME=VALUE of a secret parameter, and no file has that name. */
+static const char *secret_name_of(const char *argument)
+{
+    const struct text name = {argument, (uint32_t)strcspn(argument, "=")};
+    struct stat st;
+    for (const struct parameter_row *row = parameter_rows; row->name && argument[name.n]; row++)
+        if (row->secret && text_equal(name, text_of(row->name)) && lstat(argument, &st) < 0)
+            return row->name;
+    return NULL;
+}
+
 static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish *w)
 {
     if (n > 2)
         return cli_usage(cli, "takes what to mount and where: two arguments");
+    for (int i = 0; i < n; i++) {
+        const char *secret = secret_name_of(arguments[i]); /* later messages would quote its value */
+        if (secret)
+            return cli_usage(cli, "%s is a parameter: give it with --param or --param-file", secret);
+    }
     for (int i = 0; i < n; i++) {
         const char *a = arguments[i], **to = &w->point;
         if (namespace_url_rest(a)) /* cli_translate() has not rewritten this URL, because it has a host */

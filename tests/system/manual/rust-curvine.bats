@@ -131,7 +131,7 @@ attach_with() { # OURS WORD...
     for line in "mount -c $key" "-c $key fs ls" "load -c$key /x" "mount file://$PWD /x --config=$key" "mount :/x -c $key" \
         "mount s3://b /b -c s3.secrt=hid/den" "mount s3://b /b --update --config $key" "fs ls -lc $key" "fs ls --conf $key" \
         "mount s3://b /b /c -c $key" "nothing -c $key" "mount s3://b /b --confg=$key" \
-        "-v mount file://$PWD /x -c $key" "mount file://$PWD /x -c=$key"; do
+        "-v mount file://$PWD /x -c $key" "mount file://$PWD /x -c=$key" "mount s3://b secret_key=hid/den"; do
         # shellcheck disable=SC2086
         run ! cv $line
         lacks hid/den
