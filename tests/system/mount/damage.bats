@@ -58,7 +58,7 @@ read_equal() { # DIR
 }
 
 # Each truncation gets a new object, because the mount keeps a damaged one in its memory and no longer reads the worker's file.
-# It hits only a complete file: docs/reference/data-loss.md excludes a truncation while the worker writes.
+# It hits only a complete file: docs/internals/fault-model.md excludes a truncation while the worker writes.
 @test "a cached file that is cut while it is read is read from the bucket" {
     local i
     attach_bucket "$CLUSTER"
