@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which inode claims a key of the store or is on its way there, and when a key last changed. */
+/* Records which inode has reserved (claimed) a key of the store or is moving to it, and when write-back last changed a
+ * key. Planners and listings use this to leave such keys alone. */
 #include "meta/writeback/writeback_item.h"
 
 #define PATH_HASHES 60u /* a path key has hashes for at most this many directories */

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which content is finished. A client finalizes a file when its program closes it (client/core/client_finalize.h). Until then the
- * inode has a mark. A file that has the mark and no writer is *abandoned*: its mount has crashed, or its session has ended.
- * The store then keeps its object until the file is finalized again.
+ * Decides when a file's content is finished, so that write-back may upload it. A client finalizes a file when its
+ * program closes it (client/core/client_finalize.h). Until then the inode has a mark. A file that has the mark and no
+ * writer is *abandoned*: its mount has crashed, or its session has ended. The store then keeps its object until the
+ * file is finalized again.
  *
- * A ledger also records the finalized version (writeback_inbox.h). With --rw, appends leave no mark, since any beginning of a
- * log is a good one.
+ * A ledger also records the finalized version (writeback_inbox.h). With --rw, appends leave no mark, since any prefix
+ * of a log is valid.
  *
  * - S1. A file is finalized when the program that opened it closes it. A change without a handle finalizes it too. The leader finalizes an
  *   open file for --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close finalizes a file
@@ -70,7 +71,8 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
 {
     if (!i->writeback_due_ns || !(i->nlink || i->ledger_flags) || !writeback_has_place(u, i))
         return;
-    handle_for_each (h, &u->m->sessions, i->id) /* a client commits through any of its handles */
+    /* Mark all the client's writing handles, since it may commit through any of them. */
+    handle_for_each (h, &u->m->sessions, i->id)
         h->wrote |= handle_writes(h) && h->session->link.key == u->q->caller.session;
     const bool finalizes = u->q->message.head.flags & OP_FINALIZES;
     if (i->ledger_flags)
@@ -83,8 +85,8 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
 }
 
 /*
- * Does the handle write a log? A shard only grows, too. So without O_APPEND, only the name distinguishes a log from a
- * marker's data.
+ * Does the handle write a log? A checkpoint's shard also only grows. So without O_APPEND, only the file's name
+ * distinguishes a log from data that a marker describes.
  */
 static bool writes_log(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
@@ -109,8 +111,8 @@ static bool failure_holds_back(const struct run *u, const struct meta_inode *i, 
 }
 
 /*
- * Finalizes a file in mode fs. For FINALIZER_HURRY the planner finalizes, when the upload begins. For FINALIZER_USER
- * the caller puts an item.
+ * Finalizes a file in mode fs, and returns whether it has changed the inode. FINALIZER_HURRY does nothing, since the
+ * planner finalizes the file when the upload begins. With FINALIZER_USER, the caller writes the rows.
  */
 static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
@@ -146,8 +148,8 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
 }
 
 /*
- * Marks the file as failed, unless it is a log. S2: a log that has lost its last lines is still a good log. It only has
- * no writer any more.
+ * Marks the file as failed, unless it is a log. By rule S2, a log that has lost its last lines is still valid, so the
+ * handle only stops counting as its writer.
  */
 bool writeback_lost(struct run *u, struct meta_inode *i, uint64_t handle)
 {

@@ -56,7 +56,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
     }
     if (missing & 1 << KEYSPACE_MOVE)
         writeback_move_begin(u, i);
-    i->writeback_due_ns++; /* a new place in the queue gets a new row */
+    i->writeback_due_ns++; /* a new due time makes writeback_account() write a new queue row */
     writeback_account(u, &before, i);
     put_inode_without_notice(u, i);
     put_op(u, REDO_writeback, i->id, 0, 0);

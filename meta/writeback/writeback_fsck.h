@@ -12,7 +12,7 @@
 int writeback_fsck_is_forgotten(struct run *u, const struct meta_inode *i);
 int writeback_fsck_requeue(struct run *u, struct meta_inode *i);
 
-/* Is this row of the table writeback a leftover that no inode accounts for? */
+/* Is this write-back row a leftover that belongs to no inode? */
 int writeback_fsck_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
 
 /* Does this counter row differ from its attachment's queue? Only a queue that one request can read is counted. */

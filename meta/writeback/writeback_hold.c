@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An upload sends one state of its file, or nothing.
+ * Makes sure that an upload sends one consistent state of a file that programs may be writing. The rules:
  *
- *      1. It begins only while no writer can change a block without a request: writers have yielded, and their grants have ended. It waits
- *         for a silent writer until that has lost its write lease or its session.
- *      2. A later change *spoils* it. The worker checks after each read, and gives a spoiled upload up.
- *      3. If somebody needs the state, the upload *holds* it instead. A grant or truncation of a held block then waits until the worker has
- *         a copy (worker/writeback/writeback_cow.h). If the worker has no space for one, the change waits for the end of the upload.
+ *      1. An upload begins only while no writer can change a block without a request: writers have yielded, and their
+ *         grants have ended. It waits for a silent writer until that has lost its write lease or its session.
+ *      2. A later change *spoils* (invalidates) the upload. The worker checks after each read, and gives a spoiled
+ *         upload up.
+ *      3. If somebody needs the state, the upload *holds* it instead, by copy-on-write. A grant or truncation of a held
+ *         block then waits until the worker has a copy (worker/writeback/writeback_cow.h). If the worker has no space
+ *         for one, the change waits for the end of the upload.
  *      4. A change that cannot wait, or that waits for a worker without progress, drops the hold.
- *      5. A file that was emptied is *being rewritten* until that handle closes, and no upload begins. If an upload has waited for
- *         that, the next truncation waits for the upload to begin. Otherwise a loop of cp would never let it.
+ *      5. A file that was emptied is *being rewritten* until that handle closes, and no upload begins. If an upload has
+ *         waited for that, the next truncation waits for the upload to begin. Otherwise a loop of cp would never let
+ *         the upload begin.
  *
  * MARK_HELD says that all changes since the start of the upload have obeyed rule 3. What the worker has copied is only in the leader's
  * memory: a new leader requests the copies again.
@@ -34,7 +37,8 @@
 #define SILENCE_NS (3000 * WRITEBACK_MS) /* a worker or a client that has sent no request for this long is gone */
 /* A change waits this long for a worker without progress. That is well below a client's default deadline. */
 #define PATIENCE_NS (10000 * WRITEBACK_MS)
-#define IDLE_NS     (5000 * WRITEBACK_MS) /* a program that has not written for so long is not in the middle of a cp */
+/* A program that has not written for this long is not in the middle of a cp. */
+#define IDLE_NS (5000 * WRITEBACK_MS)
 
 /* --- changes that wait ---------------------------------------------------------------------------------------------- */
 
@@ -92,7 +96,8 @@ static bool is_idle(const struct run *u, const struct meta_inode *i)
     return age_of(u, i->ctime_ns) >= IDLE_NS;
 }
 
-/* Returns when the handle emptied its file, or 0. Any writing handle from an earlier leader may have done so. */
+/* Returns when the handle truncated its file to zero, or 0. A writing handle that was opened under an earlier leader is
+ * assumed to have done so at the failover. */
 static uint64_t emptied_at(const struct run *u, const struct handle *h)
 {
     return h->emptied_ns ?: h->inherited && handle_writes(h) ? u->m->inherited_ns : 0;
@@ -134,8 +139,9 @@ static bool caller_has_emptied(const struct run *u, uint64_t inode)
     return any;
 }
 
-/* Has the handle a share in the new content? Its program has emptied the file, or has opened or written it since. */
-static bool takes_part(const struct run *u, const struct meta_inode *i, uint64_t handle)
+/* Does the handle take part in the rewrite of the file? It does if its program has emptied the file, or has opened or
+ * written the file since. */
+static bool joins_rewrite(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {
     bool rewritten = false;
     handle_for_each (h, &u->m->sessions, i->id) {
@@ -150,16 +156,17 @@ bool writeback_may_finalize(const struct run *u, const struct meta_inode *i, uin
 {
     handle_for_each (h, &u->m->sessions, i->id)
         if (h->rewrites && h->by_id.key != handle)
-            return takes_part(u, i, handle);
+            return joins_rewrite(u, i, handle);
     return true;
 }
 
-/* If another program has just emptied the file, the caller waits for that program's close. But not for ever: it may keep the file open. */
+/* If another program has just emptied the file, the caller waits for that program's close. The wait ends once the file
+ * is idle, since that program may keep it open. */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg)
 {
     const struct run *u = t->u;
     if (msg->flags & WRITEBACK_HURRY && msg->handle)
-        return takes_part(u, &t->inode, msg->handle);
+        return joins_rewrite(u, &t->inode, msg->handle);
     if (msg->flags & WRITEBACK_HURRY) /* an older client or a job names no handle */
         return t->inode.size || caller_has_emptied(u, t->inode.id);
     return !t->row.step && !t->row.error && u->now_ns >= msg->hurried_ns + IDLE_NS && is_idle(u, &t->inode) &&
@@ -205,10 +212,8 @@ enum writeback_writers writeback_writers_read(const struct writeback_item *t)
         return WRITERS_STILL;
     if (notice_inheriting(u) || active_writer(u, i->id, REACHABLE_NO_MORE))
         return WRITERS_SILENT;
-    /*
-     * A writer that spills to the store (task/writeback_space.c) cannot yield before its write has found space. It has
-     * given up its grants instead.
-     */
+    /* A writer that waits for space in a full cache (task/writeback_space.c) cannot yield, because its write is stuck.
+     * It has given up its grants instead, so it counts as still. */
     const bool repeats = i->writeback_flags & MARK_SPILLS && t->row.step && writeback_is_staging_key(t->row.key);
     bool spills = (i->writeback_flags & MARK_FULL || repeats) && !handle_others_granted(&u->m->sessions, i->id, 0);
     return spills || !active_writer(u, i->id, REACHABLE_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
@@ -229,8 +234,8 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
 }
 
 /*
- * Does the upload hold a state of the file (rule 3)? A leader below feature level 10 stored no hold_epoch, and may have
- * ignored the mark.
+ * Is the upload protected from writers by copy-on-write (rule 3)? A leader below feature level 10 stored no hold_epoch,
+ * and may have ignored MARK_HELD. So the uploads of such a leader are not.
  */
 static bool is_held(const struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
 {
@@ -239,7 +244,7 @@ static bool is_held(const struct run *u, const struct meta_inode *i, const struc
 
 bool writeback_upload_is_current(const struct writeback_item *t)
 {
-    /* An unchecked upload has let writers keep their grants. */
+    /* An older leader's unchecked upload let writers keep their grants, so the file may have changed unnoticed. */
     bool of_older_leader = t->row.unchecked && !writeback_fits_task(&t->inode);
     return t->row.stamp == writeback_stamp(&t->inode) && !of_older_leader;
 }
@@ -261,7 +266,7 @@ static bool covers(struct block_range outer, struct block_range inner)
     return outer.first <= inner.first && inner.end <= outer.end;
 }
 
-static bool has_hope(const struct run *u, const struct hold_wait *w, bool patient)
+static bool may_keep_waiting(const struct run *u, const struct hold_wait *w, bool patient)
 {
     return u->now_ns < w->last_contact_ns + SILENCE_NS &&
            u->now_ns < (patient ? w->progress_ns : w->since_ns) + PATIENCE_NS;
@@ -281,7 +286,8 @@ static int reading_upload_read(struct run *u, const struct meta_inode *i, struct
 int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient)
 {
     struct meta_writeback_row row;
-    /* The held state has no blocks after the end, or the truncation that removed them has waited for their copy. */
+    /* Ignore the blocks after the end of the file. Either the upload does not read them, or the truncation that removed
+     * them has waited until the worker had a copy. */
     blocks.end = min(blocks.end, i->size ? ((i->size - 1) >> block_shift_of(i)) + 1 : 0);
     int r = blocks.first < blocks.end ? reading_upload_read(u, i, &row) : 0;
     if (r <= 0 || u->dry)
@@ -293,7 +299,7 @@ int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_ran
     }
     if (w)
         wait_begin(u, w);
-    if (!w || !may_wait(u, i) || !has_hope(u, w, patient)) {
+    if (!w || !may_wait(u, i) || !may_keep_waiting(u, w, patient)) {
         writeback_hold_drop(i);
         return 1;
     }
@@ -328,7 +334,8 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
     rec_for_each (written_length, w, &msg->lengths)
         if (w.epoch < row.hold_epoch)
             writeback_hold_drop(i);
-    /* A smaller file without blocks went with the task, or a truncation has waited for its copy. */
+    /* A commit of inline data ends the upload's protection, unless the file is small and has no blocks. Such a file was
+     * sent inside the task, or a truncation has waited for the worker's copy. */
     if (msg->valid & COMMIT_INLINE && !writeback_fits_task(i))
         writeback_hold_drop(i);
     return 0;
@@ -348,7 +355,8 @@ void writeback_hold_report(const struct writeback_item *t)
     struct hold_wait *w =
         !u->dry && t->inode.writeback_flags & MARK_HELD ? wait_find(u, t->inode.id, msg->task_id) : NULL;
     if (writeback_is_early(&t->row) && is_finished(t))
-        u->q->response.writeback_report.wanted_end = t->inode.size; /* see attachment/early_upload.h */
+        /* Tell an early upload the file's final size (attachment/early_upload.h). */
+        u->q->response.writeback_report.wanted_end = t->inode.size;
     if (!w)
         return;
     const uint64_t progress = msg->done_bytes + msg->read_bytes;
@@ -364,7 +372,8 @@ void writeback_hold_report(const struct writeback_item *t)
 
 bool writeback_waits_for_close(const struct writeback_item *t)
 {
-    /* An early upload loses nothing, so it waits only for the clients that are still connected. */
+    /* After a failover, wait only for the clients that are still connected to report their open files. An upload that
+     * begins too soon loses no data. */
     bool open = writeback_has_writers(t->u, &t->inode) || (writeback_handles_unknown(t) && notice_inheriting(t->u));
     return (open && !(t->inode.writeback_flags & MARK_URGENT) && !writeback_is_overdue(t)) || writeback_is_rewritten(t);
 }

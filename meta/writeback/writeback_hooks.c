@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hooks through which other operations notify and query write-back (writeback.h). */
+/* The hooks through which namespace operations queue changed inodes for upload, and query the state of write-back
+ * (writeback.h). */
 #include <fcntl.h>
 
 #include "meta/writeback/writeback_inbox.h"
 #include "meta/writeback/writeback_record.h"
 #include "wire/meta_flags.h"
 
-/* uploads count as running for this long after a worker's last progress. */
+/* Uploads count as running for this long after a worker's last progress. */
 #define UPLOADING_NS    (10000 * WRITEBACK_MS)
 #define READER_WAITS_NS (3000 * WRITEBACK_MS)
 /* A new leader's first scan of the orphans ends within this time. A later scan has another cause. */
@@ -24,8 +25,8 @@ uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment)
 
 /*
  * Does the inode belong in the store? Pipes, sockets, devices and staged files do not, and the attachment's own
- * directory has no object. A ledger queues a whiteout, to report it. An attachment that has become read-only keeps
- * changes of attributes here, too.
+ * directory has no object. A ledger queues an overlayfs whiteout, but only to report it. Nothing of an attachment that
+ * has become read-only belongs there, not even a change of attributes.
  */
 bool writeback_has_place(const struct run *u, const struct meta_inode *i)
 {
@@ -57,7 +58,7 @@ void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks)
     writeback_account(u, &before, i);
 }
 
-/* Puts the inode into the inbox. New data is uploaded at once, so the first inode there notifies the workers. */
+/* New data is uploaded at once, so the first inode that enters an empty inbox wakes the workers. */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders)
 {
     const struct meta_inode before = *i;
@@ -110,13 +111,13 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     const struct meta_inode before = *i;
     i->writeback_name = name;
     i->flags |= INODE_LOCAL_ATTRS;
-    /* An object that was uploaded while the file was a draft lacks the file's record. */
+    /* An object that was uploaded before the file was published lacks the file's headers, so they must be sent. */
     const bool spilled = writeback_is_staging_key(writeback_object_of(i).key) || writeback_is_busy(i);
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
     if (writeback_has_ledger(u, i->attachment))
-        i->writeback_since_ns =
-            u->now_ns; /* a draft may have been queued at a cutoff, when another file had this name */
+        /* Restart the file's age: it may have been queued unpublished at a cutoff, when another file had this name. */
+        i->writeback_since_ns = u->now_ns;
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
         writeback_notify_ledger(u, i, true);
@@ -135,13 +136,14 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
-    if (is_cached(u, i->attachment)) /* with --rw, no program has got the error of an earlier write */
+    if (is_cached(u, i->attachment)) /* with --rw: no program has received a conflict error for this new write */
         i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
 }
 
-/* Only a queued inode has marks. So a file that may yet get its first name (O_TMPFILE) is queued, with nothing to save. */
+/* Only a queued inode has writeback_flags. So a file that may yet get its first name (O_TMPFILE) is queued with nothing
+ * to save, just to record the failure. */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed)
 {
     const struct meta_inode before = *i;
@@ -161,10 +163,11 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
 {
     if (!i->nlink || !writeback_has_place(u, i))
         return;
-    if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY)) /* a lower feature level may have left these marks */
+    /* Keep the earlier changes, which an older feature level may not have listed. */
+    if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY))
         changed |= writeback_changes(i);
     writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
-    /* Changes below the directory wait until the store has its new rights. */
+    /* Upload the directory's new rights at once, because changes below it wait for them. */
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment))
         writeback_bring_forward(u, i, u->now_ns);
     if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* an unfinalized file's attributes go with its next version */
@@ -183,8 +186,9 @@ static void needs_object(struct run *u, struct meta_inode *dir)
 }
 
 /*
- * Queues an emptied directory, so that it gets an object of its own. A directory that is queued gets that object
- * anyway. One that was queued before has it, and has recorded its whole key since.
+ * Queues an emptied directory, so that it gets an object of its own and does not vanish from the bucket. A directory
+ * that is in the queue gets that object anyway. A directory whose ufs_at is a full key was queued before, and has the
+ * object.
  */
 void writeback_emptied(struct run *u, struct meta_inode *dir)
 {
@@ -216,8 +220,8 @@ int writeback_read_leaving(struct run *u, struct meta_inode *i, char key[META_OR
 }
 
 /*
- * Records a removal or rename, after which the ledger waits for a pause in changes. If the file was new, the next ones
- * may be temporary, too.
+ * Records the time of a removal or rename, after which the ledger waits for a pause in changes. If the file was written
+ * a moment ago, the next new files may be temporary too, so their uploads are delayed.
  */
 static void note_departure(struct run *u, struct meta_inode *i)
 {
@@ -229,7 +233,8 @@ static void note_departure(struct run *u, struct meta_inode *i)
     i->writeback_flags &= ~(uint32_t)MARK_CARRIED;
 }
 
-/* The key is not deleted until the writer of `i` finalizes it. And whoever waits for `other` at that key now waits for `i` (G3). */
+/* The replaced object is not deleted until the writer of `i` finalizes the new file. A flush that waits for `other` at
+ * that key now waits for `i` (rule G3 of ledger_generation.c). */
 void writeback_replaces(struct meta_inode *i, const struct meta_inode *other)
 {
     if (i->ledger_flags & LEDGER_NEW)
@@ -245,8 +250,8 @@ void writeback_name_taken(struct meta_inode *i)
 }
 
 /*
- * Queues a file that has returned from the trash. A file that has left the queue has lost its finalized version. Then
- * its old object would count as its last version.
+ * A file that left the queue while it was in the trash has lost the record of its finalized version. It is finalized
+ * again, or else its old object would count as its last version.
  */
 void writeback_restored(struct run *u, struct meta_inode *i)
 {
@@ -260,7 +265,7 @@ void writeback_restored(struct run *u, struct meta_inode *i)
 void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
 {
     writeback_note_staged(u, i, new_name.n);
-    /* The staged file has an object, because the cache was full. */
+    /* Queue an unpublished file that has an object, which it got because the cache was full. */
     if (i->flags & INODE_STAGED && i->ufs_at.n && writeback_is_on(u, i->attachment))
         writeback_mark(u, i, 0);
     if (!writeback_has_place(u, i))
@@ -287,7 +292,8 @@ bool writeback_has_intent(const struct meta_inode *i)
     return i->writeback_flags & MARK_INTENT;
 }
 
-/* A reader does not wait for a long upload. It gets ESTALE if the object goes, as after another program's write. */
+/* A reader waits only READER_WAITS_NS for the upload that replaces the file. After that it opens the old file, and gets
+ * ESTALE if the object goes, as after another program's write. */
 int writeback_read_opening(struct run *u, const struct meta_inode *i, bool only_reads)
 {
     struct meta_writeback_row row;
@@ -298,7 +304,7 @@ int writeback_read_opening(struct run *u, const struct meta_inode *i, bool only_
         return r;
     if (only_reads && row.publishes && u->now_ns > i->writeback_moved_ns + READER_WAITS_NS)
         return 0;
-    /* The directory is getting the keys of another directory's files. */
+    /* A directory that a rename is replacing stays locked: it is receiving the keys of the other directory's files. */
     bool is_filled = S_ISDIR(i->mode) && row.intent == INTENT_YIELD;
     return is_filled || !writeback_intent_is_over(u, &row) ? -CV_STORE_FIRST : 0;
 }
@@ -318,7 +324,8 @@ bool writeback_is_implied(const struct run *u, const struct meta_inode *dir)
     return has_no_object(dir) || (as_listed && !dir->ufs_etag.n && !writeback_keeps_parents(u, dir->attachment));
 }
 
-/* Azure's URIs do not show whether the account has a hierarchical namespace. */
+/* Every Azure store counts as having real directories, since its URI does not show whether the account has a
+ * hierarchical namespace. */
 bool writeback_keeps_parents(const struct run *u, uint32_t attachment)
 {
     static const char *const azure[] = {"az:", "abfs", "wasb"};
@@ -355,7 +362,7 @@ int writeback_is_saved(struct run *u, const struct meta_inode *i)
 int writeback_has_obsolete_blocks(struct run *u, const struct meta_inode *i)
 {
     const int r = i->nlink && i->flags & INODE_HAS_EXTENTS && i->flags & INODE_DIRTY ? writeback_is_saved(u, i) : 0;
-    return r == -ENOENT ? 0 : r; /* cv fsck names a missing row */
+    return r == -ENOENT ? 0 : r; /* ignore a missing row, which cv fsck reports */
 }
 
 void writeback_described(struct run *u, struct meta_inode *i, struct text record)
@@ -397,8 +404,8 @@ bool writeback_is_waste(const struct run *u, const struct meta_inode *i)
 }
 
 /*
- * Makes the inode due now, and returns 1. An inode that has waited for long is visited rarely, and a writer may need
- * the space of its blocks.
+ * Makes a removed, queued inode due now, and returns 1. The planner rarely visits an inode that has waited for long,
+ * but a writer may need the space of its blocks.
  */
 static int recheck_soon(struct run *u, struct meta_inode *i)
 {
@@ -420,7 +427,8 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i)
         return 0;
     if (i->writeback_due_ns)
         return recheck_soon(u, i);
-    /* Only an inode that a user removed claims its key. A listing drops inodes, too, and must not delete anything by that. */
+    /* Delete the object only if the inode has reserved its key, which a removal by a user does. A listing drops inodes
+     * too, and that must not delete anything. */
     struct writeback_place claim = writeback_claim_place(writeback_object_of(i).key, S_ISDIR(i->mode));
     int r = writeback_number_read(u, i->attachment, KEYSPACE_CLAIM, claim, &holder);
     const bool is_staged =
@@ -479,8 +487,8 @@ bool writeback_has_fences(const struct run *u, uint32_t attachment)
 }
 
 /*
- * The staging copies of removed files stay until all sessions have reported their open files. Then the first scan of
- * the orphans finds them.
+ * After a failover, the copies of removed files at staging keys stay until all sessions have reported their open files.
+ * Then the first scan of the orphans finds the copies.
  */
 bool writeback_may_keep_copies(const struct run *u, uint32_t attachment)
 {
@@ -556,8 +564,8 @@ bool writeback_may_delay(const struct run *u, uint32_t attachment)
 }
 
 /*
- * Clients of version 0.1 do not know how to wait. A change from a delegated directory only makes its mount return the
- * delegation.
+ * Clients of version 0.1 are never delayed, since they do not know how to wait. For a change from a delegated
+ * directory, the delay only makes the mount return its delegation.
  */
 int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
 {
@@ -572,7 +580,8 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
     return u->logged || b.coming >= unsaved_max(u, k) || all - min(all, b.open) >= k->writeback.max_dirty_bytes;
 }
 
-/* Only a file that has no written blocks yet waits. The others must be able to finish, or nothing would be uploaded. */
+/* Only a file that has no written blocks yet is delayed. Files with blocks must be able to finish, or nothing would be
+ * uploaded. */
 int writeback_pushes_back(struct run *u, const struct meta_inode *i)
 {
     struct writeback_backlog b = {0};
@@ -624,8 +633,8 @@ bool writeback_is_idle(const struct run *u, uint32_t attachment, uint64_t reques
 }
 
 /*
- * A bucket shows a directory as long as any key lies below it. Is one of our keys below this one, or was it when the
- * listing began? 1 or 0.
+ * Does a key that write-back is working on lie below this directory, or did one when the listing began? A bucket shows
+ * a directory as long as any key lies below it. Returns 1 or 0.
  */
 static int has_ours_below(struct run *u, uint32_t attachment, struct text key, uint64_t requested_ns)
 {
@@ -636,7 +645,7 @@ static int has_ours_below(struct run *u, uint32_t attachment, struct text key, u
     return r < 0 ? r : coming ? 1 : writeback_any_below(u, attachment, KEYSPACE_BELOW, key, NULL);
 }
 
-/* Is an inode on its way to this key? One that the store has refused hides nothing. 1 or 0. */
+/* Is a file being moved or published to this key? A file that the store has refused does not count. Returns 1 or 0. */
 static int is_target(struct run *u, uint32_t attachment, struct text key)
 {
     struct meta_inode i;

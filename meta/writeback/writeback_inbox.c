@@ -22,14 +22,15 @@ void writeback_finalize_now(struct run *u, struct meta_inode *i)
 }
 
 /*
- * Converts the marks of a file that was queued below feature level 13. A program may already have closed an open file,
- * and nothing has recorded that. So the last release finalizes the file.
+ * Converts the flags of a file that was queued below feature level 13. A program may have closed a file that still has
+ * a handle, and nothing has recorded that close. So the last release finalizes such a file.
  */
 static void convert_file(struct run *u, struct meta_inode *i)
 {
     const uint32_t marks = i->writeback_flags;
     const bool incomplete = marks & (MARK_FAILED | OLD_MARK_UNFINALIZED);
-    /* ledger_may_finalize() decides once the leader knows the open files. */
+    /* A new leader does not know the open files yet, so it assumes that the file is open. ledger_may_finalize() decides
+     * later. */
     const bool may_be_open = notice_inheriting(u);
     bool was_closed = marks & (OLD_MARK_REOPENED | MARK_FAILED) || may_be_open;
     handle_for_each (h, &u->m->sessions, i->id)

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How operations notify the ledger (ledger/ledger.h). They only change the inode: a finalization, a new name or new attributes put it into
- * the *inbox*. So they read no row of the ledger, and delegated directories and provisional changes work as without one. The leader turns
- * the inbox into entries when a worker polls for tasks.
+ * The *inbox* lists the changed inodes for which the ledger (ledger/ledger.h) has no entries yet. A finalization, a new
+ * name or new attributes put an inode there. So operations only change the inode. They read no row of the ledger, and
+ * delegated directories and provisional changes work as without a ledger. The leader turns the inbox into entries when
+ * a worker polls for tasks.
  *
- * These functions put no row. writeback_account() keeps KEYSPACE_INBOX.
+ * These functions write no row: writeback_account() updates KEYSPACE_INBOX.
  */
 #pragma once
 
 #include "meta/writeback/writeback_item.h"
 
-/* The marks that mode fs had below feature level 13. They share their bits with the marks of --rw. */
+/* The bits of writeback_flags that mode fs used below feature level 13. The flags of --rw use the same bits. */
 enum writeback_old_mark {
     OLD_MARK_UNFINALIZED = MARK_DOUBTED,
     OLD_MARK_REOPENED =

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The properties that write-back derives from the row of an inode. */
+/* Accessors that give write-back the object, the name and other properties of an inode, from the inode's row alone. */
 #include "meta/writeback/writeback_item.h"
 
 struct rec_writeback_object writeback_object_of(const struct meta_inode *i)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Begins and ends intents: changes of names that go to the store first (task/writeback_first.h). Write-back works by
- * state, so a withdrawal has little to undo: the inode wants its old key again, and the rules bring its object back.
- * Only a deleted or overwritten object cannot return. Then the bucket is the truth, as after a change by another
- * program, and the next listing corrects the names.
+ * Begins and ends intents: changes of names that go to the store first (task/writeback_first.h). A withdrawal has
+ * little to undo: the inode should have its old key again, so the planner moves its object back. Only a deleted or
+ * overwritten object cannot return. Then the bucket is the truth, as after a change by another program, and the next
+ * listing corrects the names.
  */
 #include "meta/writeback/writeback_item.h"
 
@@ -46,8 +46,8 @@ void writeback_intent_fulfil(struct writeback_item *t)
 }
 
 /*
- * Returns the inode to what is left of its old object. Its new object has replaced the partner's, or is a commit that
- * others may have read, and must stay there.
+ * Points the inode back at what is left of its old object, after a withdrawn move. The new object stays at the new key:
+ * it has replaced the partner's object, or it is a conditional write that others may have read.
  */
 static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
 {
@@ -105,8 +105,8 @@ bool writeback_intent_needs_staging(struct writeback_item *t)
 bool writeback_intent_is_met(struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
-    const bool keeps_obsolete =
-        row->intent == INTENT_MOVE && row->publishes; /* a withdrawn draft still needs the data that it has uploaded */
+    /* A publish keeps its uploaded data until it is done, since it may still be withdrawn. */
+    const bool keeps_obsolete = row->intent == INTENT_MOVE && row->publishes;
     if (row->step || (row->obsolete_key.n && !keeps_obsolete && !text_equal(row->obsolete_key, t->wanted)))
         return false;
     if (row->intent == INTENT_MOVE)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A queued inode with its row, and the keys that it has and wants. */
+/* Reads and writes an *item* of the upload queue: an inode with its writeback row, the key of its object, and the key
+ * that the object should have. */
 #include "meta/lease/meta_catalog.h"
 #include "meta/writeback/writeback_item.h"
 
@@ -179,7 +180,8 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
     put_op(t->u, REDO_writeback, i->id, t->row.step, news);
 }
 
-/* With --rw the names of a renamed directory are due at odd times, so that a close can overtake them. */
+/* With --rw the head of the queue is an even time. The children of a renamed directory are due at odd times, so the
+ * upload of a close overtakes them. */
 uint64_t writeback_item_front(const struct writeback_item *t)
 {
     const uint64_t hint_ns = registry_find(&t->u->m->counter_rows, t->inode.attachment)->hint_ns;
@@ -265,7 +267,8 @@ void writeback_item_put_blocker(struct writeback_item *t)
         writeback_keyspace_remove(t->u, t->inode.attachment, KEYSPACE_BLOCKER, p);
 }
 
-/* A new leader does not know the open files yet. After a client has died, that lasts until its session ends. */
+/* May the file be open without the leader knowing it? A new leader waits for the clients' reports. If a client has
+ * died, that wait lasts until its session ends. */
 bool writeback_handles_unknown(const struct writeback_item *t)
 {
     return !S_ISDIR(t->inode.mode) && may_be_open_unreported(t->u->m, t->inode.id);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal interface of write-back. An *item* is a queued inode. A *step* is one request of a worker to the store for an
- * item. Each line calls those below it:
+ * The types and functions that the files of write-back share: the upload queue, its rows, and the flags of queued
+ * inodes. An *item* is a queued inode. A *step* is one request of a worker to the store for an item. Each file calls
+ * only those on the lines below it:
  *
  *    the planners, which choose the next request: ledger/ for mode fs, and rw/ for --rw
  *    in task/:
@@ -29,27 +30,27 @@
 
 #include "meta/writeback/writeback.h"
 
-#define WRITEBACK_MS       1000000ull
-#define WRITEBACK_DELAY_NS (1000 * WRITEBACK_MS) /* a change waits so long for the next one, such as a rename */
-#define WRITEBACK_EARLY_NS (100 * WRITEBACK_MS)  /* the delay for the files of writeback_early.c */
-#define WRITEBACK_WINDOW   128u                  /* inodes at the head of the queue that one request examines */
-/* Rows that one scan reads. The database still has the rows that were removed lately. */
+#define WRITEBACK_MS 1000000ull
+/* A change waits this long, in case another one such as a rename follows. */
+#define WRITEBACK_DELAY_NS (1000 * WRITEBACK_MS)
+/* The shorter delay for uploads that begin before the close (writeback_early.c). */
+#define WRITEBACK_EARLY_NS (100 * WRITEBACK_MS)
+#define WRITEBACK_WINDOW   128u /* inodes at the head of the queue that one request examines */
+/* The rows that one scan reads. This is generous, since the database still has the rows that were removed lately. */
 #define WRITEBACK_SCAN_PAGE 1024u
 
 /* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. Each comment gives a and b, then the value. */
 enum writeback_keyspace {
-    KEYSPACE_ITEM,    /* 0, inode: the writeback row of an queued inode */
-    KEYSPACE_DUE,     /* writeback_due_ns, inode: the queue */
+    KEYSPACE_ITEM,    /* 0, inode: the writeback row of a queued inode */
+    KEYSPACE_DUE,     /* writeback_due_ns, inode: the upload queue, sorted by due time */
     KEYSPACE_MOVE,    /* 0, inode of a renamed directory: the last of its names that is queued */
-    KEYSPACE_CLAIM,   /* two hashes of a key: the inode that claims it */
+    KEYSPACE_CLAIM,   /* two hashes of a key: the inode that has reserved (claimed) that key */
     KEYSPACE_BLOCKER, /* start time, inode of a large upload: its failed attempts */
-    /*
-     * The next two exist only with writeback_goes_first(). Before a and b, a *path key* has a be32 hash for each
-     * directory above the store's key.
-     */
-    KEYSPACE_BELOW,       /* a path key with the place and value of KEYSPACE_CLAIM */
+    /* KEYSPACE_BELOW and KEYSPACE_TARGET exist only with writeback_goes_first(). Their rows have *path keys*: a be32
+     * hash for each directory above the store's key precedes a and b. */
+    KEYSPACE_BELOW,       /* a copy of KEYSPACE_CLAIM with path keys, for searches by directory */
     KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
-    KEYSPACE_STAGED = 12, /* 0, inode: a staged file that may have written blocks. In all modes */
+    KEYSPACE_STAGED = 12, /* 0, inode: an unpublished file that may have written blocks. In all modes */
     /* These keyspaces exist only in mode fs below feature level 13. ledger_convert.c deletes their rows. */
     KEYSPACE_INDEX,
     KEYSPACE_MEMBER = 16,
@@ -68,22 +69,22 @@ enum writeback_keyspace {
 #define WRITEBACK_ATTACHMENT_PREFIX 5u
 #define WRITEBACK_KEYSPACE_PREFIX   6u
 
-/* writeback_flags of an inode row */
+/* The bits of an inode's writeback_flags. Comments call them *marks*. */
 enum writeback_mark {
     MARK_ATTRIBUTES = 1,      /* the object's attributes differ from the inode's */
     MARK_BUSY = 2,            /* the inode's writeback row has a step */
     MARK_BLOCKED = 4,         /* the inode's writeback row has an error */
     MARK_IN_THE_WAY = 8,      /* another inode waits for one of this inode's keys */
-    MARK_SPREADING = 16,      /* a directory with a row in KEYSPACE_MOVE */
+    MARK_SPREADING = 16,      /* a renamed directory whose children are not all queued yet (KEYSPACE_MOVE) */
     MARK_CARRIED = 32,        /* a directory above the inode was renamed */
     MARK_SAVED = 64,          /* the store is up to date, but the file is still open for writing */
     MARK_URGENT = 128,        /* a caller waits for the inode's upload */
     MARK_OVERWRITE = 256,     /* the user has run cv sync retry --overwrite */
     MARK_TOO_DEEP = 512,      /* a directory that keeps its key, since a key below it is too long to record */
     MARK_FULL = 1 << 24,      /* The cache is full, so the file's writer waits for its upload: writeback_space.c */
-    MARK_SPILLS = 1 << 25,    /* the file has had MARK_FULL since it was opened */
+    MARK_SPILLS = 1 << 25,    /* the file has outgrown the cache (MARK_FULL) since it was opened */
     MARK_FAILED = 1 << 26,    /* a write to the file failed */
-    MARK_HELD = 1 << 27,      /* writers must not spoil the running upload: writeback_hold.c */
+    MARK_HELD = 1 << 27,      /* writers must not change what the running upload reads: writeback_hold.c */
     MARK_TRUNCATED = 1 << 16, /* a handle has emptied the file, and may still be writing */
     /* These marks are used only with writeback_goes_first(). */
     MARK_INTENT = 1024,             /* the inode's writeback row has an intent */
@@ -91,14 +92,14 @@ enum writeback_mark {
     MARK_CONFLICT_REPORTED = 32768, /* a close or fsync has failed with the row's conflict: rw_conflict.c */
     MARK_UNFINALIZED = 1 << 30, /* the file's content has changed since it was last finalized: writeback_finalize.c */
     /* These marks are used in all modes. */
-    MARK_SAME = 2048,       /* the inode's step writes nothing that its object lacks */
+    MARK_SAME = 2048,       /* the inode's step writes the same data and attributes that its object has */
     MARK_TWIN = 4096,       /* the inode's obsolete object equals its object, unless a failed delete has taken effect */
     MARK_EMPTIED = 16384,   /* a bucket may show this directory only through keys that are being deleted */
     MARK_CHANGES = 1 << 17, /* MARK_CHANGE_BITS are valid */
     MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
 };
 #define MARK_CHANGES_SHIFT 18
-#define MARK_DESCRIBED     (1u << 31) /* the inode's record (wire/objects.h) has changed since it was queued */
+#define MARK_DESCRIBED     (1u << 31) /* the inode's object record (wire/objects.h) has changed since it was queued */
 
 /* ledger_flags of an inode row */
 enum ledger_flag {
@@ -109,15 +110,16 @@ enum ledger_flag {
     LEDGER_AWAITS_FINALIZATION = 16, /* other entries must wait for the file, although it has no version to send */
     LEDGER_OLD_WRITER = 32,          /* the file's last writer is a client that does not finalize */
     LEDGER_HAS_ENTRY = 64,           /* the ledger has a write for the inode */
-    LEDGER_MOVED = 128,              /* the inode's path has changed since it was last recorded */
-    LEDGER_CLAIMS = 256,             /* the inode claims its object's key until it is recorded */
-    LEDGER_EXPANDED = 512,           /* a directory whose children all have their whole key */
-    LEDGER_DELEGATED = 1024,         /* a delegated directory that has its entry of KIND_DELEGATED */
-    LEDGER_NAME_TAKEN = 2048,        /* another file has taken the inode's name since it was last recorded */
+    LEDGER_MOVED = 128,              /* the inode's path has changed since the ledger last recorded it */
+    LEDGER_CLAIMS = 256,       /* the inode reserves its object's key (KEYSPACE_CLAIM) until the ledger records it */
+    LEDGER_EXPANDED = 512,     /* a renamed directory whose children all store their full key */
+    LEDGER_DELEGATED = 1024,   /* a delegated directory that has its entry of KIND_DELEGATED */
+    LEDGER_NAME_TAKEN = 2048,  /* another file has taken the inode's name since it was last recorded */
     LEDGER_XATTRS_STAY = 4096, /* the user has accepted that the store lacks some of the inode's extended attributes */
     LEDGER_TEMP_PREFIX =
         8192, /* The directory is uploaded under a temporary name, which writeback_name holds: ledger_temp_prefix.c. */
-    /* The planner before level 13 suspected that this marker lacks data. Recording the inode clears the flag. */
+    /* The planner of feature levels before 13 suspected that some data of this marker file is missing. The flag is
+     * cleared when the ledger records the inode. */
     LEDGER_DOUBTFUL = 16384,
 };
 
@@ -130,7 +132,8 @@ enum writeback_intent {
     INTENT_YIELD,    /* the store does nothing: the inode's partner will overwrite new_key */
 };
 
-/* A queued inode with its row. Texts borrow from the item and from the request (texts_mark). */
+/* A queued inode, together with its writeback row and its keys. The strings point into this struct and into the
+ * request's memory (texts_mark). */
 struct writeback_item {
     struct run *u;
     const struct registry_row *attachment;
@@ -143,8 +146,9 @@ struct writeback_item {
     bool below_exclusive;  /* a directory above the inode has the intent of an exclusive rename */
     bool below_spreading;  /* a renamed directory above the inode has not queued all its names */
     bool below_queued;     /* a directory above the inode may not be in the store yet */
-    bool below_new_rights; /* writeback_has_new_rights() holds for a directory above the inode */
-    uint64_t guard; /* The nearest private directory above the inode that the store may lack in this form, or 0. */
+    bool below_new_rights; /* a directory above the inode has a new mode or owner that the bucket lacks */
+    /* The nearest private directory above the inode that the store may lack, or have with other rights. 0: none. */
+    uint64_t guard;
     uint8_t row_bytes[META_WRITEBACK_MAX];
     char at_bytes[META_ORIGIN_KEY_MAX], path_bytes[META_UFS_AT_MAX], new_at[META_UFS_AT_MAX], staging[64];
 };
@@ -157,16 +161,17 @@ int writeback_item_read_any(struct writeback_item *t, struct run *u, uint64_t in
 int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
                         char bytes[META_UFS_AT_MAX], struct text *ret);
 int writeback_row_read(struct run *u, const struct meta_inode *i,
-                       struct meta_writeback_row *ret); /* the row's texts last until the next read_* */
-/* Reserve memory for one item, its claims, one other inode, and `rows` more removals. */
+                       struct meta_writeback_row *ret); /* the row's strings last until the next read_* */
+/* Reserve space in the batch for one item, the keys that it reserves, one other inode, and `rows` more removals. */
 int writeback_item_reserve(struct run *u, uint32_t rows);
 int writeback_item_reserve_bytes(struct run *u, uint32_t rows, uint64_t bytes);
 /*
- * Puts inode and row. The item is visited again at due_ns, or leaves the queue if that is 0. `news` wakes the callers
- * that may wait for it.
+ * Writes the item's inode and writeback row. The planner visits the item again at due_ns; with 0 the item leaves the
+ * queue. `news` wakes the requests that may be waiting for the item.
  */
 void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news);
-/* Puts the item at the head of the queue without its error, but never past a lease or a fence. */
+/* Clears the item's error, and moves the item to the head of the queue. It still waits for the end of a worker's lease
+ * or of a fence. */
 void writeback_item_hurry(struct writeback_item *t);
 void writeback_item_forget_errors(struct writeback_item *t);
 /* The due time of the head of the queue. */
@@ -185,7 +190,8 @@ void writeback_item_put_blocker(struct writeback_item *t);
 bool writeback_is_fenced(const struct writeback_item *t);
 /* Returns for how long the worker of the item's running step has not renewed its lease. */
 uint64_t writeback_silence_ns(const struct writeback_item *t);
-/* Has the item reached max_dirty_age, or has `cv sync flush --open` requested it? Then writers no longer hold it back. */
+/* Has the item reached max_dirty_age, or has `cv sync flush --open` requested it? Then it is uploaded even if it is
+ * open for writing. */
 bool writeback_is_overdue(const struct writeback_item *t);
 bool writeback_handles_unknown(const struct writeback_item *t);
 bool writeback_is_read(const struct run *u, const struct meta_inode *i);
@@ -195,13 +201,13 @@ bool writeback_is_staged(struct writeback_item *t);
 /* Can the item be uploaded to its staging key now? Its object would become its obsolete object. */
 bool writeback_may_stage(struct writeback_item *t);
 
-/* Does the file's content go to the worker within the task? */
+/* Is the file's content small enough to be sent to the worker inside the task? */
 static inline bool writeback_fits_task(const struct meta_inode *i)
 {
     return i->size <= INLINE_MAX && !i->base_bytes &&
            (i->flags & INODE_HAS_INLINE || !(i->flags & INODE_HAS_EXTENTS) || !i->size);
 }
-/* Returns a number that grows with every change of the file's content. */
+/* Returns the file's *stamp*: a version number that grows with every change of its content. */
 static inline uint64_t writeback_stamp(const struct meta_inode *i)
 {
     return S_ISREG(i->mode) ? i->change + i->epoch : 1;
@@ -241,7 +247,7 @@ static inline bool writeback_is_leaving(const struct writeback_item *t)
 {
     return t->row.intent == INTENT_REMOVE || t->row.intent == INTENT_YIELD;
 }
-/* Is the store to get the inode under a name that it may have lost here? */
+/* Does the ledger still have to upload the inode under a name, even if the inode has lost that name here? */
 static inline bool writeback_keeps_name(const struct meta_inode *i)
 {
     return i->ledger_flags & LEDGER_HAS_ENTRY;
@@ -255,15 +261,15 @@ static inline bool writeback_is_whiteout(const struct meta_inode *i)
 {
     return S_ISCHR(i->mode) && !i->rdev;
 }
-/* In a ledger: has the file only grown since its upload began? */
+/* Has the file only grown since its upload began? This applies only to an attachment with a ledger. */
 static inline bool writeback_upload_is_intact(const struct writeback_item *t)
 {
     return t->row.step_overwrites == t->inode.overwrites + 1;
 }
 
 /*
- * Is the file a *draft*: one that may yet be published under a name? A draft is queued only to free the cache, or with
- * an intent.
+ * Is the file a *draft*: a hidden or unnamed file that may yet be published under a name? A draft is queued only to
+ * free a full cache, or while it is being published in the store.
  */
 static inline bool writeback_is_draft(const struct run *u, const struct meta_inode *i)
 {
@@ -299,12 +305,13 @@ static inline bool writeback_item_is_marker(const struct writeback_item *t, stru
 }
 
 /* --- writeback_inode.c --- */
-/* The object of an inode whose ufs_at is a whole key. */
+/* Returns the inode's object in the store. The inode's ufs_at must be a full key, not one relative to its parent. */
 struct rec_writeback_object writeback_object_of(const struct meta_inode *i);
 void writeback_forget_object(struct meta_inode *i);
 /* The last component of the inode's key, as writeback_name keeps it. */
 struct text writeback_name_of(const struct meta_inode *i);
-/* A store may make a missing directory by itself, open to everybody. So a private one has to arrive before its files. */
+/* Does the directory's mode keep its group or others out? A store may create a missing directory implicitly, open to
+ * everybody. So a private directory has to arrive before its files. */
 bool writeback_is_private(const struct meta_inode *i);
 /* Is this a directory whose new mode or owner a bucket lacks? That bucket may be another cluster, which enforces them. */
 bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i);
@@ -317,7 +324,7 @@ uint64_t writeback_changed_ns(const struct meta_inode *i);
 
 /* --- writeback_keyspaces.c --- */
 bool writeback_has_ledger(const struct run *u, uint32_t attachment); /* does the attachment write back in mode fs? */
-/* Rounds down the start of a scan by time, so that requests that overtake each other still read the same rows. */
+/* Rounds down the time at which a scan starts. So requests that overtake each other still read the same rows. */
 static inline uint64_t writeback_scan_start(uint64_t ns)
 {
     return ns >> 24 << 24;
@@ -327,12 +334,12 @@ struct writeback_place {
 };
 struct text writeback_key(uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                           uint8_t out[META_KEY_MAX]);
-/* The first rows of a keyspace from a place on. Returns how many. */
+/* Reads up to `most` keys of a keyspace, beginning at `from`. Returns how many it has found. */
 int writeback_keyspace_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace,
                             struct writeback_place from, uint32_t most, struct writeback_place *ret);
 /* Like writeback_keyspace_read(), for the orphans of all attachments. */
 int writeback_orphans_read(struct run *u, uint64_t from, uint32_t most, struct writeback_place *ret);
-/* The head of the queue. */
+/* The first inodes of the upload queue, sorted by due time. */
 struct writeback_window {
     struct writeback_place due[WRITEBACK_WINDOW];
     int count;
@@ -342,7 +349,7 @@ struct writeback_window {
 int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret);
 int writeback_value_read(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text *ret);
-/* An empty value removes the row. */
+/* Writes a row of a keyspace. An empty value removes the row. */
 void writeback_value_put(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                          struct text value);
 /* The number in a row of KEYSPACE_CLAIM or KEYSPACE_BLOCKER; 0 if there is no row. */
@@ -366,7 +373,7 @@ void writeback_counters_put(struct run *u, uint32_t attachment, const struct met
 void writeback_counters_add(struct meta_writeback_counters *counters, const struct meta_inode *i, int sign);
 uint8_t writeback_paused(const struct run *u,
                          const struct meta_writeback_counters *counters); /* enum writeback_pause, or 0 */
-/* The write-back fields of an inode have changed: adjust queue and counter row. */
+/* Updates the queue and the attachment's counter row after the write-back fields of an inode have changed. */
 void writeback_account(struct run *u, const struct meta_inode *before, const struct meta_inode *after);
 
 /* --- writeback_claims.c --- */
@@ -381,17 +388,19 @@ int writeback_each_below(struct run *u, uint32_t attachment, enum writeback_keys
 /* Does a keyspace with path keys have a row below this directory's key, at any depth? 1 or 0. *ret (may be NULL): the first one's inode. */
 int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
                         uint64_t *ret);
-/* When a step last changed this key, or one with a similar hash: by the daemon's clock_ns(). */
+/* Returns the slot with the time (the daemon's clock_ns()) at which a step last changed this key. Keys with a similar
+ * hash share a slot. */
 uint64_t *writeback_changed_at(const struct run *u, struct text key);
 uint64_t *writeback_changed_below(const struct run *u, struct text key);
 /* Sets writeback_changed_at() of the key, and writeback_changed_below() of the directories above it. */
 void writeback_note_changed(const struct run *u, struct text key);
-/* The row of a key in the ledger. Returns 1, or 0 if it has none. */
+/* Reads the ledger's row for a key of the store. Returns 1, or 0 if the key has no row. */
 int writeback_key_row_read(struct run *u, uint32_t attachment, struct text key, bool directory,
                            struct meta_ledger_key *ret);
 
 /* --- writeback_hooks.c --- */
-/* Unsaved bytes of an attachment, but for one inode. Only the head of the queue is examined: the rest counts as coming. */
+/* The unsaved bytes of an attachment, without those of one excluded inode. Only the head of the queue is examined, and
+ * the rest counts as `coming`. */
 struct writeback_backlog {
     uint64_t coming;     /* bytes that will soon be uploaded, and can then be evicted */
     uint64_t open;       /* bytes that wait for their writers to close */
@@ -402,15 +411,18 @@ struct writeback_backlog {
 int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, struct writeback_backlog *ret);
 /* Is the inode a removed file with written blocks that no program and no upload can read any more? */
 bool writeback_is_waste(const struct run *u, const struct meta_inode *i);
-/* Adds or removes the row in KEYSPACE_STAGED of a staged file that a full cache could upload. */
+/* Adds a large, unpublished file to KEYSPACE_STAGED, or removes it. A full cache can upload the files there to free
+ * space. */
 void writeback_note_staged(struct run *u, const struct meta_inode *i, bool has_blocks);
 bool writeback_has_place(const struct run *u, const struct meta_inode *i);
 void writeback_mark(struct run *u, struct meta_inode *i, uint32_t marks);
-/* In a ledger, after writeback_mark(): the inode enters the inbox. */
+/* Puts the inode into the ledger's inbox, if its attachment has a ledger. Call this after writeback_mark(). */
 void writeback_notify_ledger(struct run *u, struct meta_inode *i, bool reorders);
-/* Before put_inode(): a queued inode without a step is due by then, and the workers are notified. */
+/* Makes a queued inode due at due_ns at the latest, and notifies the workers. It does nothing while a step runs. Call
+ * this before put_inode(). */
 void writeback_bring_forward(struct run *u, struct meta_inode *i, uint64_t due_ns);
-/* Records that the inode's path changed at moved_ns. Its ufs_at must be a whole key, or empty. */
+/* Queues an inode whose path changed at moved_ns, so that its object is moved or deleted. Its ufs_at must be a full
+ * key, or empty. */
 void writeback_displace(struct run *u, struct meta_inode *i, uint64_t moved_ns);
 
 /* --- writeback_finalize.c --- */
@@ -426,11 +438,14 @@ enum writeback_writers {
     WRITERS_SILENT, /* a writer may be active, and does not respond */
 };
 enum writeback_writers writeback_writers_read(const struct writeback_item *t);
-/* Is an upload that begins now worth holding? Otherwise the next change spoils it, which costs the writer nothing. */
+/* Should an upload that begins now be protected from writers? If not, the next change cancels the upload, and the
+ * writer never waits. */
 bool writeback_state_is_needed(const struct writeback_item *t);
-/* An attempt to upload a regular file begins. Puts no row. */
+/* Notes the start of an attempt to upload a regular file. With `needed`, writers must preserve what the upload reads.
+ * Writes no row. */
 void writeback_hold_begin(struct writeback_item *t, bool needed);
-/* Take the copied blocks from the worker's report, and respond with the blocks that changes wait for. */
+/* Reads from the worker's report which blocks it has copied aside. Responds with the blocks that waiting writers want
+ * copied next. */
 void writeback_hold_report(const struct writeback_item *t);
 /* Is the file as it was when its step began? */
 bool writeback_upload_is_current(const struct writeback_item *t);
@@ -440,17 +455,21 @@ uint64_t writeback_emptied_ns(const struct writeback_item *t);
 /* Has a program emptied the file, and not closed it yet? */
 bool writeback_is_rewritten(const struct writeback_item *t);
 bool writeback_waits_for_close(const struct writeback_item *t);
-/* An upload of the item is needed, and postponed. If a rewrite is the reason, the next one waits for the upload. */
+/* Records that a needed upload is postponed because a program is rewriting the file. The next truncation then waits for
+ * that upload to begin. */
 void writeback_await_rewrite(const struct writeback_item *t);
-/* Has the handle a share in the content, or is another one still rewriting the file? */
+/* May this handle's close finalize the file? It may not while another handle is rewriting the file, unless this one
+ * takes part in the rewrite. */
 bool writeback_may_finalize(const struct run *u, const struct meta_inode *i, uint64_t handle);
-/* A close or fsync requests the upload. Does it get the file as it is now? */
+/* May the upload that a close or fsync requests send the file as it is now, even if a program has emptied the file and
+ * not closed it? */
 bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_writeback_wait *msg);
 
 /* --- writeback_intent.c: each puts the item --- */
 void writeback_intent_begin(struct writeback_item *t);  /* the item's row already has the intent */
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
-/* Has the store done all that the item's intent requires? This does not check below a directory. These two put nothing. */
+/* Has the store done all that the item's intent requires? This does not check below a directory. Neither this function
+ * nor the next writes a row. */
 bool writeback_intent_is_met(struct writeback_item *t);
 bool writeback_intent_needs_staging(struct writeback_item *t);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The write-back rows: the keyspaces and the counter row of an attachment. */
+/* Reads and writes the database rows of write-back: each attachment's queue, its indexes and its counters. */
 #include "meta/writeback/writeback_item.h"
 
 #include "base/bound.h"
@@ -54,8 +54,9 @@ int writeback_keyspace_read(struct run *u, uint32_t attachment, enum writeback_k
     return places_read(u, writeback_key(attachment, keyspace, from, key), WRITEBACK_KEYSPACE_PREFIX, most, ret);
 }
 
-/* The scan begins at the hint, and not among the many removed rows before it. Each step also leaves a removed row at
- * the end of its lease. So if it can, the scan keeps to the 4.3 s whose times begin with the same four bytes. */
+/* The scan begins at the remembered head of the queue (hint_ns), to skip the many tombstones before it. Each step also
+ * leaves a tombstone at the time when its lease would have ended. To skip those, the scan keeps to the 4.3 s whose
+ * times share their first four bytes, if it can. */
 int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret)
 {
     uint8_t key[META_KEY_MAX];

@@ -140,7 +140,7 @@ static int check_tree(struct run *u, const struct meta_inode *top, uint32_t spac
 int writeback_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *dir, struct text name)
 {
     struct key from, to;
-    if (writeback_has_intent(i)) /* the rename has passed this check, and the store is working on it */
+    if (writeback_has_intent(i)) /* the rename passed this check when it began, and is now running in the store */
         return 0;
     int r = writeback_check_name(u, dir, name, i->mode);
     if (r < 0 || !S_ISDIR(i->mode) || !i->entries || !needs_check(u, dir, i->mode))

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks the headers that an upload still owes to the store. While they are owed, an append may drop Content-Encoding,
- * as a rewrite does.
+ * Tracks the headers of a PUT that the store has not received yet (writeback_record.h). Until the store has them, an
+ * append may drop Content-Encoding, as a rewrite does.
  */
 #include "meta/writeback/writeback_record.h"
 
 #include "attachment/object_record.h"
 
-/* A record's row begins with a version and the inode's `change`, which is never 0. */
+/* The head of a record row that matches no content. A record's row begins with a version and the inode's `change`, and
+ * a real `change` is never 0. */
 static const uint8_t lapsed_head[1 + sizeof(uint64_t)] = {META_ROW_VERSION};
 
 static struct text record_key(const struct meta_inode *i, uint8_t key[META_KEY_MAX])
@@ -57,8 +58,8 @@ void writeback_record_owe(struct run *u, const struct meta_inode *i)
 }
 
 /*
- * The worker assumes that the bytes it copies still have the record's encoding. But an object that a full cache has
- * uploaded may be all new.
+ * Content-Encoding is dropped if a full cache has uploaded the file to a staging key. The worker assumes that the bytes
+ * it copies still have the record's encoding, but that object may be all new.
  */
 int writeback_record_headers_read(const struct writeback_item *t, struct buf *out)
 {

@@ -17,7 +17,8 @@ int writeback_owns_staging(struct run *u, struct text key)
     snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(key));
     const uint64_t created_ns = strtoull(name + strlen(WRITEBACK_STAGING), &end, 16);
     const uint64_t inode = *end == '-' ? strtoull(end + 1, NULL, 10) : 0;
-    for (uint32_t n = 0; n < u->m->attachments.count; n++) { /* a ledger may be about to delete the key */
+    /* A key with a row in a ledger is still ours: the ledger may be about to delete it. */
+    for (uint32_t n = 0; n < u->m->attachments.count; n++) {
         const struct registry_row *k = u->m->attachments.rows[n];
         const struct text whole = {name, (uint32_t)strcspn(name, "/")};
         const int has_row = k->now && k->attachment.created_ns == created_ns

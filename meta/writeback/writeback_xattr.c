@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks the changed extended attributes of an inode, and packs them into tasks. An SDK's overwrite of a file with
- * hundreds of attributes waits until the store has them. It gets CV_SYNC_PAUSED or CV_DIRTY if that cannot happen. If a
- * file already has over 256 KiB of them, a program may remove or shrink some, and set values of up to 8 KiB, until 256
- * KiB of changes wait. Above 4 MiB it may only remove or shrink them, in the order of their names.
+ * Tracks the changed extended attributes of an inode, and packs them into the upload tasks of workers. An SDK's
+ * overwrite of a file with hundreds of attributes waits until the store has them. It gets CV_SYNC_PAUSED or CV_DIRTY if
+ * that cannot happen. If a file already has over 256 KiB of them, a program may remove or shrink some, and set values
+ * of up to 8 KiB, until 256 KiB of changes wait. Above 4 MiB it may only remove or shrink them, in the order of their
+ * names.
  */
 #include "meta/writeback/writeback_xattr.h"
 
@@ -22,19 +23,21 @@
 /* The most bytes of changed attributes in a task, and so the limit for all attributes of an inode. */
 #define CHANGED_BYTES (256u << 10)
 #define FRAME_BYTES   16u /* more than a task needs for an attribute, besides its name and value */
-/* Bytes of unchanged attributes in a task, in case the previous object is gone. No bucket takes more. */
+/* A task also carries up to this many bytes of unchanged attributes, in case the previous object is gone. No bucket
+ * takes more. */
 #define OTHER_BYTES 8192u
 
 /* --- the row --- */
 
-/* All masters demand META_ROW_VERSION in the first byte. In format 1 the names follow at once, and none begins with the byte FORMAT. */
+/* The format of the row of changed names, in its second byte, since all masters demand META_ROW_VERSION in the first.
+ * In format 1 the names begin at the second byte, and no name begins with the byte FORMAT. */
 #define FORMAT 2
 enum { AT_FORMAT = 1, AT_INHERITED = 2, AT_DIGEST = 3, AT_STEP = 11, AT_SENT = 19, AT_NAMES = 23 };
 
 struct changes {
     struct text names;   /* the changed attributes, the latest change last */
     uint64_t digest;     /* a hash of all attributes; 0: not known */
-    uint64_t step_ns;    /* when the step began that ran at the latest change */
+    uint64_t step_ns;    /* the start of the step that was running at the latest change */
     uint32_t sent_bytes; /* the length of the part of `names` that changed before that step */
     bool inherited;      /* the other attributes are copies from the object that the inode replaces */
     bool has_row, counts;
@@ -78,7 +81,8 @@ static int changes_encode(const struct changes *c, struct buf *row)
     return buf_append(row, head, sizeof(head)) ?: buf_append(row, c->names.p, c->names.n);
 }
 
-/* Reads the row that lists the changed attributes. The row can outlast the inode's marks, and then it does not count. */
+/* Reads the row that lists the changed attributes. The row is ignored if the inode's flags say that no attribute is
+ * unsaved, since it can outlast those flags. */
 static int changes_read(struct run *u, const struct meta_inode *i, struct changes *c)
 {
     uint8_t key[META_KEY_MAX];
@@ -90,7 +94,9 @@ static int changes_read(struct run *u, const struct meta_inode *i, struct change
         return r;
     if (r == 0 && (writeback_xattr_is_unsaved(i) || (c->inherited && !is_stored(i))))
         c->counts = true;
-    /* An unsaved inode lists ANY_NAME, a saved one no name. */
+    /*
+     * Without a valid row, all attributes of an unsaved inode count as changed (ANY_NAME), and none of a saved inode.
+     */
     else
         *c = (struct changes){.names = {"", writeback_xattr_is_unsaved(i)}};
     c->has_row = r == 0;
@@ -119,7 +125,7 @@ void writeback_xattr_change_fini(struct writeback_xattr_change *c)
 
 /* --- the attributes --- */
 
-/* The attributes of the user namespace, as far as SCAN_BYTES reach. */
+/* The inode's attributes in the namespace `user.`, up to SCAN_BYTES of them. */
 struct xattrs {
     struct buf found; /* struct rec_writeback_xattr, sorted by name */
     bool has_more;
@@ -184,7 +190,8 @@ static int xattrs_read(struct run *u, const struct meta_inode *i, struct xattrs 
         all->bytes += bytes_of(x.name, &x.value);
         all->last = x.name;
         r = buf_append(&all->found, &x, sizeof(x));
-        if (all->found.n / sizeof(x) >= s.page && s.page < SCAN_PAGE_MAX) /* each page runs the request again */
+        /* Grow the page, since the request runs again for each page that is fetched. */
+        if (all->found.n / sizeof(x) >= s.page && s.page < SCAN_PAGE_MAX)
             s.page *= 2;
     }
     scan_fini(&s);
@@ -253,8 +260,9 @@ static int move_to_end(struct changes *c, struct text name, struct buf *names)
 }
 
 /*
- * Does the change fit the limits of a task? A store or an older master may have left the inode above the limit. Its
- * values can still shrink, and be set to what 0.3 uploaded, as long as a task has space for all that wait.
+ * Does the change fit the limits of a task? A store or an older master may have left the inode above the limit. Then
+ * its values can still shrink, or be set to a size that version 0.3 uploaded, as long as all unsaved changes fit into
+ * one task.
  */
 static bool has_space(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
                       const struct text *value)
@@ -300,7 +308,7 @@ int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struc
         return r;
     const bool is_new_file =
         S_ISREG(i->mode) && i->writeback_due_ns && !i->ufs_at.n && !(i->writeback_flags & MARK_BUSY);
-    /* A new file's first upload sets all attributes. */
+    /* A new file needs no row of changed names, since its first upload sets all attributes. */
     if (is_new_file && !c.has_row && value && all.bytes <= CHANGED_BYTES)
         return 0;
     if ((r = read_running_step(u, i, &c)) < 0)
@@ -322,8 +330,8 @@ static int await_store(const struct run *u, const struct meta_inode *i)
 }
 
 /*
- * Has the inode's object all attributes but the changed ones? An object that a full cache uploaded for a new file need
- * not. 1 or 0.
+ * Does the inode's object have all attributes except the changed ones? It may not if a full cache uploaded it for a new
+ * file. Returns 1 or 0.
  */
 static int object_has_others(struct run *u, const struct meta_inode *i)
 {
@@ -352,8 +360,9 @@ int writeback_xattr_heir_read(struct run *u, const struct meta_inode *replaced, 
 }
 
 /*
- * An inode can return to its previous object from a staging key, and while it has an intent. With a new record, each
- * step begins from the attributes in that record.
+ * The changed names stay listed if a later step may need them again. After a step to a staging key or for an intent,
+ * the inode can return to its previous object. With a new object record, each step starts from the attributes in that
+ * record.
  */
 int writeback_xattr_saved_read(const struct writeback_item *t, struct writeback_xattr_change *change)
 {
@@ -432,7 +441,8 @@ static int pack_names(struct packing *p, bool replaces_all)
     return r < 0 ? r : pack(p, &x, SIZE_MAX);
 }
 
-/* Does the new object begin with the attributes that the names refer to? */
+/* Does the new object start with the attributes against which the changed names were recorded? If not, the task must
+ * set all attributes. */
 static bool builds_on_previous(const struct writeback_item *t, const struct rec_writeback_task *task,
                                const struct changes *c)
 {
@@ -456,10 +466,10 @@ int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeba
     const bool is_put = removes && !task->record.n && !text_equal(task->previous.key, t->at.key);
     const bool is_outdated = c.digest && !all.has_more && c.digest != xattrs_digest(&all);
     p.sets_all = is_put || is_outdated || xattr_changes_have(c.names, ANY_NAME) || !builds_on_previous(t, task, &c);
-    /* An older master has not recorded which attributes were removed. */
+    /* Count a removal as left out if an older master made it, since that master did not record the attribute's name. */
     p.left_out = removes && !is_put && (is_outdated || !c.counts);
     r = pack_changed(&p, &all, c.names) ?: pack_others(&p, &all);
-    if (p.removes) /* no mark records a removal that 0.2 has queued, or that was inherited */
+    if (p.removes) /* the inode's flags miss a removal that version 0.2 queued, or that was inherited */
         task->changed |= WRITEBACK_SET_XATTR | WRITEBACK_REMOVED_XATTR;
     if (r == 0 && (i.xattr_count || removes))
         r = pack_names(&p, is_put);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The planner of mode fs. docs/internals/ledger.md explains it, and says where to find its rules, which comments here name: S4, K3, W5, G1.
+ * The ledger orders the uploads and deletions of an attachment in mode fs, so that the store never shows half a
+ * checkpoint. These functions handle the write-back requests for such an attachment.
  *
- * These functions handle the messages of write-back for an attachment with a ledger. Inside: ledger_rows.h.
+ * docs/internals/ledger.md explains the design, and says where to find the rules that comments cite, such as S4, K3, W5
+ * and G1. ledger_rows.h is the internal interface.
  */
 #pragma once
 
@@ -16,7 +18,7 @@ int ledger_continue_conversion(struct run *u, uint32_t attachment);
 int ledger_take(struct run *u);
 int ledger_report(struct run *u);
 int ledger_list(struct run *u);
-/* A flush needs this file. If it is a log, that ends its delay. */
+/* Tells the ledger that a flush needs this file. If the file is a log, its upload is no longer delayed. */
 int ledger_hurry_log(struct run *u, uint32_t attachment, uint64_t inode);
 /* Handles cv sync retry for the deletions and renames that were recorded for an inode. */
 int ledger_retry(struct run *u, uint32_t attachment, uint64_t inode);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Converts the queue of an attachment that was made below feature level 13, in any state that the old planner has left. Each queued inode
- * and each holder of a claim enters the inbox, and ledger_item() takes over its keys. Then the old planner's rows are deleted. All entries
- * are open, and no request begins before the end.
+ * Converts the queue of an attachment that was made below feature level 13, in any state that the old planner has left.
+ * Each queued inode and each inode that has reserved a key enters the inbox, and ledger_item() takes over its keys.
+ * Then the old planner's rows are deleted. All entries are open, and no request begins before the end.
  *
  * The leader converts by itself (op/meta_op_level.c). Only the expansion of renamed directories waits for a worker's poll, because it
  * may have to list the store.
@@ -32,8 +32,9 @@ int ledger_begin_conversion(struct run *u, uint32_t attachment)
 }
 
 /*
- * Moves one inode of the old queue into the inbox. A removed inode whose object has to stay has left the queue, and
- * keeps its claim. A newer claim ends with its inode's record.
+ * Moves one inode of the old queue into the inbox. KEYSPACE_CLAIM finds the removed inodes whose objects have to stay:
+ * they have left the queue, but still reserve their keys. A reservation that the ledger made ends when the ledger
+ * records its inode.
  */
 static int convert_inode(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place place, bool is_next)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Entries that stand for changes below a directory, which the ledger does not know yet: a rename, or the log of a
- * delegated directory.
+ * Advances the entries that stand for unknown changes below a directory. For a renamed directory it queues the
+ * children, a page at a time. For a delegated directory it waits until the mount has sent its changes.
  */
 #include "meta/lease/meta_delegation.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-/* A rename whose listing brings no name for this long lets other entries pass. */
+/* If the listing of a renamed directory brings no name for this long, the rename stalls and lets other entries pass. */
 #define LISTING_NS (10000 * WRITEBACK_MS)
 #define LISTED_MS  10u  /* between checks of a directory that is being listed */
 #define NAMES_MAX  256u /* one request puts about this many names into the inbox */
@@ -61,8 +61,8 @@ static int await_listing(struct ledger *l, struct ledger_entry *e, const struct 
 }
 
 /*
- * Ends the entry of a renamed directory. Names that left the directory before the last page are in the inbox, too. So
- * the entry ends when that has been recorded.
+ * Ends the entry of a renamed directory, once the ledger has recorded the inbox up to the last page of children. That
+ * includes the names that left the directory before that page.
  */
 static int end_rename(struct ledger *l, struct ledger_entry *e)
 {
@@ -80,8 +80,9 @@ static int end_rename(struct ledger *l, struct ledger_entry *e)
 }
 
 /*
- * Queues the next names of a renamed directory. A closed rename would record open entries, which its waiters would
- * overtake. So it waits until the generations are reopened (G2).
+ * Queues the next children of a renamed directory. A rename in a closed generation waits until the generations are
+ * reopened (rule G2). Otherwise its children would get open entries, and the entries that wait for the rename would
+ * overtake them.
  */
 int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A *cutoff* closes the open generation, so that a busy job cannot replace its entries for ever (G1). If they cannot end, G2 reopens them.
- * Nothing replaces a closed entry, and its file stays in the cache even if a program removes it.
+ * Closes and reopens the ledger's generations. A *cutoff* closes the open generation, so that a busy job cannot keep
+ * replacing entries before they are uploaded (G1). If the closed entries cannot finish, G2 reopens them. Nothing
+ * replaces a closed entry, and its file stays in the cache even if a program removes it.
  *
  * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants to when an unsent
  *   file is removed that is large or older than a second. It closes the generation only if no entry is outdated, each rename has ended or
@@ -24,7 +25,7 @@
 #include "meta/writeback/ledger/ledger_rows.h"
 
 #define PATIENCE_NS (5000 * WRITEBACK_MS) /* a cutoff waits this long for a pause in changes */
-#define REST_SHARE  10                    /* the next cutoff waits this many times as long as a reopening took */
+#define REST_SHARE  10 /* after a reopening, the next cutoff waits this many times as long as the reopening took */
 
 static uint32_t closed_count(const struct ledger *l)
 {
@@ -43,8 +44,8 @@ static bool may_end_generation(const struct ledger *l)
 }
 
 /*
- * Are the closed generations stuck (G2)? A waiting entry counts as idle until its next visit. So all must have been
- * visited since a closed entry last ended.
+ * Are the closed generations stuck, so that they must be reopened (rule G2)? A waiting entry counts as idle until the
+ * planner checks it again. So the result is false until all entries have been checked since a closed entry last ended.
  */
 static bool must_reopen(const struct ledger *l)
 {
@@ -98,8 +99,8 @@ static void reopen_entry(void *ledger, struct ledger_entry *e)
 }
 
 /*
- * Reopens a page of entries, in the order of their inodes. A scan by generation would cross the removed rows of all
- * earlier pages.
+ * Reopens a page of entries, in the order of their inodes. A scan by generation would have to skip the tombstones of
+ * all earlier pages.
  */
 static int reopen_page(struct ledger *l)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Visits a queued inode. Its unfinished step comes first, then an upload that frees a full cache, then its writes.
- * After those it can leave the queue.
+ * Chooses the next action for one queued inode in mode fs. An unfinished step comes first, then an upload that frees a
+ * full cache, then the inode's writes in the ledger. After those the inode can leave the queue.
  */
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
@@ -14,7 +14,7 @@
 
 #define GIVE_BACK_NS (50 * WRITEBACK_MS) /* between checks of an inode that is still delegated to a mount */
 
-static int recheck(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
+static int revisit_at(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
 {
     ledger_item_put(l, t, due_ns);
     return ledger_commit(l);
@@ -27,7 +27,8 @@ static int check_step(struct ledger *l, struct writeback_item *t)
     return ledger_give_step(l, t, (struct ledger_step){.checks = true});
 }
 
-/* Should the unfinished step go on? An append replaces the entry, but the parts that were sent are still of use. */
+/* Should the unfinished step be continued? An upload continues even if an append has replaced its entry, because the
+ * parts that it has sent are still of use. */
 static bool step_is_wanted(const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_writeback_row *row = &t->row;
@@ -51,7 +52,7 @@ static int continue_step(struct ledger *l, struct writeback_item *t, struct ledg
         t->row.fence_until_ns = l->u->now_ns + ledger_fence_ns(l);
     }
     if (l->u->now_ns < t->row.fence_until_ns)
-        return recheck(l, t, t->row.fence_until_ns);
+        return revisit_at(l, t, t->row.fence_until_ns);
     t->row.step_checked = false;
     e = t->row.step_entry ? e : NULL;
     return step_is_wanted(t, e) ? ledger_try_step(l, t, e, (struct ledger_step){.entry = e}) : check_step(l, t);
@@ -67,7 +68,7 @@ static bool must_spill(const struct ledger *l, const struct writeback_item *t)
 }
 
 /* Begins or continues the upload of a file that is still being written (writeback_early.c). */
-static int grow(struct ledger *l, struct writeback_item *t)
+static int advance_early_upload(struct ledger *l, struct writeback_item *t)
 {
     const uint64_t now = l->u->now_ns;
     const bool has_slot = writeback_offer_takes_early(l->offer);
@@ -78,7 +79,7 @@ static int grow(struct ledger *l, struct writeback_item *t)
     if (r != 0)
         return r < 0 ? r : ledger_try_step(l, t, NULL, (struct ledger_step){WRITEBACK_UPLOAD, t->path, .early = true});
     const bool is_growing = t->row.step && (int64_t)(now - 2 * WRITEBACK_DELAY_NS) < t->inode.ctime_ns;
-    return recheck(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
+    return revisit_at(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
 }
 
 /* --- without entries ------------------------------------------------------------------------------------------------ */
@@ -86,7 +87,7 @@ static int grow(struct ledger *l, struct writeback_item *t)
 static int record_again(struct ledger *l, struct writeback_item *t)
 {
     writeback_inbox_add(l->u, &t->inode, true);
-    return recheck(l, t, l->u->now_ns);
+    return revisit_at(l, t, l->u->now_ns);
 }
 
 static int await_finalization(struct ledger *l, struct writeback_item *t)
@@ -101,20 +102,21 @@ static int await_finalization(struct ledger *l, struct writeback_item *t)
         return t->row.step ? check_step(l, t) : ledger_block(l, t, CV_WRITE_FAILED);
     if (!l->u->dry && writeback_is_overdue(t))
         writeback_await_rewrite(t);
-    return grow(l, t);
+    return advance_early_upload(l, t);
 }
 
 /* Marks the inode as saved, but keeps it in the queue for a later visit. */
-static int linger(struct ledger *l, struct writeback_item *t)
+static int keep_queued_as_saved(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
     l->news = !(i->writeback_flags & MARK_SAVED);
     i->writeback_flags = i->nlink ? MARK_SAVED : i->writeback_flags | MARK_SAVED;
     i->writeback_moved_ns = 0;
-    return recheck(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
+    return revisit_at(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
 }
 
-/* The file's written blocks become cache. The worker that is notified keeps them. */
+/* Turns the uploaded file's written blocks into ordinary cached data. The polling worker is notified, and keeps the
+ * blocks. */
 static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
 {
     struct buf blocks cleanup(buf_fini) = {0};
@@ -125,7 +127,7 @@ static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_n
     if (ledger_ok(l, n) && ledger_reserve(l, (uint32_t)n, 16ull * (uint32_t)n))
         writeback_offer_clean(l->offer, t, &blocks, (uint32_t)n);
     l->news = true;
-    return recheck(l, t, due_ns);
+    return revisit_at(l, t, due_ns);
 }
 
 static bool may_be_written(struct ledger *l, struct writeback_item *t)
@@ -152,13 +154,13 @@ static int finish_named(struct ledger *l, struct writeback_item *t, bool has_suc
         return record_again(l, t);
     const bool stays = has_successor || (i->flags & INODE_DIRTY && may_be_written(l, t));
     if (!ledger_misses_xattrs(l, i))
-        return stays ? linger(l, t) : make_clean(l, t, 0);
+        return stays ? keep_queued_as_saved(l, t) : make_clean(l, t, 0);
     return !stays && i->flags & INODE_DIRTY ? make_clean(l, t, l->u->now_ns) : ledger_block(l, t, ENODATA);
 }
 
 /*
- * Takes a removed inode out of the queue. Its key has a deletion, which takes care of readers (K3). The purge queues
- * the inode again if its object is at its staging key by then.
+ * Takes a removed inode out of the queue. The entry that deletes its key first copies the object to a staging key if it
+ * has readers (rule K3). In that case the purge of the inode queues it again.
  */
 static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_successor)
 {
@@ -168,21 +170,23 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     const bool has_spilled = is_draft && i->nlink && i->writeback_flags & MARK_SPILLS && !writeback_is_unsaved(t);
     if (has_successor && !writeback_original_of(t).key.n)
         return l->error ?: writeback_leave_chain(u, i->id, !u->dry) ?: LEDGER_PASSED;
-    /* Only the inode's row knows that the copy for the trash has to get new headers. */
+    /* Stay queued while a successor must inherit from the inode, or while the copy for the trash still needs new
+     * headers. Only the inode's writeback row records that. */
     if (has_successor || (i->trashed_ns && t->row.headers && t->at.key.n && !writeback_is_staging_key(t->at.key)))
-        return linger(l, t);
+        return keep_queued_as_saved(l, t);
     if (has_spilled && (i->flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY)
-        return may_be_written(l, t) ? recheck(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
+        return may_be_written(l, t) ? revisit_at(l, t, u->now_ns + WRITEBACK_DELAY_NS) : make_clean(l, t, u->now_ns);
     if (i->writeback_flags & (MARK_SPILLS | MARK_FAILED) && !i->trashed_ns &&
-        ((is_draft && is_open) || may_be_open_unreported(u->m, i->id))) /* the draft may still get a name */
-        return recheck(l, t, u->now_ns + WRITEBACK_DELAY_NS);
+        ((is_draft && is_open) || may_be_open_unreported(u->m, i->id))) /* the unpublished file may still get a name */
+        return revisit_at(l, t, u->now_ns + WRITEBACK_DELAY_NS);
     if (writeback_is_staging_key(t->at.key) && !writeback_may_be_read(u, i))
         ledger_forget_object(l, t);
     l->news = true;
-    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close requests a purge. */
+    /* Request no purge of an open file: that would fail, and pause all purges for a second. The file's last close
+     * requests the purge. */
     if (ledger_reserve(l, 0, 0) && !i->nlink && (i->trashed_ns || !is_open))
         purge_wanted(u->m, i->id);
-    return recheck(l, t, 0);
+    return revisit_at(l, t, 0);
 }
 
 /*
@@ -204,7 +208,7 @@ static int retry_staging(struct ledger *l, struct writeback_item *t)
         trash_take_out(l->u, i, true);
         put_orphan(l->u, i, handle_any(&l->u->m->sessions, i->id));
     }
-    return recheck(l, t, l->u->now_ns + (is_needed ? WRITEBACK_DELAY_NS : 0));
+    return revisit_at(l, t, l->u->now_ns + (is_needed ? WRITEBACK_DELAY_NS : 0));
 }
 
 static int finish(struct ledger *l, struct writeback_item *t)
@@ -217,7 +221,7 @@ static int finish(struct ledger *l, struct writeback_item *t)
     if (t->row.step)
         return check_step(l, t);
     if (i->writeback_flags & MARK_SPREADING || (named && i->ledger_flags & LEDGER_TEMP_PREFIX))
-        return recheck(l, t, ledger_recheck_ns(l, i->writeback_since_ns));
+        return revisit_at(l, t, ledger_recheck_ns(l, i->writeback_since_ns));
     writeback_item_forget_errors(t);
     ledger_ok(l, writeback_successor_read(l->u, i->id, t->row.successor, &next));
     return named ? finish_named(l, t, next.id) : finish_removed(l, t, next.id);
@@ -225,7 +229,8 @@ static int finish(struct ledger *l, struct writeback_item *t)
 
 /* --- the visit ------------------------------------------------------------------------------------------------------ */
 
-/* A mount keeps a delegation for a second, unless a large file there can begin its upload. Returns when to check again, or 0. */
+/* Returns when to check a delegated inode again, or 0 if it is not delegated. The mount may keep the delegation for a
+ * second, unless this is a large file that can begin its upload. */
 static uint64_t delegated_until(struct ledger *l, const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
@@ -246,16 +251,16 @@ int ledger_advance_inode(struct ledger *l, uint64_t inode)
     const struct meta_writeback_row *row = &t->row;
     const uint64_t delegated_ns = row->step ? 0 : delegated_until(l, t);
     if (delegated_ns)
-        return recheck(l, t, delegated_ns);
-    if (row->error &&
-        (row->error == CV_WRITE_FAILED || !row->attempts)) /* this visit shows whether the error remains */
+        return revisit_at(l, t, delegated_ns);
+    /* Clear the error. This visit sets it again if its cause remains. */
+    if (row->error && (row->error == CV_WRITE_FAILED || !row->attempts))
         writeback_item_forget_errors(t);
     if (t->inode.unrecorded_ns && t->inode.unrecorded_ns < l->horizon_ns && !row->running && !l->u->dry) {
-        t->inode.unrecorded_ns = 0; /* a damaged row has cost the inode its place in the inbox */
+        t->inode.unrecorded_ns = 0; /* the inode was dropped from the inbox because of a damaged row, so add it again */
         writeback_inbox_add(l->u, &t->inode, false);
     }
     if (t->inode.unrecorded_ns && !row->running)
-        return recheck(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
+        return revisit_at(l, t, l->u->now_ns + WRITEBACK_DELAY_NS);
     if (row->step && (!writeback_is_early(row) || row->running || row->error || writeback_early_is_wasted(t)))
         return continue_step(l, t, e);
     if (row->staging_failed && t->at.key.n)

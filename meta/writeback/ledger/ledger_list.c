@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is unsaved, for cv sync status and cv sync flush. A flush waits until the list has nothing from before its start (G3). So each key
- * that differs is in the list, with the time of the oldest change that the store lacks there.
+ * Lists the unsaved changes of a ledger, for cv sync status and cv sync flush. A flush waits until the list has nothing
+ * from before its start (rule G3). So the list has every key at which the store differs, with the time of the oldest
+ * change that the store lacks there.
  */
 #include "meta/access/meta_subtree.h"
 #include "meta/writeback/ledger/ledger.h"
@@ -14,8 +15,8 @@ struct listing {
 };
 
 /*
- * Returns 1 if the caller may know the inode's key, 0 if only that it exists, or -ESTALE. A removed inode may have been
- * in the caller's subtree.
+ * Returns 1 if the caller may see the inode's key, 0 if it may only know that the inode exists, or -ESTALE if the inode
+ * is outside its subtree. A removed inode gives 0, since it may have been in that subtree.
  */
 static int visibility(struct ledger *l, uint64_t inode, uint32_t uid)
 {
@@ -89,8 +90,8 @@ static bool is_open(struct ledger *l, struct writeback_item *t, const struct led
 }
 
 /*
- * Lists a queued inode. Until the ledger has recorded it, the inode also stands for the key that it has left, and for
- * all below that.
+ * Lists a queued inode. Until the ledger has recorded the inode, its line also stands for its former key, and for all
+ * keys below that.
  */
 static void list_item(struct listing *s, struct writeback_item *t)
 {

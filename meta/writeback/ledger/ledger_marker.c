@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What markers require of the entries in their scope, beyond their rank: S5, W7 and W8. Nothing here changes a row.
+ * Keeps marker files such as _SUCCESS truthful in the store when their data is truncated or replaced. The rules S5, W7
+ * and W8 add to the order of ledger_wait.c. Nothing here changes a row.
  *
  * - S5. An entry whose version is no longer intact ends 2 s after its file was emptied. It stays if a marker was written between the lost
  *   version and the truncation. A large version that was not an append ends only once a later marker exists, because it may be a checkpoint
  *   that is being saved again. Neither exception applies to a file with the name of a log. The entry also stays if its key holds another
  *   file's object. A program may empty a file, close it after at most 4 KiB, and open it again to fill it. That entry ends at once, so that
  *   a header does not replace the object. It is sent only for a log, or while a marker has it in its scope.
- * - W7. A marker that the user has removed or renamed away leaves the store before a write that would make it untrue. For _SUCCESS, that is
- *   any write in its scope. For a marker of its own directory, such as .metadata, it is an overwrite. Any other marker stays, unless its
- *   directory was replaced by another of the same name. If a new marker has replaced the deletion's entry, the write itself sends the
- *   request to delete. Before that, the write waits for the markers that would give the store another whole checkpoint: the old one under
- *   its new name, and those in the directories beside it. It follows their waits, to avoid a circle.
+ * - W7. A marker that the user has removed or renamed away leaves the store before a write that would make it untrue.
+ *   For _SUCCESS, that is any write in its scope. For a marker of its own directory, such as .metadata, it is an
+ *   overwrite. Any other marker stays, unless its directory was replaced by another of the same name. If a new marker
+ *   has replaced the deletion's entry, the write itself sends the request to delete. Before that, the write waits for
+ *   the markers that would give the store another whole checkpoint: the old one under its new name, and those in the
+ *   directories beside it. It follows their chains of waits, to avoid a deadlock.
  * - W8. _SUCCESS is written after the deletions in its scope. So is a marker whose directory has taken the name of another.
  * As in K5, the deletions that W7 and W8 need wait for no write.
  */
@@ -24,9 +26,9 @@
 /* --- S5: a version that its program has emptied --------------------------------------------------------------------- */
 
 /*
- * May a reader of the store miss the entry's lost version? A marker may name the lost version if it was written between
- * that version's finalization and the truncation. A later marker shows that the job goes on without this file. Without
- * one, a large file may be a checkpoint that is being saved again.
+ * May a reader of the store need the version that a truncation has destroyed? A marker may refer to that version if it
+ * was written between the version's finalization and the truncation. A later marker shows that the job goes on without
+ * this file. Without a later marker, a large file may be a checkpoint that is being saved again.
  */
 static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t emptied_ns)
 {
@@ -42,8 +44,8 @@ static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t e
 }
 
 /*
- * May the entry of an emptied file end unsent (S5)? Without the entry, nothing would delete another file's object at
- * the key, or bring this file's object there.
+ * May the write of a file that was truncated to zero be dropped without an upload (rule S5)? It must stay if the key
+ * holds another file's object, or if this file's object has yet to move there.
  */
 bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
@@ -70,9 +72,10 @@ static struct text own_scope(const struct ledger *l, const struct ledger_entry *
     return scope;
 }
 
-/* Would the write put new data beside the old marker? A pointer such as `latest` stays, unless its whole directory was replaced. */
-static bool spoils(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e,
-                   const struct ledger_entry *marker)
+/* Would the write make the old marker untrue, by putting new data beside it? A pointer such as `latest` stays true,
+ * unless its whole directory was replaced. */
+static bool invalidates_marker(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e,
+                               const struct ledger_entry *marker)
 {
     if (special_name_is(SPECIAL_MARKS_ALL, marker->row.key))
         return true;
@@ -104,14 +107,15 @@ bool ledger_find_old_marker(struct ledger *l, struct writeback_item *t, const st
     for (enum ledger_kind kind = KIND_MARKER; kind <= KIND_UNMARK; kind++)
         for (struct ledger_covering c = {e->row.key, kind, e->row.generation}; ledger_next_covering(l, &c, ret);)
             if (ret->row.flags & ENTRY_REMOVED && !text_equal(ret->row.key, e->row.key) &&
-                writeback_key_begins(e->row.key, own_scope(l, ret)) && spoils(l, t, e, ret) && is_marked(l, ret))
+                writeback_key_begins(e->row.key, own_scope(l, ret)) && invalidates_marker(l, t, e, ret) &&
+                is_marked(l, ret))
                 return true;
     return false;
 }
 
 /*
- * Can the marker reach the store before the writes in `scope`? It may have a higher rank than they have. So this
- * follows its waits, to be sure that they form no circle.
+ * Can the marker reach the store before the writes in `scope`? The marker may have a higher rank than those writes. So
+ * this follows its chain of waits, to rule out a deadlock.
  */
 static bool can_arrive(struct ledger *l, const struct ledger_entry *marker, struct text scope)
 {
@@ -124,7 +128,7 @@ static bool can_arrive(struct ledger *l, const struct ledger_entry *marker, stru
     return false;
 }
 
-/* Will the store have one more whole directory when this entry ends? */
+/* Will the store have one more complete checkpoint directory once this marker's entry is done? */
 static bool brings_checkpoint(struct ledger *l, const struct ledger_entry *e, struct text scope)
 {
     struct ledger_key k;
@@ -135,7 +139,7 @@ static bool brings_checkpoint(struct ledger *l, const struct ledger_entry *e, st
     return (!k.row.has_object || k.row.task_id || first.row.flags & ENTRY_CLASHES) && can_arrive(l, e, scope);
 }
 
-/* Does this marker take the key of another that is on its way, and so on, back to `start`? Then one of them has to go first. */
+/* Do renamed markers take each other's keys in a cycle that leads back to `start`? Then one of them has to go first. */
 static bool is_exchanged(struct ledger *l, const struct ledger_entry *moved, struct text start)
 {
     struct ledger_entry chain[2];
@@ -152,7 +156,8 @@ static bool is_exchanged(struct ledger *l, const struct ledger_entry *moved, str
     return true;
 }
 
-/* The whole checkpoint on its way is either the old one under its new name, or a newer one beside it. */
+/* The old marker stays while a complete checkpoint is on its way to the store. That is either the old checkpoint under
+ * its new name, or a newer one in a sibling directory. */
 bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, const struct ledger_entry *marker)
 {
     struct ledger_ref ids[LEDGER_COVERING_MAX];

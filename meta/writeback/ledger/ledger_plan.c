@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The next request of an entry: S4 and K1 to K8.
+ * Chooses the next request to the store for one entry of the ledger, by the rules K1 to K8 below and S4 of
+ * ledger_version.c.
  *
- * An entry that cannot go on is checked again after an eighth of its age, so no lost wake-up can hang it. It also leaves its name with
- * the entry that it waits for, which wakes the last such waiter when it ends.
+ * An entry that cannot go on is checked again after an eighth of its age, so no lost wake-up can hang it. It also
+ * registers with the entry that it waits for, which wakes the last such waiter when it ends.
  *
  * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is blocked, and a deletion
  *   ends.
  * - K2. An attempt with an unknown outcome may still reach the store. So its key and its source take no other request until the
  *   fence is over. If a retry has succeeded, the entry still ends at once. After the fence, a worker checks the written key
  *   again.
- * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of its user, if that inode still needs it.
- *   It needs it if it has a name, a write, a reader or a place in the trash, or if a file that has overwritten it must still inherit its
- *   headers.
- *   The entry waits until that copy succeeds or is no longer needed. An unused staging key is deleted.
- * - K4. After an upload, the inode refers to the new object. It keeps its present object if that has bytes that the new one lacks. That
- *   happens when a file was finalized, grew further and spilled to the store.
+ * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of the inode whose
+ *   content it is, if that inode still needs it. It needs it if it has a name, a write, a reader or a place in the
+ *   trash, or if a file that has overwritten it must still inherit its headers. The entry waits until that copy
+ *   succeeds or is no longer needed. An unused staging key is deleted.
+ * - K4. After an upload, the inode refers to the new object. It keeps its present object if that has bytes that the new
+ *   one lacks. That happens when a file was finalized, grew further and was uploaded to a staging key to free a full
+ *   cache.
  * - K5. When a write waits for nothing else, it has the removed keys that clash with it deleted. Those deletions then wait only for each
  *   other, and under W1 and W2.
  * - K6. A bucket renames by a copy and a deletion. A store that can move a file moves it instead, if the old key's next entry is a
@@ -36,7 +38,7 @@
 
 #define POLL_MIN_NS (20 * WRITEBACK_MS)
 #define POLL_MAX_NS (10000 * WRITEBACK_MS)
-#define POLL_GAP_NS (WRITEBACK_MS / 2) /* between any two checks of old entries, however many wait */
+#define POLL_GAP_NS (WRITEBACK_MS / 2) /* the least average time between two checks of old entries, however many wait */
 #define POLL_SHARE  8
 #define CLASHES_MAX 32u                 /* one visit marks at most this many clashing deletions */
 #define GOES_ON     (LEDGER_PASSED + 1) /* a part of a visit has found nothing to do, so the next part runs */
@@ -99,7 +101,8 @@ static int wait_for_entry(struct visit n, const struct ledger_entry *found)
     awaited->row.waiter_entry = n.e->id.number;
     if (n.e->row.kind != KIND_RMDIR || found->row.kind != KIND_RMDIR)
         return postpone(n, REASON_ENTRY, 0);
-    /* The end of a directory wakes its parent, too. So the levels of a deep tree need few checks. */
+    /* Check later than usual: the deletion of a directory wakes its parent's entry anyway. So the levels of a deep tree
+     * need few checks. */
     return postpone(n, REASON_ENTRY, ledger_recheck_ns(n.l, n.e->row.first_ns) + WRITEBACK_DELAY_NS);
 }
 
@@ -134,15 +137,16 @@ static int await_key(struct visit n, const struct ledger_key *k)
 }
 
 /*
- * Postpones the visit while `other` has a step (K7). A step that only waits for its next attempt is ended, unless it is
- * the copy that the visit needs.
+ * Postpones the visit while the inode `other` has a step (rule K7). If that step is only waiting for a retry, a worker
+ * is told to end it, unless it is the copy that this visit needs.
  */
 static int await_step(struct visit n, struct writeback_item *other, bool needs_copy)
 {
     const struct meta_writeback_row *row = &other->row;
     const bool rests =
         !row->running && n.l->u->now_ns >= row->fence_until_ns && !(needs_copy && writeback_is_staging_key(row->key));
-    /* After the other step ends, this entry has a second to go first. */
+    /* Check again soon if the other step is ending: its inode then pauses for a second, so that this entry can go
+     * first. */
     const bool ends = other != n.t && (row->step_checked ? row->running : rests);
     note_wait(n, row->error ? REASON_BLOCKED_KEY : REASON_KEY, ends ? n.l->u->now_ns + WRITEBACK_DELAY_NS / 4 : 0);
     if (!rests || other == n.t || row->step_checked)
@@ -188,7 +192,8 @@ static int await_predecessor(struct visit n)
     return l->error ?: writeback_leave_chain(l->u, before->inode.id, !l->u->dry) ?: LEDGER_PASSED;
 }
 
-/* Gives the worker a step for `t`, unless its keys are busy. `t` is the visited inode, or one that has to make way for it. */
+/* Gives the worker a step for `t`, unless another request uses its keys. `t` is the visited inode, or an inode whose
+ * object has to move out of its way. */
 static int try_step(struct visit n, struct writeback_item *t, struct ledger_step s)
 {
     struct ledger *l = n.l;
@@ -216,8 +221,9 @@ int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_en
 }
 
 /*
- * Can the inode's object be copied to a staging key? A renamed directory takes its ACL and attributes from its old key.
- * It cannot leave while the keys of its children are relative to it.
+ * Can the inode's object be copied to a staging key? A renamed directory in a store with real directories can, since
+ * its ACL and attributes come from its old key. But it cannot leave that key while the keys of its children are
+ * relative to it.
  */
 static bool can_be_staged(const struct ledger *l, const struct meta_inode *i)
 {
@@ -225,10 +231,10 @@ static bool can_be_staged(const struct ledger *l, const struct meta_inode *i)
 }
 
 /*
- * Copies the key's object to a staging key if its user still needs it (K3). `writer` is about to replace the object;
- * NULL means a deletion.
+ * Copies the key's object to a staging key if the inode that it belongs to still needs it (rule K3). `writer` is about
+ * to replace the object; NULL means a deletion.
  */
-static int make_way(struct visit n, struct ledger_key *k, const struct writeback_item *writer)
+static int preserve_object(struct visit n, struct ledger_key *k, const struct writeback_item *writer)
 {
     struct ledger *l = n.l;
     struct writeback_item *user = ledger_key_user(l, k);
@@ -248,7 +254,7 @@ static int make_way(struct visit n, struct ledger_key *k, const struct writeback
     }
     if (user->row.staging_failed && user->row.error)
         return postpone(n, REASON_BLOCKED_KEY, 0);
-    /* A new leader will soon know whether anybody reads the file. */
+    /* Wait rather than copy: a new leader will soon know whether anybody reads the file. */
     if (!i->nlink && !i->trashed_ns && notice_inheriting(l->u))
         return postpone(n, REASON_DELAY, 0);
     user->inode.writeback_since_ns = i->nlink ? i->writeback_since_ns : min(i->writeback_since_ns, n.e->row.since_ns);
@@ -273,7 +279,8 @@ static bool lies_below(struct text key, const struct ledger_entry *dir)
     return !dir->row.key.n || ledger_is_below(key, dir->row.key);
 }
 
-/* Marks the entries of the range as clashing with a write. Returns whether it has found new ones. */
+/* Sets ENTRY_CLASHES on the deletions in the range, because a write needs their path. Returns whether it has found new
+ * ones. */
 static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, const struct ledger_range *range)
 {
     struct ledger_ref ids[LEDGER_PAGE];
@@ -290,7 +297,8 @@ static bool note_clashes_in(struct ledger *l, const struct ledger_entry *dir, co
     return noted;
 }
 
-/* Marks the deletions in a clashing directory as clashing, too (K5). A marker may be indexed under a directory above. */
+/* Sets ENTRY_CLASHES on the deletions inside a removed directory whose path a write needs (rule K5). The search also
+ * goes upwards, since a marker may be indexed under a directory above. */
 static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
 {
     for (enum ledger_kind kind = KIND_UNMARK; kind <= KIND_RMDIR; kind++)
@@ -305,8 +313,8 @@ static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
 }
 
 /*
- * Does a new marker follow this deletion at the same key? A cutoff can fall between `rm latest` and the next `latest`.
- * Then the store keeps the old marker and its data, and G2 reopens.
+ * Does a new marker follow this marker's deletion at the same key? A cutoff can fall between `rm latest` and the next
+ * `latest`. Then the store keeps the old marker and its data, until the generations are reopened (rule G2).
  */
 static bool marker_is_back(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k)
 {
@@ -333,13 +341,13 @@ int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e)
         return ledger_commit(l);
     }
     r = marker_is_back(l, e, k) ? postpone(n, REASON_DELAY, 0) : await_key(n, k);
-    r = r == GOES_ON ? make_way(n, k, NULL) : r;
+    r = r == GOES_ON ? preserve_object(n, k, NULL) : r;
     return r == GOES_ON ? ledger_give_deletion(l, e, k) : r;
 }
 
 /*
- * Has the removed keys deleted that clash with the write (K5). Such a deletion has a higher rank, but from now on it
- * waits for no write. So this closes no cycle.
+ * Postpones a write until the removed keys that block its path are deleted, such as the file `a` before `a/b` (rule
+ * K5). Such a deletion has a higher rank, but from now on it waits for no write. So no deadlock arises.
  */
 static int clear_clashes(struct visit n)
 {
@@ -368,10 +376,10 @@ static int await_deletion(struct visit n, struct ledger_entry *deletion)
 }
 
 /*
- * Has an old marker deleted before the write (W7). m is the first entry at the key of a removed marker. If a new marker
- * has replaced the deletion, this visit sends the request.
+ * Postpones a write until a removed marker is deleted from the store (rule W7). m is the first entry at the marker's
+ * key. If a new marker has replaced the deletion's entry, this function sends the request to delete.
  */
-static int unmark(struct visit n, struct ledger_entry *m)
+static int delete_old_marker(struct visit n, struct ledger_entry *m)
 {
     struct ledger *l = n.l;
     struct ledger_key *k = ledger_key(l, m->row.key, false);
@@ -390,7 +398,7 @@ static int unmark(struct visit n, struct ledger_entry *m)
         ledger_item_put(l, n.t, m->row.due_ns);
         return ledger_commit(l);
     }
-    int r = make_way(n, k, NULL);
+    int r = preserve_object(n, k, NULL);
     if (r != GOES_ON)
         return r;
     note_wait(n, REASON_OLD_FILES, 0);
@@ -400,9 +408,9 @@ static int unmark(struct visit n, struct ledger_entry *m)
 }
 
 /*
- * Postpones a write until the old marker that it would make untrue has left the store (W7). A rename that is not
- * expanded yet may show that the directory has been replaced. So may a removal that is still in the inbox, since a file
- * is recorded under its present path.
+ * Postpones a write until the old marker that it would make untrue has left the store (W7). It also waits for a rename
+ * whose children are not all queued, which may show that the directory has been replaced. A removal that is still in
+ * the inbox may show the same, since a file is recorded under its present path.
  */
 static int await_old_marker(struct visit n, const struct ledger_key *k)
 {
@@ -420,13 +428,14 @@ static int await_old_marker(struct visit n, const struct ledger_key *k)
     if (!m)
         return GOES_ON;
     const bool is_outdated = ledger_key(l, m->row.key, false)->row.second_entry;
-    return is_outdated && m->row.kind == KIND_MARKER && m->row.generation < n.e->row.generation ? wait_for_entry(n, m)
-                                                                                                : unmark(n, m);
+    return is_outdated && m->row.kind == KIND_MARKER && m->row.generation < n.e->row.generation
+               ? wait_for_entry(n, m)
+               : delete_old_marker(n, m);
 }
 
 /*
- * Postpones a marker until the deletions in its scope are done (W8). As in K5, these deletions then wait for no write.
- * The markers among them go first.
+ * Postpones a marker until the deletions in its scope are done (rule W8). These deletions then wait for no write, as in
+ * rule K5. Deletions of markers go first.
  */
 static int await_old_files(struct visit n, const struct ledger_key *k)
 {
@@ -445,7 +454,7 @@ static int await_old_files(struct visit n, const struct ledger_key *k)
                 !ledger_entry_peek(l, id, &found) || !lies_below(found.row.key, &dir))
                 continue;
             if (n.e->row.flags & ENTRY_REMOVED && k->row.has_object)
-                return unmark(n, n.e);
+                return delete_old_marker(n, n.e);
             if (note_clashes_in(l, &dir, &range))
                 return ledger_commit(l) ?: LEDGER_PASSED;
             return await_deletion(n, ledger_entry(l, id));
@@ -456,8 +465,8 @@ static int await_old_files(struct visit n, const struct ledger_key *k)
 /* --- writes --------------------------------------------------------------------------------------------------------- */
 
 /*
- * Handles a write that has no version to send. A newer entry or a writer that still runs will bring one. If the entry
- * is outdated by then, G2 drops it.
+ * Handles a write whose file has no finished version to send. A newer entry or a running writer will bring one. If a
+ * newer entry has the key by then, reopening the generations drops this write (rule G2).
  */
 static int lack_version(struct visit n)
 {
@@ -556,6 +565,6 @@ int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledg
     r = r == GOES_ON ? await_old_files(n, k) : r;
     r = r == GOES_ON ? await_predecessor(n) : r;
     r = r == GOES_ON ? choose_move(n, &s) : r;
-    r = r == GOES_ON ? make_way(n, k, t) : r;
+    r = r == GOES_ON ? preserve_object(n, k, t) : r;
     return r == GOES_ON ? try_step(n, t, s) : r;
 }

@@ -23,7 +23,8 @@
 #include "meta/writeback/writeback_overwrite.h"
 
 #define SPARSE_BYTES (1ull << 30) /* a sparse file has more holes than this */
-/* The changes of one rename or overwrite lie less than this apart, and are recorded only as a whole. */
+/* The timestamps of one rename or overwrite differ by less than this. The ledger counts such changes as recorded only
+ * together. */
 #define OPERATION_NS   16u
 #define LONG_KEY_BYTES 2000u /* the key of a path that is too long keeps this many bytes */
 
@@ -60,8 +61,8 @@ static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_e
 }
 
 /*
- * Does a flush wait for this deletion? G3: a flush has waited for the file that was here. The deletion follows all
- * writes, so the flush now waits for whatever replaces it.
+ * Does a flush wait for this deletion (rule G3)? It does if it waited for the file that had this key. The deletion
+ * follows all writes, so the flush now waits for whatever replaces the file.
  */
 static bool is_flushed(const struct ledger *l, const struct ledger_entry *e)
 {
@@ -105,7 +106,7 @@ static enum ledger_kind data_kind(const struct meta_inode *i)
 }
 
 /* Adds an entry that says that the key should hold this inode, or nothing. The new entry replaces the key's open entry. */
-static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
+static struct ledger_entry *add_entry(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
 {
     struct text scope = {0};
     struct ledger_entry *old = ledger_entry(l, ledger_key_last(k));
@@ -139,7 +140,8 @@ static struct ledger_entry *want(struct ledger *l, struct ledger_key *k, const s
     return e;
 }
 
-/* Records that `marker`, with the entry e, takes the key of a marker that has left the directory `parent` (W7). */
+/* Records that `marker`, with the entry e, takes the key of a marker that was removed from the directory `parent` (rule
+ * W7). The new marker's directory may then need a temporary prefix. */
 static void note_succession(struct ledger *l, const struct writeback_item *marker, struct ledger_entry *e,
                             uint64_t parent)
 {
@@ -166,15 +168,16 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
     if (last ? last->id.inode != t->inode.id || !ledger_is(last, KINDS_WRITE)
              : k->row.has_object && k->row.inode != t->inode.id)
         return;
-    struct ledger_entry *e = want(l, k, &t->inode, false), rename;
+    struct ledger_entry *e = add_entry(l, k, &t->inode, false), rename;
     if (k->row.has_object && ledger_find_above(l, NULL, KINDS_RENAME, ledger_path_above(key), &rename))
-        /* G3: the inode left the key when its directory was renamed. */
+        /* For a flush (rule G3), the deletion is as old as the rename of the directory that made the inode leave the
+         * key. */
         e->row.since_ns = min(e->row.since_ns, rename.row.since_ns);
     if (is_removed && e->row.kind == KIND_UNMARK) {
         e->row.flags |= ENTRY_REMOVED;
         e->row.version_ns = t->inode.parent;
     }
-    if (is_removed) /* otherwise the key's next write takes over the deletion's times */
+    if (is_removed) /* if another file took the name, the deletion stays, to pass its times to the key's next write */
         drop_needless(l, k);
 }
 
@@ -218,9 +221,9 @@ void ledger_leave_object(struct ledger *l, struct writeback_item *t)
         return;
     struct ledger_key *k = ledger_item_key(l, t, t->at.key);
     k->row.left = true;
-    /* K3: an unused staging key is deleted. */
+    /* Delete a staging key that the inode no longer uses (rule K3). */
     if (writeback_is_staging_key(k->key) && !text_equal(k->key, t->row.known_key))
-        want(l, k, &t->inode, false);
+        add_entry(l, k, &t->inode, false);
 }
 
 void ledger_forget_object(struct ledger *l, struct writeback_item *t)
@@ -235,8 +238,8 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
 /* --- items ---------------------------------------------------------------------------------------------------------- */
 
 /*
- * Moves the obsolete object and the step of an old row into the rows of their keys. Only the planner of levels before
- * 13 leaves an obsolete object or a step in a row that is not in the ledger.
+ * Converts a writeback row from before feature level 13: its obsolete object and its step move into the ledger's rows
+ * for their keys. Only the planner of those levels leaves them in a row that is not in the ledger.
  */
 static void take_over_keys(struct ledger *l, struct writeback_item *t)
 {
@@ -322,8 +325,8 @@ struct scratch {
 };
 
 /*
- * Returns the start of a path that is too long, as a key that is never written. It lies where markers and deletions
- * search for the files that they wait for.
+ * Returns a placeholder key for a path that is too long: the start of that path. The key is never written. It only lets
+ * markers and deletions find the file that they must wait for.
  */
 static struct text start_of_long_path(struct ledger *l, const struct writeback_item *t, char out[META_UFS_AT_MAX])
 {
@@ -371,7 +374,8 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
            (!first || (first->id.inode == i->id && ledger_is(first, KINDS_WRITE)));
 }
 
-/* G1: a log must not be outdated, which would stop the cutoffs. So it leaves its closed generation, unless a marker there needs it. */
+/* Moves a log's closed entry to the open generation, because an outdated entry would stop all cutoffs (rule G1). If a
+ * closed marker has the log in its scope, the entry stays and is hurried instead. */
 static void reopen_log(struct ledger *l, struct ledger_entry *old)
 {
     if (ledger_has_marker(l, old->row.key, l->counters.generation - 1))
@@ -380,7 +384,7 @@ static void reopen_log(struct ledger *l, struct ledger_entry *old)
         old->row.generation = l->counters.generation;
 }
 
-/* Is the marker's scope its own directory, and is there one above that? */
+/* Can the marker's scope grow by one directory? It can if it is the marker's own directory, and that is not the top. */
 static bool may_widen_scope(const struct ledger_entry *marker)
 {
     return ledger_parent(marker->row.key).n && marker->row.scope_bytes == ledger_parent(marker->row.key).n + 1;
@@ -394,7 +398,7 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     const bool appends = only_appends(l, t, k), was_log = appends && old && ledger_is_log(old);
     if (was_log && ledger_is_closed(l, old))
         reopen_log(l, old);
-    struct ledger_entry *e = want(l, k, i, true);
+    struct ledger_entry *e = add_entry(l, k, i, true);
     if (appends && ledger_is(e, KIND(LARGE) | KIND(SMALL)))
         e->row.flags |= ENTRY_APPENDS;
     if (e->row.flags & ENTRY_APPENDS && t->at.size >= LEDGER_LOG_BYTES) {
@@ -406,13 +410,15 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
     if (e->row.kind == KIND_MARKER && old && old->row.kind == KIND_UNMARK && old->row.flags & ENTRY_REMOVED)
         note_succession(l, t, e, old->row.version_ns);
     if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_DOUBTFUL && may_widen_scope(e))
-        e->row.scope_bytes--; /* widen the scope by one directory: see doubt_marker() */
+        e->row.scope_bytes--; /* widen the scope by one directory: see widen_marker_scope() */
     e->row.flags |= (t->path.n ? 0 : ENTRY_TOO_LONG) | (t->guard ? ENTRY_GUARDED : 0);
     if (i->writeback_moved_ns && !text_equal(t->at.key, t->path))
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
     if (S_ISREG(i->mode))
         record_version(l, i, e, s->content);
-    /* The close of the marker's data may be on the way. */
+    /*
+     * Delay the marker: its client does not finalize files, so the close of the marker's data may still be on its way.
+     */
     if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_OLD_WRITER)
         l->counters.removed_ns = max(l->counters.removed_ns, i->changed_ns + WRITEBACK_DELAY_NS);
     ledger_item_entry(l, t);
@@ -444,7 +450,7 @@ static void record_directory(struct ledger *l, struct writeback_item *t, struct 
  * that checkpoint lacks data, and must not be the newest one in the store. So it takes the directory above as its
  * scope, and waits for the next checkpoint.
  */
-static void doubt_marker(struct ledger *l, const struct ledger_entry *removed, uint64_t removed_ns)
+static void widen_marker_scope(struct ledger *l, const struct ledger_entry *removed, uint64_t removed_ns)
 {
     const struct ledger_range range = {l->counters.generation, KIND_MARKER, ledger_path_above(removed->row.key),
                                        .only_here = true};
@@ -475,12 +481,12 @@ static void keep_flush_waiting(struct ledger *l, struct writeback_item *t, struc
     if (last)
         last->row.since_ns = min(last->row.since_ns, t->inode.unrecorded_ns);
     else if (k && !k->row.has_object && !k->row.writer)
-        want(l, k, &t->inode, false);
+        add_entry(l, k, &t->inode, false);
 }
 
 /*
- * Returns when a changed inode is due. An earlier error was about the old key or version, unless the store has refused
- * the same key.
+ * Returns when a changed inode is due. An earlier error is cleared, since it was about the old key or version, unless
+ * the store has refused the same key.
  */
 static uint64_t due_after_change(struct ledger *l, struct writeback_item *t, bool moved)
 {
@@ -503,7 +509,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
         ledger_want_cutoff(
             l); /* without a cutoff, a job that removes its files early would never get any into the store */
     if (!named && unsent && !ledger_is_closed(l, unsent))
-        doubt_marker(l, unsent, i->changed_ns);
+        widen_marker_scope(l, unsent, i->changed_ns);
     if (moved && t->row.known_key.n)
         leave_key(l, t, t->row.known_key);
     else if (!i->nlink && !t->row.known_key.n && i->finalized_ns && i->finalized_ns <= l->counters.flush_ns &&
@@ -525,7 +531,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
 
 /* --- the inbox ------------------------------------------------------------------------------------------------------ */
 
-/* Has the rename of its parent yet to reach this directory? */
+/* Was a directory above this one renamed, without this directory having been queued for that yet? */
 static bool is_left_behind(struct ledger *l, uint64_t directory)
 {
     struct writeback_item t;
@@ -533,7 +539,8 @@ static bool is_left_behind(struct ledger *l, uint64_t directory)
            t.path.n && !text_equal(t.row.in_ledger ? t.row.known_key : t.at.key, t.path);
 }
 
-/* Returns the outermost directory on the item's path that the ledger does not know there, or the item itself. */
+/* Returns the inode that must be recorded first: the outermost directory above the item that the ledger does not know
+ * at its present path, or else the item itself. */
 static uint64_t first_to_record(struct ledger *l, const struct writeback_item *t, bool *ret_left_behind)
 {
     const uint32_t mark = texts_mark(l->u);
@@ -552,7 +559,7 @@ static uint64_t first_to_record(struct ledger *l, const struct writeback_item *t
     return first;
 }
 
-/* A damaged inode must not stop the others. cv fsck names it. */
+/* Removes a damaged inode from the inbox, so that it does not stop the others. cv fsck reports the inode. */
 static int drop_from_inbox(struct ledger *l, struct writeback_place place)
 {
     ledger_begin(l);
@@ -576,7 +583,8 @@ static int record_step(struct ledger *l, struct writeback_place place, bool is_o
     const uint64_t first = first_to_record(l, t, &left_behind);
     if (left_behind && !l->error)
         return writeback_carry(l->u, first) ?: !l->u->dry;
-    if (first != place.b && l->u->dry) /* the apply thread will get here, too */
+    /* Fetch the inode's rows too, since the real run records it after its directory. */
+    if (first != place.b && l->u->dry)
         record_item(l, t, &s);
     if (first != place.b && !l->error) {
         ledger_begin(l);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records what a worker says about its request. */
+/* Applies a worker's report on an upload, copy or deletion to the ledger: it ends the entry, or schedules a retry. */
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 #include "meta/writeback/writeback_overwrite.h"
@@ -31,8 +31,8 @@ static struct ledger_key *deleted_key(struct ledger *l, const struct msg_writeba
 }
 
 /*
- * Records the outcome of a deletion. By K1, with WRITEBACK_NOT_DONE our object is gone, too. What is there belongs to
- * another program.
+ * Records the outcome of a deletion. WRITEBACK_NOT_DONE ends the entry too: the condition failed (rule K1), so our
+ * object is gone and the present one is another program's.
  */
 static int report_deletion(struct ledger *l, const struct msg_writeback_report *msg)
 {
@@ -42,7 +42,8 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
     if (!k || msg->outcome == WRITEBACK_READ)
         return l->error ?: -ESTALE;
     struct ledger_entry *e = ledger_entry(l, ledger_key_first(k));
-    /* W7: a write has sent this deletion. The write stays, and keeps the error. */
+    /* A write may have sent this deletion, to remove an old marker (rule W7). That write's entry stays, and keeps any
+     * error. */
     const bool only_unmarks = e && ledger_is(e, KINDS_WRITE);
     e = only_unmarks && !(e->row.flags & ENTRY_REMOVED) ? NULL : e;
     if (msg->outcome == WRITEBACK_RUNNING) {
@@ -53,7 +54,8 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
     if (late_until_ns(l, msg))
         ledger_key_fence(l, k, late_until_ns(l, msg));
     if (msg->outcome == WRITEBACK_DONE || msg->outcome == WRITEBACK_NOT_DONE) {
-        k->row.has_object = msg->error == ENOTEMPTY && k->row.second_entry; /* our later keys lie below the directory */
+        /* The directory stays if it is not empty and has a newer entry: our later keys lie below it. */
+        k->row.has_object = msg->error == ENOTEMPTY && k->row.second_entry;
         *(msg->error ? &l->counters.kept : &l->counters.deleted) += 1;
         if (e && only_unmarks)
             ledger_wake(l, (struct ledger_ref){e->row.waiter_inode, e->row.waiter_entry});
@@ -120,7 +122,8 @@ static void take_object(struct ledger *l, struct writeback_item *t, struct rec_w
         i->ledger_flags &= ~(uint32_t)LEDGER_REPLACED;
 }
 
-/* All changes up to the step's version have arrived, so a flush or an fsync from before then is done with this file. */
+/* Advances the time of the file's oldest unsaved change past the version that the step has uploaded. So an earlier
+ * flush or fsync no longer waits for this file. */
 static void note_arrival(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
@@ -130,7 +133,7 @@ static void note_arrival(struct ledger *l, struct writeback_item *t)
     const uint64_t since_ns = max(t->row.step_version_ns + 1, t->row.step_is_whole ? t->row.begun_ns : 0);
     if (next && ledger_item_key(l, t, t->row.key)->row.first_entry != next->id.number)
         return;
-    /* The waiting flush has to report the missing attributes. */
+    /* Keep the old time if attributes were not uploaded, so that a waiting flush reports them. */
     if (!next && !writeback_is_unsaved(t) && ledger_misses_xattrs(l, i))
         return;
     i->writeback_since_ns = max(i->writeback_since_ns, since_ns);
@@ -164,12 +167,12 @@ static void object_written(struct ledger *l, struct writeback_item *t, struct le
  * Records a successful step, and returns when the inode is due. By K2, a late duplicate of the request may give the
  * object another identity. So the step stays, for a check after the fence.
  */
-static uint64_t done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
-                     const struct msg_writeback_report *msg)
+static uint64_t record_success(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
+                               const struct msg_writeback_report *msg)
 {
     struct meta_inode *i = &t->inode;
     const uint64_t late_ns = late_until_ns(l, msg);
-    if (late_ns && t->at.key.n) /* many stores ignore the conditions of a copy */
+    if (late_ns && t->at.key.n) /* fence the source too, since many stores ignore the conditions of a copy */
         ledger_key_fence(l, ledger_item_key(l, t, t->at.key), late_ns);
     writeback_report_count(t, &l->counters);
     object_written(l, t, k, msg->object);
@@ -203,12 +206,12 @@ static uint64_t recheck_time(struct writeback_item *t, struct ledger_key *k, con
 }
 
 /*
- * Records a step that the store has not carried out. The first conflict of a copy to a staging key may be about that
- * key. The second is about its source: another program has replaced it. Then the inode takes the staging key without an
- * object, so that its readers get an error and never the other program's bytes.
+ * Records a step that the store has not carried out. For a copy to a staging key, the first conflict may be about the
+ * staging key. A second conflict means that another program has replaced the source. Then the inode takes the staging
+ * key without an object, so that its readers get an error and never the other program's bytes.
  */
-static uint64_t not_done(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
-                         const struct msg_writeback_report *msg)
+static uint64_t record_refusal(struct ledger *l, struct writeback_item *t, struct ledger_key *k,
+                               const struct msg_writeback_report *msg)
 {
     struct meta_inode *i = &t->inode;
     const bool conflict = msg->error == CV_SYNC_CONFLICT;
@@ -222,19 +225,20 @@ static uint64_t not_done(struct ledger *l, struct writeback_item *t, struct ledg
         return writeback_item_front(t);
     }
     writeback_step_undo(t);
-    if (conflict && !is_moot && writeback_extends_object(t)) { /* the object may only have been deleted */
+    /* Retry with the whole file: the object that it extends may only have been deleted. */
+    if (conflict && !is_moot && writeback_extends_object(t)) {
         t->row.attempts++;
         return writeback_item_front(t);
     }
     t->row.conflict |= conflict && !is_moot;
     t->row.staging_failed = stages;
-    if (!msg->error && t->row.step_checked) /* the entry that has ended the step goes first */
+    if (!msg->error && t->row.step_checked) /* pause, so that the entry that had this step ended can go first */
         return l->u->now_ns + WRITEBACK_DELAY_NS;
     return is_moot || (conflict && may_overwrite && !t->row.overwrites) ? writeback_item_front(t)
                                                                         : writeback_report_error(t);
 }
 
-/* Returns when the inode is due. */
+/* Records the end of an attempt, whatever its outcome. Returns when the inode is due again. */
 static uint64_t step_ended(struct ledger *l, struct writeback_item *t, const struct msg_writeback_report *msg)
 {
     const uint64_t late_ns = late_until_ns(l, msg);
@@ -245,8 +249,8 @@ static uint64_t step_ended(struct ledger *l, struct writeback_item *t, const str
     struct ledger_key *k = ledger_item_key(l, t, t->row.key);
     struct ledger_key *source = t->at.key.n ? ledger_item_key(l, t, t->at.key) : k;
     const uint64_t due_ns = t->row.step_is_done              ? recheck_time(t, k, msg)
-                            : msg->outcome == WRITEBACK_DONE ? done(l, t, k, msg)
-                                                             : not_done(l, t, k, msg);
+                            : msg->outcome == WRITEBACK_DONE ? record_success(l, t, k, msg)
+                                                             : record_refusal(l, t, k, msg);
     if (!t->row.step && k->row.writer == t->inode.id)
         k->row.writer = 0;
     if (k->row.first_inode != t->inode.id || !t->row.step_checked)
@@ -274,7 +278,8 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));
     const bool is_taken_back = e && t->row.error && t->at.key.n && text_equal(t->at.key, t->row.known_key) &&
                                !text_equal(e->row.key, t->at.key);
-    if (e && e->exists && (ledger_has_failed(t) || is_taken_back)) /* G2 drops the idle entry if it is outdated */
+    /* Stall the entry, so that a reopening (rule G2) can drop it if it is outdated. */
+    if (e && e->exists && (ledger_has_failed(t) || is_taken_back))
         ledger_stall(e);
     if (ledger_reserve(l, 1, PUT_NAME_BYTES + xattrs.row.n))
         writeback_xattr_change_put(l->u, &t->inode, &xattrs);

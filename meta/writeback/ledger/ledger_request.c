@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gives a request to the worker that polls. An upload or copy is the step in its inode's row, and locks its key (K7). A deletion needs no
- * inode, and can simply be repeated. So it is only a task id and a fence in the key's row, and its report lifts the fence.
+ * Turns a request that the ledger has chosen into a task for the polling worker. An upload or copy is stored as the
+ * step in its inode's row, and locks its key (rule K7). A deletion needs no inode, and can simply be repeated. So the
+ * key's row only stores its task id and a fence, and the worker's report lifts the fence.
  */
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/ledger/ledger_rows.h"
@@ -23,7 +24,7 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
     ledger_assert(l,
                   k->row.has_object && !k->row.writer && (!ledger_is(e, KINDS_WRITE) || e->row.flags & ENTRY_REMOVED));
     if (k->directory && l->real)
-        task.expect.etag = TEXT(""); /* the directory is more than a prefix, even if we only implied it */
+        task.expect.etag = TEXT(""); /* a real directory must be deleted, even if we only created it implicitly */
     k->row.left = true;
     k->row.task_id = task.task_id;
     k->row.worker = l->offer->msg->worker;
@@ -77,7 +78,7 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
                   (t->inode.writeback_flags & MARK_EMPTIED ? WRITEBACK_IF_MISSING : 0);
     const struct ledger_key *k = ledger_item_key(l, t, row->key);
     task.expect = ledger_key_object(k); /* K1: the request is conditional */
-    /* K8: inherit nothing from the former directory. */
+    /* A directory that takes another directory's key inherits nothing from it (rule K8). */
     if (k->directory && k->row.has_object && k->row.inode != t->inode.id)
         task.flags |= WRITEBACK_REPLACES;
     const struct writeback_version version = {
@@ -105,7 +106,7 @@ int ledger_give_step(struct ledger *l, struct writeback_item *t, struct ledger_s
     struct meta_inode *i = &t->inode;
     const bool again = t->row.step;
     if (again && s.step && (s.step != WRITEBACK_UPLOAD || s.from_entry || !text_equal(s.key, t->row.key)))
-        s = (struct ledger_step){.checks = true}; /* the parts of an early upload are of no use */
+        s = (struct ledger_step){.checks = true}; /* end the early upload, whose parts do not fit the new step */
     const bool reads = (s.step ?: t->row.step) == WRITEBACK_UPLOAD && S_ISREG(i->mode) && !s.checks &&
                        !(s.step ? s.from_entry : t->row.step_from_entry);
     const bool large = reads && i->size >= WRITEBACK_LARGE_BYTES, takes_state = reads && !s.early;

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ledger's transactions. A commit derives the indexes and counts from the entries, so no rule can forget them. After the
- * keyspace, keys are:
+ * Loads, scans and commits the ledger's database rows, in small transactions. A commit derives the indexes and counts
+ * from the entries, so no rule can forget them. The keys of the two indexes are, after the keyspace:
  *
  *      KEYSPACE_ORDER      generation be32, kind, a hash for each directory (its top bit is set), 0, ~order_ns, ~number, inode
  *      KEYSPACE_ENTRY_DUE  generation be32, due_ns, ~number, inode
  *
- * A key has a row only while the store may differ from the namespace there. Listings do not import such a key. A
- * directory is listed before its first change, so a single lookup never finds a removed name.
+ * A key of the store has a row only while the store may differ from the namespace there. Listings do not import such a
+ * key. A directory is listed before its first change, so a single lookup never finds a removed name.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
 #include "base/bound.h"
 
-#define SCAN_PAGE  256u /* Rows that one scan reads. The database still has the rows that were removed lately. */
+#define SCAN_PAGE  256u /* rows that one scan reads; the database still has the rows that were removed lately */
 #define REF_BYTES  16u
 #define ENTRY_ROWS 7u /* an entry's own row, and three index rows that each may move */
 #define DUE_AT     (WRITEBACK_KEYSPACE_PREFIX + 4)
@@ -218,7 +218,7 @@ struct ledger *ledger_new(struct run *u, uint32_t attachment)
     l->real = writeback_keeps_parents(u, attachment);
     l->horizon_ns = 0;
     l->offer = NULL;
-    if (u->dry) /* only the apply thread knows the time. A guess is enough to have the right rows fetched */
+    if (u->dry) /* only the apply thread knows the time, but an estimate is enough to fetch the right rows */
         u->now_ns = u->m->time_ns + 1;
     ledger_begin(l);
     return l;
@@ -368,7 +368,7 @@ static void commit_entry(struct ledger *l, const struct ledger_entry *e)
         l->counters.settled_ns = max(l->counters.checked_ns, l->u->now_ns);
 }
 
-/* Puts or removes the row of a key. An object that its inode still refers to needs no row. */
+/* Writes or removes the row of a key. An idle key whose object is still referenced by its inode needs no row. */
 static void commit_key(struct ledger *l, const struct ledger_key *k)
 {
     uint8_t value[META_LEDGER_KEY_MAX];
@@ -404,7 +404,8 @@ static void commit_counts(struct ledger *l)
     writeback_counters_put(l->u, l->attachment, &l->counters);
 }
 
-/* Puts the item. Operations claim an object that they displace, to hide it from listings. From here on, the key's row does that. */
+/* Writes the item. A rename or removal has reserved the object's old key (KEYSPACE_CLAIM), to hide it from listings.
+ * Once the inode is recorded, the key's row hides it, so the reservation is removed. */
 static void commit_item(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside the ledger. Each line calls those below it:
+ * The types and functions that the ledger's files share: entries, keys, generations and transactions. Each file calls
+ * only those on the lines below it:
  *
  *      ledger_take.c        goes through what is due          ledger_report.c  outcomes of requests     ledger_list.c  status
  *      ledger_convert.c     takes over an older queue         ledger_expand.c  renamed and delegated directories
@@ -41,7 +42,7 @@ enum ledger_kind {
     KIND_RMDIR,
     /* The following kinds have the generation 0, and no rank. */
     KIND_SWEEP,     /* the deletion of a staging key */
-    KIND_FENCE,     /* removes a key's row after its fence */
+    KIND_FENCE,     /* removes a key's row once no late request can reach that key */
     KIND_DELEGATED, /* a mount may have unsent changes below this directory */
     KIND_COUNT,
 };
@@ -57,13 +58,13 @@ enum ledger_kind {
 enum ledger_entry_flag {
     ENTRY_DIRECTORY = 1,
     ENTRY_HAS_BYTES = 2,  /* `data` is the content of a small marker */
-    ENTRY_RENAMED = 4,    /* a rename of the file itself gave the entry this key */
+    ENTRY_RENAMED = 4,    /* the file itself was renamed to this key */
     ENTRY_AWAITED = 8,    /* another entry waits for this one */
-    ENTRY_IDLE = 16,      /* a write that has failed or waits (G2) */
+    ENTRY_IDLE = 16,      /* a write that has failed or is waiting (rule G2) */
     ENTRY_TOO_LONG = 32,  /* the entry's key is only the start of its path */
-    ENTRY_EXPANDED = 64,  /* a rename whose names were all in the inbox at changed_ns */
-    ENTRY_CARRIED = 128,  /* the rename of a directory gave the entry this key */
-    ENTRY_CLASHES = 256,  /* a deletion that a write needs (K5). It is due in the generation 0 */
+    ENTRY_EXPANDED = 64,  /* a directory's rename that had put all its children into the inbox by changed_ns */
+    ENTRY_CARRIED = 128,  /* the file got this key because a directory above it was renamed */
+    ENTRY_CLASHES = 256,  /* a deletion that frees a path for a write (rule K5). It is queued in generation 0 */
     ENTRY_GUARDED = 512,  /* a write below a private directory that the store may lack (W3) */
     ENTRY_APPENDS = 1024, /* the version is the key's object plus less than 4 MiB */
     ENTRY_REMOVED = 2048, /* the user has removed the marker that the store has at this key, or renamed it away (W7) */
@@ -71,9 +72,8 @@ enum ledger_entry_flag {
     ENTRY_TEMP_PREFIX = 8192, /* a stalled rename that stands for a temporary prefix: ledger_temp_prefix.c */
 };
 
-#define LEDGER_PASSABLE                                                                                                \
-    1u /* the order_ns of a log, a temporary prefix or an impossible key: deletions do not wait for it */
-#define LEDGER_LOG_BYTES  (1u << 20) /* a smaller file costs little to send again */
+#define LEDGER_PASSABLE   1u /* deletions do not wait for this order_ns: a log, temporary prefix or impossible key */
+#define LEDGER_LOG_BYTES  (1u << 20) /* the least size of a log: a smaller file costs little to send again */
 #define LEDGER_CLOSED_MAX 16u        /* the most generations that can be closed */
 /* The index distinguishes this many levels of directories. Deeper ones count as one, which only adds waits. */
 #define LEDGER_DEPTH_MAX 56u
@@ -84,7 +84,7 @@ struct ledger_ref {
     uint64_t inode, number; /* number 0 means no entry */
 };
 
-/* Texts of the rows below borrow from the transaction. */
+/* The strings in the following structs point into the transaction's memory. */
 struct ledger_entry {
     struct ledger_ref id;
     struct meta_ledger_entry row;
@@ -114,17 +114,17 @@ struct ledger {
     uint32_t attachment;
     const struct attachment_writeback *options;
     bool real;                     /* the store may have real directories, and may move a file */
-    uint64_t horizon_ns;           /* all changes before this are recorded */
+    uint64_t horizon_ns;           /* the ledger has entries for all changes before this time */
     struct writeback_offer *offer; /* set only during a worker's request for tasks */
 
     /* The following fields belong to the current transaction. */
     int error;
     bool reserved;
-    bool news;                                  /* workers or callers may wait for the transaction */
+    bool news;                                  /* the commit wakes the workers and requests that may be waiting */
     uint64_t temp_prefix, temp_prefix_since_ns; /* A directory that takes a temporary prefix after the commit, or 0. */
     struct meta_writeback_counters counters;
     uint32_t generation_count, key_count, entry_count, item_count, wake_count;
-    /* generation 0, then the closed ones, then the open one. */
+    /* Generation 0 comes first, then the closed generations, then the open one. */
     struct ledger_generation generations[LEDGER_CLOSED_MAX + 2];
     uint64_t wakes[32]; /* inodes that the commit makes due */
     struct ledger_key keys[12];
@@ -165,7 +165,7 @@ static inline void ledger_need(struct ledger_entry *e)
     }
     e->row.flags |= ENTRY_AWAITED;
 }
-/* Are keys of this directory's children still relative to its own? */
+/* Do this directory's children still store their keys relative to the directory's key? */
 static inline bool ledger_holds_children(const struct meta_inode *i)
 {
     return i->writeback_flags & MARK_TOO_DEEP ||
@@ -208,7 +208,8 @@ static inline void ledger_stall(struct ledger_entry *e)
     e->row.kind = e->row.kind == KIND_LARGE ? KIND_SMALL : e->row.kind;
     e->row.flags |= ENTRY_IDLE;
 }
-/* Returns the entry's sort key among those of its kind. In KEYSPACE_ORDER, deletions that clash come last. */
+/* Returns the entry's sort key among those of its kind. Deletions with ENTRY_CLASHES get the lowest, so KEYSPACE_ORDER,
+ * which inverts the key, lists them last. */
 static inline uint64_t ledger_entry_order(const struct meta_ledger_entry *e)
 {
     return e->order_ns | (e->flags & ENTRY_CLASHES ? 0 : 1ull << 63);
@@ -221,8 +222,8 @@ static inline bool ledger_ok(struct ledger *l, int r)
 }
 
 /*
- * The result of a dry run through many transactions. Once half of the rows that a request may read are fetched, the
- * first transactions have theirs.
+ * Returns the result of a dry run through many transactions: -CV_NOT_PREPARED to fetch more rows, or 0. Fetching stops
+ * at half of the rows that a request may read, since the first transactions have their rows by then.
  */
 static inline int ledger_dry_result(const struct run *u)
 {
@@ -230,13 +231,14 @@ static inline int ledger_dry_result(const struct run *u)
 }
 
 /* --- ledger_rows.c --- */
-/* Also begins the first transaction. Returns NULL without memory. */
+/* Allocates the ledger's state for one request, and begins the first transaction. Returns NULL without memory. */
 struct ledger *ledger_new(struct run *u, uint32_t attachment);
 struct ledger *ledger_free(struct ledger *l);
 DEFINE_CLEANUP(struct ledger *, ledger_free)
 
 void ledger_begin(struct ledger *l);
-/* Will the transaction be committed? Then the caller may put so many other rows before that, but not the counter row. */
+/* Reserves space for the commit, and returns whether the transaction will be committed. If so, the caller may write
+ * `rows` other rows before the commit, but not the counter row. */
 bool ledger_reserve(struct ledger *l, uint32_t rows, uint64_t bytes);
 int ledger_commit(struct ledger *l); /* returns l->error */
 
@@ -246,7 +248,7 @@ bool ledger_key_peek(struct ledger *l, struct text key, bool directory, struct l
 struct ledger_entry *ledger_entry(struct ledger *l, struct ledger_ref id); /* NULL: no such entry */
 bool ledger_entry_peek(struct ledger *l, struct ledger_ref id, struct ledger_entry *ret);
 struct ledger_entry *ledger_entry_new(struct ledger *l, enum ledger_kind kind, uint64_t inode, struct text key);
-/* Commit this item, to be visited again at due_ns; 0: it leaves the queue. */
+/* Adds the item to the rows that the commit writes. The item is visited again at due_ns; with 0 it leaves the queue. */
 void ledger_item_put(struct ledger *l, struct writeback_item *t, uint64_t due_ns);
 void ledger_wake_inode(struct ledger *l, uint64_t inode);
 
@@ -264,9 +266,9 @@ struct ledger_range {
     uint32_t generation;
     enum ledger_kind kind;
     struct ledger_path path;
-    bool only_here;                   /* leave out the subdirectories */
-    bool only_clashes;                /* with only_here: begin at the deletions that clash with a write */
-    bool skips_passable;              /* leave out a page of the entries with LEDGER_PASSABLE */
+    bool only_here;      /* leave out the subdirectories */
+    bool only_clashes;   /* with only_here: begin at the deletions that clash with a write */
+    bool skips_passable; /* skip up to a page of entries that deletions do not wait for (LEDGER_PASSABLE) */
     const struct ledger_entry *after; /* continue after this entry of the directory itself; NULL: from the start */
 };
 /*
@@ -274,7 +276,7 @@ struct ledger_range {
  * return how many they found.
  */
 uint32_t ledger_order_read(struct ledger *l, const struct ledger_range *range, uint32_t most, struct ledger_ref *ret);
-/* The deletions of a generation, by their due time. Generation 0 has all other entries but writes. */
+/* Reads the deletions of a generation, sorted by due time. Generation 0 has all other entries except writes. */
 uint32_t ledger_due_read(struct ledger *l, uint32_t generation, uint64_t from_ns, struct ledger_ref ret[LEDGER_PAGE],
                          uint64_t ret_due_ns[LEDGER_PAGE]);
 uint32_t ledger_keyspace_read(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place from,
@@ -286,9 +288,10 @@ bool ledger_ranks_lower(const struct ledger_entry *a, const struct ledger_entry 
 /* Is there an entry of these kinds in or below the directory, with a lower rank than e? e NULL: with any rank. */
 bool ledger_find_below(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_path path,
                        struct ledger_entry *ret);
-/* The next row of a key that clashes with e's. *rest begins as e's key. */
+/* Iterates over the rows of the keys that conflict with e's key, as the file `a` does with the directory `a`. Set *rest
+ * to e's key before the first call. */
 bool ledger_next_clash(struct ledger *l, const struct ledger_entry *e, struct text *rest, struct ledger_key *ret);
-/* Finds a marker or a rename that covers the directory. */
+/* Finds a marker whose scope contains the directory, or a rename of the directory or of one above it. */
 bool ledger_find_above(struct ledger *l, const struct ledger_entry *e, uint32_t kinds, struct ledger_path path,
                        struct ledger_entry *ret);
 #define LEDGER_COVERING_MAX 16u /* A search examines this many markers of one scope, kind and generation. */
@@ -304,28 +307,32 @@ struct ledger_covering {
 };
 
 bool ledger_next_covering(struct ledger *l, struct ledger_covering *c, struct ledger_entry *ret);
-bool ledger_has_marker(struct ledger *l, struct text key,
-                       uint32_t generation); /* Has a marker up to this generation the key in its scope? */
-/* W1 to W5: does e wait, and for which entry? */
+/* Is the key in the scope of a marker of this generation or an earlier one? */
+bool ledger_has_marker(struct ledger *l, struct text key, uint32_t generation);
+/* Must e wait for another entry (rules W1 to W5 of ledger_wait.c)? *ret gets that entry. */
 bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret);
-/* Do all deletions of the generation wait? This is the part of W5 that they share. */
+/* Must all deletions of the generation wait for a write? This is the part of rule W5 that is the same for all
+ * deletions. */
 bool ledger_deletions_wait(const struct ledger *l, uint32_t generation);
-/* Do the entries describe a state that the attachment really had? */
+/* Do the entries describe a state that the attachment really had? That is not certain while older changes are still in
+ * the inbox or in a delegated directory. */
 bool ledger_is_called_in(const struct ledger *l);
-/* W6: returns when to check again, or 0 if changes have paused. */
+/* Returns 0 if changes have paused (rule W6), or else when to check again. */
 uint64_t ledger_quiet_at(const struct ledger *l);
 /* May the store move the object from `source`, and not copy it (K6)? */
 bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text source);
 
 /* --- ledger_marker.c. Nothing here changes a row --- */
-/* May the entry of an emptied file end unsent (S5)? */
+/* May the write of a file that was truncated to zero be dropped without an upload (rule S5)? */
 bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
-/* W7: the last entry at the key of a removed marker that has to leave the store before this write. */
+/* Finds a removed marker that must be deleted from the store before this write (rule W7). *ret gets the last entry at
+ * the marker's key. */
 bool ledger_find_old_marker(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e,
                             struct ledger_entry *ret);
-/* W7: may that marker stand for the only whole checkpoint in the store, while another one is on its way? */
+/* Must the removed marker stay for now (rule W7)? It must if it may mark the only whole checkpoint in the store, while
+ * another checkpoint is being uploaded. */
 bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, const struct ledger_entry *marker);
-/* W8: does this write follow the deletions in a directory? */
+/* Must this marker's write wait for the deletions in a directory (rule W8)? *ret_directory gets that directory. */
 bool ledger_follows_deletions(const struct ledger *l, const struct ledger_entry *e, struct text *ret_directory);
 
 /* --- ledger_temp_prefix.c --- */
@@ -346,7 +353,8 @@ struct ledger_entry *ledger_item_entry(struct ledger *l, struct writeback_item *
  * at the key.
  */
 struct ledger_key *ledger_item_key(struct ledger *l, struct writeback_item *t, struct text key);
-/* The item is about to take another object, or none. Its present one stays in the key's row. */
+/* Call this before the item takes another object, or none. The row of the present object's key then keeps track of that
+ * object. */
 void ledger_leave_object(struct ledger *l, struct writeback_item *t);
 void ledger_forget_object(struct ledger *l, struct writeback_item *t);
 /* Returns the inode whose content the store has at the key, or NULL. */
@@ -357,7 +365,8 @@ void ledger_key_wake(struct ledger *l, struct ledger_key *k); /* makes the key's
 void ledger_wake(struct ledger *l, struct ledger_ref id);
 void ledger_end(struct ledger *l, struct ledger_entry *e);
 void ledger_want_cutoff(struct ledger *l);
-/* Record a page of the inbox, in transactions of its own. Sets the horizon. Returns 1 if more is left. */
+/* Turns a page of the inbox into entries, in transactions of its own, and sets l->horizon_ns. Returns 1 if the inbox
+ * has more. */
 int ledger_record(struct ledger *l);
 
 /* --- ledger_request.c: each of these commits, unless it returns LEDGER_PASSED --- */
@@ -366,7 +375,7 @@ enum { LEDGER_HANDLED, LEDGER_PASSED }; /* PASSED: the entry or inode keeps its 
 struct ledger_step {
     uint8_t step; /* enum writeback_step; 0: the one in the item's row */
     struct text key;
-    const struct ledger_entry *entry; /* the entry that the step fulfils, or NULL */
+    const struct ledger_entry *entry; /* the entry that the step carries out, or NULL */
     uint64_t version_ns, size;        /* the version that the step writes */
     bool finalizes;                   /* the step finalizes the file, and sends it as it is then */
     bool from_entry;                  /* the entry holds the version's bytes */
@@ -380,7 +389,7 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
 /* --- ledger_version.c --- */
 struct ledger_step ledger_choose_version(struct ledger *l, const struct writeback_item *t,
                                          const struct ledger_entry *e);
-/* S5: has a program emptied the file, closed it after a few bytes, and opened it again to fill it? */
+/* Has a program emptied the file, closed it after a few bytes, and opened it again to fill it (rule S5)? */
 bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e);
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e);
 bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *e);
@@ -394,14 +403,17 @@ bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t)
 /* --- ledger_plan.c. A visit does what is next for an entry or inode, commits, and returns as the above --- */
 int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);
 int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e);
-/* Begin or repeat a step, unless its keys or the inodes of an overwrite are busy. */
+/* Begins or repeats a step. The step is postponed while another request uses its keys, or a file that it overwrites or
+ * is overwritten by. */
 int ledger_try_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e, struct ledger_step s);
 int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error);
 uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns);
 
 /* --- ledger_inode.c --- */
 int ledger_advance_inode(struct ledger *l, uint64_t inode);
-/* Has the inode an attribute that no store gets? Then it is blocked after its upload. */
+/*
+ * Has the inode an overlayfs attribute that is never uploaded? Then the inode is reported as blocked after its upload.
+ */
 bool ledger_misses_xattrs(struct ledger *l, const struct meta_inode *i);
 
 /* --- ledger_expand.c --- */

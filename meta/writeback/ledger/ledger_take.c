@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles a worker's request for tasks. The leader records the inbox, and visits what is due, until the worker has no free slots.
+ * Handles a worker's request for tasks. The leader turns the inbox into entries, and visits the entries and inodes that
+ * are due, until the worker has no free slots.
  *
- * The dry run does the same without committing, and so has the rows fetched. A visit that still lacks a row on the apply thread keeps its
- * place.
+ * The dry run does the same without committing, and so has the rows fetched. If a row is still missing on the apply
+ * thread, its entry or inode stays in the queue for the next poll.
  */
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
@@ -34,7 +35,7 @@ static bool has_capacity(const struct taking *k, uint32_t slots)
     return o->tasks + o->kept < slots && !writeback_offer_is_full(o) && (!k->failure || writeback_may_read_ahead(o->u));
 }
 
-/* Has the time come? If not, the worker polls again at that time. */
+/* Has due_ns come? If not, this shortens the worker's wait, so that it polls again at that time. */
 static bool is_due(struct run *u, uint64_t due_ns)
 {
     if (due_ns > u->now_ns)
@@ -61,7 +62,8 @@ static int advance_entry(struct taking *k, struct ledger_ref id)
     return ledger_commit(l);
 }
 
-/* Records where the next scan begins, so that it skips the removed rows. Visits have only moved rows to the present or later. */
+/* Records where the generation's next scan of due entries begins, so that it skips tombstones. That is safe, because
+ * visits move entries only to the present or later. */
 static int note_head(struct ledger *l, uint32_t generation, uint64_t due_ns)
 {
     for (struct ledger_generation *g = l->generations; g < l->generations + l->generation_count; g++)
@@ -107,7 +109,8 @@ static void take_deletions(struct taking *k, const struct ledger_generation *g)
     }
 }
 
-/* Frees the deletions whose tasks an earlier leader never delivered, as writeback_release_lost() does for steps. */
+/* Makes those deletions due again that an earlier leader committed for this worker but never delivered.
+ * writeback_release_lost() does the same for steps. */
 static void release_lost_deletions(struct taking *k, uint32_t generation)
 {
     struct ledger *l = k->l;
@@ -132,7 +135,8 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
 
 /* --- inodes --------------------------------------------------------------------------------------------------------- */
 
-/* Visits the due inodes. Visits put inodes at the head of the queue, so the hint moves first. */
+/* Visits the due inodes. The remembered head of the queue (hint_ns) is updated first, because visits put inodes back
+ * there. */
 static void take_inodes(struct taking *k)
 {
     struct run *u = k->l->u;
@@ -187,6 +191,7 @@ int ledger_take(struct run *u)
     l->offer = &offer;
     take_all(&k);
     writeback_offer_respond(&offer);
-    u->q->response.writeback_take.time_ns = u->now_ns; /* the time has advanced, and no task id may be later */
+    /* The visits have advanced the clock, and no task id may be later than the response's time. */
+    u->q->response.writeback_take.time_ns = u->now_ns;
     return u->dry ? ledger_dry_result(u) : k.failure;
 }

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * W9. After `mv last old; mv new last; rm -r old`, the new checkpoint would overwrite the only one that the store has. So its directory
- * takes a *temporary prefix*: write-back renames it to .curvine-new-INODE-last, and back when its markers have arrived there. Users see
- * neither rename, since only the inode's writeback_name changes. All else follows from the rules for renames.
+ * Keeps one whole checkpoint in the store while a new one replaces it under the same name (rule W9). After `mv last
+ * old; mv new last; rm -r old`, the new checkpoint would overwrite the only one that the store has. So the new
+ * directory takes a *temporary prefix*: write-back renames it to .curvine-new-INODE-last, and back when its markers
+ * have arrived there. Users see neither rename, since only the inode's writeback_name changes. All else follows from
+ * the rules for renames.
  *
- * Meanwhile a stalled rename entry stands at the real key. Markers above it and flushes wait for that. A job that writes faster
- * than the uploads removes each directory before its way back, so such a marker would never arrive. But the store then has an
- * *obsolete copy*: the whole checkpoint of an earlier temporary prefix. While that stays, the next directory goes straight to the
- * real key.
+ * Until the rename back, a stalled rename entry stands at the real key. Markers above it and flushes wait for that
+ * entry. A job that writes faster than the uploads removes each directory before the rename back, so a marker above
+ * would never arrive. But the store then has an *obsolete copy*: the whole checkpoint of an earlier temporary prefix.
+ * While that stays, the next directory goes straight to the real key.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -52,7 +54,8 @@ static int rename_without_notice(struct run *u, struct meta_inode *dir, struct t
     return 0;
 }
 
-/* Is this the key of a marker in a temporary prefix beside the directory? `mv last old` can take one, too. */
+/* Is this the key of a marker in a sibling of the directory that has a temporary prefix? The sibling may have another
+ * name, since `mv last old` can take a prefix too. */
 static bool lies_in_temp_prefix(struct text key, struct text directory)
 {
     const struct text above = ledger_parent(directory);
@@ -73,8 +76,9 @@ static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, s
 }
 
 /*
- * Can the obsolete copy of an earlier checkpoint stand for the marker above? The deletion of the obsolete copy must be
- * open. Then it waits for the writes that are recorded now (W5).
+ * Does the store hold a whole earlier checkpoint under a temporary prefix, which satisfies the marker above the
+ * directory? The deletion of that copy must be in the open generation, so that it waits for the writes that are
+ * recorded now (rule W5).
  */
 static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 {
@@ -94,8 +98,8 @@ static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 }
 
 /*
- * Must the marker's directory take a temporary prefix? A marker that has an object is whole under its former name,
- * which stays until it has arrived here.
+ * Must the marker's directory be uploaded under a temporary prefix? Not if the marker already has an object: then its
+ * checkpoint is whole under its former name, and stays there until it has arrived here.
  */
 bool ledger_needs_temp_prefix(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e)
 {
@@ -126,7 +130,7 @@ int ledger_temp_prefix_begin(struct ledger *l, uint64_t directory, uint64_t sinc
 
 /*
  * Adds the stalled rename that stands at the directory's real key. Its old prefix is no key, so W2 makes nothing wait
- * for it. The texts of an entry must last until the commit.
+ * for it. The strings of an entry must last until the commit.
  */
 void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *dir)
 {
@@ -164,7 +168,7 @@ static bool has_arrived(struct ledger *l, const struct writeback_item *dir)
     return true;
 }
 
-static bool lasts(const struct writeback_item *dir, const struct ledger_entry *e)
+static bool prefix_is_in_use(const struct writeback_item *dir, const struct ledger_entry *e)
 {
     char key[META_UFS_AT_MAX];
     return dir && dir->inode.ledger_flags & LEDGER_TEMP_PREFIX && dir->path.n &&
@@ -172,21 +176,21 @@ static bool lasts(const struct writeback_item *dir, const struct ledger_entry *e
 }
 
 /*
- * The rename back to the real key makes open entries, which a closed marker would overtake. So a closed temporary
- * prefix with such a marker waits for G2.
+ * The entry of a temporary prefix stays while it is closed and in the scope of a closed marker, until the generations
+ * are reopened (rule G2). The rename back to the real key makes open entries, which that marker would overtake.
  */
 bool ledger_temp_prefix_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e)
 {
     const bool is_recorded =
         !dir || (!dir->inode.unrecorded_ns && (!dir->path.n || text_equal(dir->path, dir->row.known_key)));
-    return !lasts(dir, e) && is_recorded &&
+    return !prefix_is_in_use(dir, e) && is_recorded &&
            !(ledger_is_closed(l, e) && ledger_has_marker(l, e->row.key, l->counters.generation - 1));
 }
 
 int ledger_advance_temp_prefix(struct ledger *l, struct writeback_item *dir, struct ledger_entry *e)
 {
     char name[META_NAME_MAX];
-    const bool returns = lasts(dir, e) && !dir->inode.unrecorded_ns &&
+    const bool returns = prefix_is_in_use(dir, e) && !dir->inode.unrecorded_ns &&
                          (has_arrived(l, dir) || (!ledger_is_closed(l, e) && obsolete_serves_marker(l, e->row.key)));
     e->row.due_ns = l->u->now_ns + (returns ? 0 : POLL_NS);
     int r = ledger_commit(l);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which version of its file a write sends (S4), and when it is due. Nothing here changes a row. The first line that fits applies:
+ * Chooses which version of a file the ledger uploads (rule S4), and when. Nothing here changes a row. The first line
+ * that fits says when the upload is due:
  *
  *      a flush, an fsync or another change waits for it            at once; but only a marker or its own flush hurries a log
  *      the file is still open for writing, and is no log           after its last descriptor and mapping
@@ -21,7 +22,8 @@
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define APPEND_MIB_NS (2000 * WRITEBACK_MS)  /* an append waits this long for each MiB that it sends again */
+/* An append waits this long for each MiB of the object, which has to be sent again. */
+#define APPEND_MIB_NS (2000 * WRITEBACK_MS)
 #define APPEND_MAX_NS (60000 * WRITEBACK_MS) /* the longest delay of an append: a flush of 0.4 gives up after 90 s */
 /* After a new file was renamed or removed, other new files count as temporary for this long. */
 #define SHORT_LIVED_NS (60000 * WRITEBACK_MS)
@@ -32,7 +34,7 @@ bool ledger_has_living_writer(const struct ledger *l, const struct meta_inode *i
            !writeback_is_abandoned(l->u, i);
 }
 
-/* A new leader waits until it knows the writers. */
+/* A new leader finalizes no file until it knows which files are open for writing. */
 bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t)
 {
     const struct meta_inode *i = &t->inode;
@@ -47,13 +49,14 @@ bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t)
            l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS;
 }
 
-/* Does the entry stand for one version, and not for the newest one? */
+/* Must the entry send exactly the version that it recorded, rather than the newest one? */
 bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *e)
 {
     return e->row.kind == KIND_MARKER || !text_equal(t->row.known_key, e->row.key);
 }
 
-/* NumPy begins a memmap in this way. A marker above the file may name the small version, so it gets that. */
+/* NumPy begins a memmap by writing a header, closing the file and opening it again. The result is false if the file is
+ * in a marker's scope, since the marker may refer to the small version. */
 bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
@@ -64,7 +67,8 @@ bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, co
            !ledger_has_marker(l, e->row.key, UINT32_MAX);
 }
 
-/* S4: the step that would send the right version. Step 0: there is no such version. */
+/* Returns the step that would send the right version of the file (rule S4). Its `step` is 0 if there is no such
+ * version. */
 struct ledger_step ledger_choose_version(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
@@ -113,7 +117,7 @@ static bool path_seems_temporary(struct text key)
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    /* Neither a cutoff nor the flush of another path hurries a log. */
+    /* A log keeps its delay through a cutoff, and through the flush of another path. */
     const bool rests = ledger_is_log(e) && !t->row.second_entry && !ledger_is_exact(t, e);
     const bool is_needed = rests ? e->row.flags & ENTRY_AWAITED || e->row.since_ns <= l->counters.whole_ns
                                  : ledger_is_awaited(l, e) || e->row.since_ns <= l->counters.flush_ns;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who waits for whom: W1 to W6. An entry waits only for one of lower rank, so waits form no cycle. Nothing here changes a row.
+ * Decides which entry of the ledger must wait for which, so that the store gets data before markers and deletions
+ * (rules W1 to W6). An entry waits only for one of lower rank, so waits form no cycle. Nothing here changes a row.
  *
  * A write has *failed* after five failed attempts (15 s), after a conflict, or if it has no version to send. It has also failed if it was to
  * rename a file, an attempt has failed, and the file has its old name again. A directory's rename has failed if the directory cannot be
@@ -115,7 +116,8 @@ static bool find_at_key(struct ledger *l, const struct ledger_entry *e, uint32_t
            (is_lower(l, e, ledger_key_first(k), ret) && ledger_is(ret, kinds));
 }
 
-/* Two keys that clash never exist together, so one of them has a deletion. */
+/* The search ends at once if the ledger has no deletion. Two conflicting keys never exist together here, so one of them
+ * would have a deletion. */
 bool ledger_next_clash(struct ledger *l, const struct ledger_entry *e, struct text *rest, struct ledger_key *ret)
 {
     while (rest->n && ledger_count(l, KINDS_DELETION, UINT32_MAX)) {
@@ -161,7 +163,8 @@ bool ledger_has_marker(struct ledger *l, struct text key, uint32_t generation)
 
 /* --- writes --------------------------------------------------------------------------------------------------------- */
 
-/* Does the write wait for a write that clashes with it (W1)? */
+/* Must the write wait for an earlier write at a conflicting key, as the file `a` conflicts with the directory `a` (rule
+ * W1)? */
 static bool waits_for_clash(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     struct ledger_key k;
@@ -200,7 +203,8 @@ static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, stru
     return false;
 }
 
-/* Does a marker or a small file wait for data (W4)? A rename that is not expanded yet may bring large files. */
+/* Must a marker or a small file wait for the upload of other data (rule W4)? A directory's rename counts as data, since
+ * its children that are not queued yet may be large files. */
 static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {0};
@@ -228,8 +232,8 @@ bool ledger_deletions_wait(const struct ledger *l, uint32_t generation)
 }
 
 /*
- * Does the deletion wait for a stalled write (W5)? Such a write counts in and below the nearest directory that remains.
- * A log or a temporary prefix counts nowhere.
+ * Must the deletion wait for a sparse file or a failed rename (rule W5)? It waits for those in and below the nearest
+ * directory above its key that was not removed. It never waits for a log or a temporary prefix.
  */
 static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
@@ -243,7 +247,7 @@ static bool waits_for_stalled(struct ledger *l, const struct ledger_entry *e, st
                   ret);
 }
 
-/* Does the deletion wait for a stalled write that is the new name of the object's file (W5)? */
+/* Must the deletion wait for a stalled write of the same file under its new name (rule W5)? */
 static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, uint64_t inode, struct ledger_entry *ret)
 {
     struct meta_writeback_row row;
@@ -254,8 +258,9 @@ static bool waits_for_new_name(struct ledger *l, const struct ledger_entry *e, u
 }
 
 /*
- * Does a directory's deletion wait for an entry below it (W3)? The index does not distinguish very deep directories,
- * and a deletion that clashes must not wait for a mere neighbour.
+ * Must a directory's deletion wait for an entry below it (rule W3)? The index does not distinguish very deep
+ * directories, so it may return an entry of a sibling. A deletion that a write needs (ENTRY_CLASHES) waits for such an
+ * entry only if it has that flag too.
  */
 static bool waits_for_contents(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
@@ -267,7 +272,8 @@ static bool waits_for_contents(struct ledger *l, const struct ledger_entry *e, s
            (ledger_is_below(ret->row.key, e->row.key) || ret->row.flags & ENTRY_CLASHES);
 }
 
-/* Does the deletion wait? A deletion that clashes with a write waits only for those that clash, too (K5). */
+/* Must the deletion wait for another entry? A deletion that a write needs (ENTRY_CLASHES) waits only for deletions with
+ * that flag, or below its own key (rule K5). */
 static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k,
                            struct ledger_entry *ret)
 {
@@ -321,7 +327,8 @@ uint64_t ledger_quiet_at(const struct ledger *l)
 
 /* --- moves ---------------------------------------------------------------------------------------------------------- */
 
-/* Has the store one of these markers, or will it get one that is older than the move? */
+/* May a marker in the range refer to the file's old key? It may if the store has the marker, or will get it before the
+ * move. */
 static bool marker_may_name(struct ledger *l, const struct ledger_entry *e, const struct ledger_range *range)
 {
     struct ledger_ref ids[MARKERS_MAX];

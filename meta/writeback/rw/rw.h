@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The planner of --rw, where writeback_goes_first(). It handles the messages of write-back. Inside: rw_plan.h. */
+/* The planner of --rw chooses the requests to the store for an attachment whose changes of names go to the store first.
+ * These functions handle the write-back requests for such an attachment. rw_plan.h is the internal interface. */
 #pragma once
 
 #include "meta/writeback/writeback_item.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * With --rw the bucket is the truth. If a close has failed with a conflict, the program knows that its write has failed. The file then
- * stays for max_staleness, like any outdated file, and the user can still rename it or upload it. After that time the file loses its name,
- * and the next lookup finds the other program's object. So later writes are conditional on an object that programs could read.
+ * Resolves write conflicts with --rw, in favour of the other program's object in the bucket. If a close has failed with
+ * a conflict, the program knows that its write has failed. The file then stays for max_staleness, like any outdated
+ * file, and the user can still rename it or upload it. After that time the file loses its name, and the next lookup
+ * finds the other program's object. So later writes are conditional on an object that programs could read.
  *
  * If no program has got the error, the file stays blocked until the user decides.
  */
@@ -21,8 +22,8 @@ uint64_t rw_conflict_expiry_ns(const struct writeback_item *t)
 }
 
 /*
- * Is no work pending on the item's keys? A file with a second key, such as a staging key, still has an object of ours
- * to take care of.
+ * Is no work pending on the item's keys? A file with a second key, such as a staging key, still has an object that
+ * write-back must delete.
  */
 static bool is_at_rest(const struct writeback_item *t)
 {
@@ -43,7 +44,7 @@ int rw_conflict_has_expired(struct writeback_item *t, struct meta_inode *ret_par
     return r == 0 ? d.child == t->inode.id : r == -ENOENT ? 0 : r;
 }
 
-/* Removes the name of a file whose conflict has expired. The inode keeps no claim, so its purge deletes no object. */
+/* Removes the name of a file whose conflict has expired. The inode gives up its key, so its purge deletes no object. */
 int rw_conflict_drop(struct writeback_item *t, struct meta_inode *parent)
 {
     struct run *u = t->u;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* rw_rules.c chooses what is next for an inode, rw_take.c carries that out, and rw_report.c records the outcome. */
+/* The plan that says what write-back does next for one inode with --rw. rw_rules.c chooses the plan, rw_take.c carries
+ * it out, and rw_report.c records the outcome. */
 #pragma once
 
 #include "meta/writeback/rw/rw.h"
@@ -15,8 +16,9 @@ enum rw_action {
     RW_WITHDRAW, /* withdraw an intent that has expired or was refused */
     RW_BLOCK,    /* block the inode with the plan's error */
     RW_SAVED,    /* wait for the last close */
-    RW_KEEP,     /* The inode has no name, but somebody reads its object. It leaves the queue and keeps its claim. */
-    RW_CLEAN,    /* a full cache has uploaded a draft, whose written blocks become clean */
+    /* The inode has no name, but somebody reads its object. It leaves the queue, and keeps its key reserved. */
+    RW_KEEP,
+    RW_CLEAN, /* an unpublished file was uploaded to free the cache: make its written blocks clean */
     RW_FINISH,
 };
 
@@ -26,9 +28,9 @@ struct rw_plan {
     struct text key;
     uint64_t due_ns;
     uint32_t error;
-    struct meta_inode holder; /* the inode that claims the wanted key; id 0: none */
-    bool inherit;             /* the holder's object becomes our obsolete object. Otherwise the holder must make way */
-    bool unsaved;             /* the step uploads new content */
+    struct meta_inode holder; /* the inode that has reserved the wanted key; id 0: none */
+    bool inherit; /* we take over the holder's object as our obsolete object. Otherwise the holder must leave the key */
+    bool unsaved; /* the step uploads new content */
     bool early, adopts; /* early: the attempt precedes the close. adopts: an early step becomes an ordinary upload. */
 };
 
@@ -36,7 +38,7 @@ struct rw_plan {
 int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct rw_plan *ret);
 
 /* --- rw_conflict.c --- */
-/* Returns when the file gives way to the other program's object. UINT64_MAX: never. */
+/* Returns when a file with a conflict is dropped in favour of the other program's object. UINT64_MAX: never. */
 uint64_t rw_conflict_expiry_ns(const struct writeback_item *t);
 int rw_conflict_has_expired(struct writeback_item *t, struct meta_inode *ret_parent); /* 1 or 0 */
 int rw_conflict_drop(struct writeback_item *t, struct meta_inode *parent);

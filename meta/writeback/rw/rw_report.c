@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the outcome of a step means for the inode and its intent. */
+/* Applies a worker's report on a step to the inode and its intent, for an attachment with --rw. */
 #include "meta/writeback/rw/rw_plan.h"
 
 static bool deletes_for_intent(const struct writeback_item *t)
@@ -21,8 +21,8 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
     }
 }
 
-static uint64_t done(struct writeback_item *t, const struct msg_writeback_report *msg,
-                     struct meta_writeback_counters *counters)
+static uint64_t record_success(struct writeback_item *t, const struct msg_writeback_report *msg,
+                               struct meta_writeback_counters *counters)
 {
     writeback_outcome_count(t, msg, counters);
     if (deletes_for_intent(t))
@@ -43,7 +43,7 @@ static uint64_t not_deleted(struct writeback_item *t, const struct msg_writeback
     }
     if (msg->error != ENOTEMPTY || t->row.attempts >= WRITEBACK_NOT_EMPTY_ATTEMPTS ||
         t->inode.writeback_flags & MARK_IN_THE_WAY)
-        return done(t, msg, counters); /* our object is gone, and the one at the key is another program's */
+        return record_success(t, msg, counters); /* our object is gone, and the one at the key is another program's */
     t->row.attempts += !counters->moving;
     writeback_step_end(t);
     return t->u->now_ns + WRITEBACK_NOT_EMPTY_NS;
@@ -53,7 +53,7 @@ static uint64_t step_ended(struct writeback_item *t, const struct msg_writeback_
                            struct meta_writeback_counters *counters)
 {
     if (msg->outcome == WRITEBACK_DONE)
-        return done(t, msg, counters);
+        return record_success(t, msg, counters);
     if (t->row.step == WRITEBACK_DELETE)
         return not_deleted(t, msg, counters);
     if (writeback_not_written(t, msg))

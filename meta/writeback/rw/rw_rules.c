@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the next step of one inode. Callers wait and intents lock the names (writeback_first.c), so files need no order.
+ * Chooses the next request to the store for one inode of an attachment with --rw. Files need no order among them, since
+ * callers wait for the store, and intents lock the names (writeback_first.c). The rules:
  *
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
  *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
- *      3. A step writes only a key that the inode owns or that nobody claims. An inode makes way under its staging key.
- *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until `fence` is
- *         over. If a close waits, the same upload is repeated meanwhile: whichever request comes second finds the key changed.
- *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2, this may cost
- *         its object. So an open file first gets a copy under a staging key, and nobody opens a doomed one.
+ *      3. A step writes only a key that the inode owns or that nobody has reserved. An inode whose key another one
+ *         needs moves to its staging key.
+ *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until
+ *         `fence` is over. If a close waits, the same upload is repeated during the fence: whichever request comes
+ *         second finds the key changed.
+ *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2,
+ *         this may cost its object. So an open file first gets a copy under a staging key, and nobody opens a file
+ *         whose deletion has begun.
  *      6. A write waits until the store has the private directories above it, with their rights.
  */
 #include "meta/writeback/rw/rw_plan.h"
 
-#define EARLY_BLOCKERS_MAX 32 /* with so many large uploads, no early one begins */
+#define EARLY_BLOCKERS_MAX 32 /* no early upload begins while this many large uploads are running */
 
 static int plan_action(struct rw_plan *p, enum rw_action action)
 {
@@ -67,8 +71,8 @@ static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct tex
 }
 
 /*
- * Reads the unsaved file that has taken the removed item's name, and returns 1 or 0. That file will overwrite the
- * object, so the key is never missing.
+ * Reads the unsaved file that has taken the removed item's name, and returns 1 if there is one. That file will
+ * overwrite the object, so no deletion is needed and the key is never missing.
  */
 static int read_next_file(const struct writeback_item *t, struct meta_inode *ret)
 {
@@ -87,14 +91,16 @@ static int plan_removed(struct writeback_item *t, struct rw_plan *p)
         return plan_action(p, RW_FINISH);
     if (writeback_is_read(t->u, &t->inode))
         return plan_wait(t, p, RW_KEEP);
-    /* The purge queues the inode again if its object lies at a staging key. */
+    /* The file may be open without the leader knowing it, so its object stays. If the object is at a staging key, the
+     * inode can leave the queue, since its purge queues it again. */
     if (t->inode.base_bytes && writeback_handles_unknown(t))
         return plan_wait(t, p, writeback_is_staged(t) ? RW_KEEP : RW_WAIT);
     int r = read_next_file(t, &(struct meta_inode){0});
     return r < 0 ? r : r ? plan_action(p, RW_WAIT) : plan_deletion(t, p, t->at.key);
 }
 
-/* Plans for an inode without a name. A draft may be uploaded to free the cache, and keeps its marks while it may get a name. */
+/* Plans for an inode without a name. An unpublished file may be uploaded to free the cache, and stays queued while it
+ * may still get a name. */
 static int plan_unnamed(struct writeback_item *t, struct rw_plan *p)
 {
     const struct meta_inode *i = &t->inode;
@@ -117,8 +123,8 @@ static int plan_unnamed(struct writeback_item *t, struct rw_plan *p)
 }
 
 /*
- * May the obsolete object be deleted (rule 2)? The obsolete object of a file that plan_named() refuses is the last
- * whole version that the store has.
+ * May the obsolete object be deleted (rule 2)? It stays if the file is incomplete and will not be uploaded, since it is
+ * then the last whole version that the store has.
  */
 static bool has_stale_obsolete(struct writeback_item *t)
 {
@@ -187,7 +193,8 @@ static int plan_write(struct writeback_item *t, struct rw_plan *p)
         return plan_step(p, WRITEBACK_COPY, t->wanted);
     const bool is_carried =
         t->at.key.n && !text_equal(t->at.key, t->wanted) && !writeback_is_staged(t) && !t->row.intent;
-    if (is_carried && writeback_is_rewritten(t)) /* the file's object is its last whole version */
+    /* Copy the old object: while the file is being rewritten, that is its last whole version. */
+    if (is_carried && writeback_is_rewritten(t))
         return plan_step(p, WRITEBACK_COPY, t->wanted);
     p->unsaved = writeback_is_unsaved(t);
     const bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
@@ -214,7 +221,7 @@ static int plan_named(struct writeback_item *t, struct rw_plan *p)
         unsaved && i->writeback_flags & MARK_FULL && (writeback_has_writers(t->u, i) || writeback_is_stranded(t->u, i));
     if (full && writeback_may_stage(t))
         return plan_step(p, WRITEBACK_UPLOAD, writeback_item_staging(t));
-    /* Such a staged object has only the beginning of the file. */
+    /* An object that was uploaded to free a full cache has only the beginning of the file. */
     const bool spilled = i->writeback_flags & MARK_SPILLS && writeback_is_staged(t);
     const bool awaited = t->row.intent || (t->at.key.n && !placed && (!spilled || t->below_intent));
     if ((unsaved || spilled) && !awaited && !full && !p->early && writeback_waits_for_close(t)) {
@@ -265,7 +272,7 @@ static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
     *p = (struct rw_plan){.due_ns = writeback_recheck_ns(t), .early = early};
     if (writeback_intent_is_over(t->u, &t->row))
         return plan_withdrawal(t, p);
-    /* The request that began the intent handles the outcome. */
+    /* The intent is met, or its condition has failed. Wait for the client's retry, which ends the intent. */
     if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error)))
         return plan_action(p, RW_WAIT);
     if (has_stale_obsolete(t))
@@ -297,7 +304,8 @@ static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
     return min(r, 0);
 }
 
-/* Between the attempts of an early step, the planner evaluates the rules as if that step did not exist. */
+/* Plans for an upload that began before the close. Between its attempts, the rules are evaluated as if that upload did
+ * not exist. */
 static int plan_further_parts(struct writeback_item *t, bool has_slot, struct rw_plan *p)
 {
     const uint64_t now = t->u->now_ns;
@@ -355,7 +363,9 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
     return 0;
 }
 
-/* Describes an item for cv sync status. A removed file counts as open while the file that has its name is. */
+/*
+ * Describes an item for cv sync status. A removed file counts as open while the file that has taken its name is open.
+ */
 static int describe_item(void *none, struct writeback_item *t, struct rec_writeback_entry *ret)
 {
     struct meta_inode i = t->inode;

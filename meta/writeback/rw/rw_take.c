@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Handles a worker's request for tasks: carries out the plans of the inodes that are due. */
+/* Handles a worker's poll for tasks with --rw: it carries out the plan (rw_rules.c) of each inode that is due. */
 #include "meta/lease/meta_pause.h"
 #include "meta/writeback/rw/rw_plan.h"
 
@@ -61,7 +61,8 @@ static enum key_condition step_condition(const struct writeback_item *t)
     return text_equal(t->row.key, t->row.new_key) && !S_ISDIR(t->inode.mode) ? t->row.condition : KEY_AS_KNOWN;
 }
 
-/* May the store move the object, and not copy it? A key must stay until the file that has replaced its inode overwrites it. */
+/* May the store move the object, and not copy it? Not if another file has replaced the inode: the key must exist until
+ * that file overwrites it. */
 static bool may_move(const struct writeback_item *t)
 {
     const bool new_content = t->row.step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
@@ -168,7 +169,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
         r = writeback_item_reserve(u, 0);
     if (r != 0)
         return r == -ENOENT || r == -CV_BAD_FORMAT ? VISIT_PASSED : r; /* one damaged inode does not stop the others */
-    if (t->row.error == CV_WRITE_FAILED)                               /* the plan says whether the error still holds */
+    if (t->row.error == CV_WRITE_FAILED) /* clear the error: the plan sets it again if its cause remains */
         writeback_item_forget_errors(t);
     if (k.plan.step)
         return give_step(&k);
@@ -184,7 +185,8 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
     return VISIT_HANDLED;
 }
 
-/* While the names below a renamed directory are being queued, every other request serves the rest of the attachment. */
+/* While the children of a renamed directory are being queued, half of the polls do that, and the others serve the rest
+ * of the attachment. */
 int rw_take(struct run *u)
 {
     const struct msg_writeback_take *msg = &u->q->message.writeback_take;

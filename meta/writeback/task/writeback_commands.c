@@ -35,10 +35,10 @@ static bool needs_another_upload(const struct writeback_item *t)
 }
 
 /*
- * Is there nothing to wait for? A removed file has nothing to save, and its object may stay until the file that has its
- * name is closed. Only in mode cache does a removal wait for the store.
+ * Has the caller nothing to wait for? An unpublished or removed file has nothing to save, and its object may stay until
+ * the file that took its name is closed. Only with --rw does a removal wait for the store.
  */
-static bool is_moot(const struct run *u, const struct meta_inode *i)
+static bool needs_no_wait(const struct run *u, const struct meta_inode *i)
 {
     const bool closes = u->q->message.writeback_wait.handle;
     return i->flags & INODE_STAGED || (!i->nlink && (closes || !is_cached(u, i->attachment)));
@@ -69,10 +69,10 @@ static bool is_in_store(const struct writeback_item *t)
 }
 
 /*
- * Pauses the caller if it is the file's only writer. The caller then yields while this request is committed, and not
- * only when a worker polls for the upload.
+ * Pauses the caller's writes if it is the file's only writer. That saves time: the caller gives up its grants while
+ * this request is committed, and not only once a worker polls for the upload.
  */
-static void call_writer(const struct writeback_item *t)
+static void pause_sole_writer(const struct writeback_item *t)
 {
     struct run *u = t->u;
     if (!u->dry && !t->row.step && writeback_is_unsaved(t) && is_cached(u, t->inode.attachment) &&
@@ -109,9 +109,10 @@ int op_writeback_wait(struct run *u)
     u->q->hold_ms = 0;
     a->progress = counters.uploaded + counters.copied + counters.deleted + counters.sent_bytes;
     a->hurried_ns = msg->flags & WRITEBACK_HURRY ? u->now_ns : msg->hurried_ns;
-    a->done = !writeback_is_lacking(&t.inode) || is_moot(u, &t.inode) ||
+    a->done = !writeback_is_lacking(&t.inode) || needs_no_wait(u, &t.inode) ||
               (msg->hurried_ns && t.inode.writeback_since_ns > msg->hurried_ns);
-    /* A saved file leaves the queue at once. Until then, it would hide what others write to its key. */
+    /* With --rw, take a saved and closed file out of the queue at once. While it is queued, it hides what other
+     * programs write to its key. */
     const bool leaves = msg->flags & WRITEBACK_HURRY && t.inode.writeback_flags & MARK_SAVED && t.inode.nlink &&
                         is_cached(u, t.inode.attachment) && !writeback_has_writers(u, &t.inode);
     if (a->done && !leaves)
@@ -130,7 +131,8 @@ int op_writeback_wait(struct run *u)
     if (!t.row.step && writeback_is_rewritten(&t))
         a->progress += t.inode.change;
     if (writeback_is_fenced(&t) || (!t.row.running && writeback_writers_read(&t) == WRITERS_SILENT))
-        a->progress += u->now_ns / WRITEBACK_MS; /* a fence and a silent session end by themselves */
+        /* Report progress, since a fence and a silent session end by themselves. */
+        a->progress += u->now_ns / WRITEBACK_MS;
     bool first = msg->flags & WRITEBACK_HURRY;
     bool as_it_is = (first || !paused) && writeback_ends_rewrite(&t, msg);
     if (as_it_is)
@@ -138,7 +140,7 @@ int op_writeback_wait(struct run *u)
     if (as_it_is && !writeback_is_abandoned(u, &t.inode))
         writeback_finalize(u, &t.inode, FINALIZER_HURRY, msg->handle);
     if (as_it_is && !paused)
-        call_writer(&t);
+        pause_sole_writer(&t);
     if (first || as_it_is || (!paused && (needs_another_upload(&t) || take_over(&t))))
         return hurry(&t, MARK_URGENT);
     a->error = paused ? CV_SYNC_PAUSED : t.row.error;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The content of a queued file: what a worker must know to upload it, and how it becomes clean afterwards.
+ * Describes a queued file's content in the task of the worker that uploads it, and marks that content as clean after
+ * the upload.
  *
  * A clean file resembles an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
  * So a worker that meets this base_version knows that its written block is no longer needed, even without a notification.
@@ -98,8 +99,8 @@ static int read_blocks(struct writeback_item *t, struct rec_writeback_task *task
 }
 
 /*
- * Sets the previous object, from which the task inherits. An inode that yields its key must be able to keep it, so its
- * readers get a real copy.
+ * Sets the previous object, from which the task inherits metadata. An inode that gives its key to another must be able
+ * to keep that key after all, so its readers get a real copy.
  */
 static void read_previous(const struct writeback_item *t, struct rec_writeback_task *task)
 {
@@ -124,7 +125,8 @@ static int read_original(const struct writeback_item *t, const struct rec_writeb
     return min(r, 0);
 }
 
-/* Lets the task inherit from the object that its file replaces. A PUT names all metadata itself, and inherits only the rights. */
+/* Lets the task inherit from the object that its file replaces. A gateway's PUT gives all metadata itself, and inherits
+ * only the access rights. */
 static int read_replaced(struct writeback_item *t, struct rec_writeback_task *task, struct writeback_item *predecessor)
 {
     struct rec_writeback_object original = {0};
@@ -184,7 +186,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
         read_previous(t, task);
     task->flags |= version->may_move ? WRITEBACK_MAY_MOVE : 0;
     if (S_ISDIR(i->mode) && writeback_keeps_parents(t->u, i->attachment))
-        /* The directory is more than a prefix, even if we only implied it. */
+        /* A real directory exists in the store, even if we only created it implicitly. */
         task->expect.etag = task->previous.etag = TEXT("");
     int r = writes ? read_record(t, task, version->is_outdated, &headers) : 0;
     if (r == 0 && writes)
@@ -222,7 +224,8 @@ static int refuse_unreported_writer(const struct writeback_item *t, uint32_t blo
     return has_worker && extent_has_unreported_writer(t->u->m, t->inode.id, e) ? -EBUSY : 0;
 }
 
-/* A session that has stayed silent has lost its write lease, and can change only the blocks that it was granted. */
+/* After a failover, a session that has stayed silent has lost its write lease. It can change only the blocks that it
+ * was granted, so only those are checked. */
 int writeback_content_has_unreported_writer(struct writeback_item *t)
 {
     if (!may_be_open_unreported(t->u->m, t->inode.id) || S_ISDIR(t->inode.mode))
@@ -243,8 +246,9 @@ static bool gets_base(const struct writeback_item *t)
 }
 
 /*
- * Lists the replicas of a block that have the uploaded bytes, and so become clean. The notified worker passes that on.
- * The target of a copy has the row's version before it has its bytes.
+ * Lists the replicas of a block that have the uploaded bytes, and so become clean. The notified worker tells the other
+ * replicas. None is listed if the replicas may differ: the target of a copy has the row's version before it has the
+ * bytes.
  */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {

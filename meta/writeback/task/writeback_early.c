@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A large file that grows sends its parts to the bucket before its close.
+ * Begins the multipart upload of a large, growing file before its close, so that little is left to send afterwards.
  *
- * An *early* step is an upload with the stamp 0, which no state of a file has. Its attempts add parts and never complete the upload, so
- * they need no pause of the writers and no hold. An upload to the same key adopts the step, and gives it the file's stamp. Its
- * worker reads the whole file, and keeps only those parts whose MD5 is that of the bytes. Any other step aborts it.
+ * An *early* step is an upload whose stamp (the version of the file's content) is 0, which no real content has. Its
+ * attempts add parts and never complete the upload, so they need no pause of the writers and no copy-on-write. An
+ * ordinary upload to the same key takes over the step, and gives it the file's stamp. Its worker reads the whole file,
+ * and keeps only those parts whose MD5 is that of the bytes. Any other step aborts it.
  *
  * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep both
  * objects. So the object has the modification time of that moment, and the step is aborted if a program sets an attribute.
@@ -32,7 +33,8 @@
 /* A growing file may have this many bytes of holes: a writer may skip a header, and fill it in last. */
 #define HOLES_MAX (1u << 20)
 
-/* A file with a temporary name gets no early upload. Parts belong to their key, so a rename wastes them. */
+/* A file with a temporary name gets no early upload. The parts of an upload are tied to its key, so a rename would
+ * waste them. */
 bool writeback_seems_temporary(struct text name)
 {
     return !name.n || special_name_is(SPECIAL_TEMPORARY, name);
@@ -90,7 +92,8 @@ static int awaits_attributes(const struct writeback_item *t)
     return r == -ENOENT ? 1 : r < 0 ? r : (parent.mode & (S_IRWXG | S_IRWXO)) != 0;
 }
 
-/* The next upload of an open log copies the log's beginning from its object (writeback_extends_object). Early parts would send that again. */
+/* Will the file's next upload copy its beginning from its object, as for an open log (writeback_extends_object)? Then
+ * an early upload would only send those bytes again. */
 static bool begins_with_object(const struct writeback_item *t)
 {
     return t->row.in_ledger && t->row.saved_version_ns > LEDGER_NEVER_FINALIZED &&
@@ -111,7 +114,8 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
-/* A worker of 0.5 would not search for orphaned uploads without WRITEBACK_AGAIN. No such worker is left at this feature level. */
+/* WRITEBACK_AGAIN may be left out only from this feature level on. Without that flag, a worker of version 0.5 would not
+ * search for orphaned uploads. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;

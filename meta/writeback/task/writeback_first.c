@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Below `cv mount --rw` the bucket is the truth, so a change of names goes there first.
+ * Makes a change of names in the bucket first, and in the namespace afterwards. That applies below `cv mount --rw`,
+ * where the bucket is authoritative.
  *
  *      the operation passes its checks --> its inodes get an *intent* --> the workers bring the store in line
  *                    ^                                                                   |
@@ -41,7 +42,7 @@ struct change {
     const struct meta_inode *dir; /* `dir` and `name` are the next component on the way to the new key */
     struct text name;
     enum key_condition condition;
-    bool fails_here;                     /* the names in the cache fail the condition */
+    bool fails_here;                     /* the names that the master has cached already fail the condition */
     const struct writeback_draft *draft; /* NULL unless the change publishes a file */
     struct rec_writeback_object source;
     struct writeback_item items[3];
@@ -67,11 +68,11 @@ static int read_item(struct change *c, uint64_t inode, struct writeback_item *t)
 }
 
 /*
- * Checks the directories of the new key for other intents. Directories of the key that are missing here, from this byte
- * on, may be what another inode is about to become. Or a withdrawn rename has left one there, whose names do not all
- * claim their keys yet.
+ * Sets c->locked if another change is using a directory of the new key. The directories from byte `from` on do not
+ * exist here, but another inode may be moving to one of them. Or a withdrawn rename has left one in the store, whose
+ * children have not all reserved their keys yet.
  */
-static int read_way(struct change *c, uint32_t from)
+static int check_key_directories(struct change *c, uint32_t from)
 {
     const bool spreading = writeback_counters(c->u, c->attachment).spreading;
     int failure = 0;
@@ -111,7 +112,7 @@ static int read_new_key(struct change *c, const struct meta_inode *dir, struct t
     c->dir = dir;
     c->name = name;
     texts_release(c->u, mark);
-    r = read_way(c, c->key.n - name.n);
+    r = check_key_directories(c, c->key.n - name.n);
     int e = writeback_target_read(c->u, c->attachment, c->key, ret);
     return r < 0 ? r : e;
 }
@@ -148,7 +149,7 @@ static bool has_begun(const struct change *c)
  * Maps the store's error to the caller's. The store's ENOENT or EEXIST would mislead the caller. After ESTALE the
  * kernel would repeat the change, and overwrite.
  */
-static int refusal(uint32_t error)
+static int map_store_error(uint32_t error)
 {
     static const uint32_t plain[] = {EACCES, EPERM,     EROFS,       ENOSPC,           EFBIG,          ENAMETOOLONG,
                                      EILSEQ, ENOTEMPTY, CV_ARCHIVED, CV_NO_CONDITIONS, CV_WRITE_FAILED};
@@ -169,8 +170,8 @@ static void put_refused(struct writeback_item *t, uint64_t wish)
 }
 
 /*
- * Waits for another change's intent. If the store keeps that intent from being withdrawn, one waiting change has the
- * withdrawal retried, and takes the outcome.
+ * Makes the change wait for another change's intent. If the store keeps that intent from being withdrawn, one waiting
+ * change triggers a retry of the withdrawal, and returns its error.
  */
 static int wait_for_rival(struct change *c)
 {
@@ -178,7 +179,7 @@ static int wait_for_rival(struct change *c)
     uint32_t error = t->row.error;
     if (t->row.wish == c->wish && error && c->u->now_ns <= t->row.until_ns) {
         put_refused(t, 0);
-        return refusal(error);
+        return map_store_error(error);
     }
     if (!t->row.wish || c->u->now_ns > t->row.until_ns)
         put_refused(t, c->wish);
@@ -190,7 +191,8 @@ static void begin_draft(struct change *c, struct writeback_item *t)
     t->row.inherits = c->draft->inherits;
     t->row.source_key = c->source.key;
     t->row.source_etag = c->source.etag;
-    if (writeback_writers_read(t) == WRITERS_ACTIVE) /* the writer yields while this request is committed */
+    /* Pause the writer now, so that it yields while this request is committed. */
+    if (writeback_writers_read(t) == WRITERS_ACTIVE)
         pause_begin(c->u, t->inode.id, PAUSE_UPLOAD);
     writeback_mark(c->u, &t->inode, 0);
     const struct meta_inode before = t->inode;
@@ -199,10 +201,10 @@ static void begin_draft(struct change *c, struct writeback_item *t)
 }
 
 /* Begins or renews the item's intent. Returns whether the store has made progress since the last renewal. */
-static bool pursue(struct change *c, struct writeback_item *t, enum writeback_intent intent)
+static bool begin_or_renew_intent(struct change *c, struct writeback_item *t, enum writeback_intent intent)
 {
     struct registry_row *k = registry_find(&c->u->m->attachments, c->attachment);
-    /* A draft that waits for a free slot counts the progress of other uploads. */
+    /* A publish that waits for a worker's free slot counts the progress of other uploads as its own. */
     const uint64_t others = c->draft && !t->row.step ? k->hint_ns : 0;
     if (!c->u->dry)
         k->awaited_ns = c->u->now_ns;
@@ -227,7 +229,7 @@ static bool pursue(struct change *c, struct writeback_item *t, enum writeback_in
     return false;
 }
 
-static void pair(struct change *c)
+static void link_partners(struct change *c)
 {
     struct writeback_item *t = c->leaving;
     if (writeback_item_object_at(t, c->key).key.n) {
@@ -245,7 +247,7 @@ static uint32_t error_of(const struct change *c)
     return !has_intent(c->coming) ? 0 : c->coming->row.error ? c->coming->row.error : c->tree.error;
 }
 
-/* Returns 0 if the change may take its next step. One that has begun waits while write-back is paused. */
+/* Returns 0 if the change may go on. While write-back is paused, a new change fails, and one that has begun waits. */
 static int admit(struct change *c)
 {
     bool begun = !c->rival && has_begun(c);
@@ -258,7 +260,8 @@ static int admit(struct change *c)
         return r < 0 ? r : wait_for_rival(c);
     if (!error)
         return c->locked && !begun ? -CV_STORE_FIRST : 0;
-    /* After other errors the new key stays: it may be a commit that others have read. */
+    /* Drop the condition if the store has denied access, so that the withdrawal removes the new key. After other errors
+     * the new key stays: it may be a conditional write that others have read. */
     if (c->coming && !c->draft && (error == EACCES || error == EPERM || error == EROFS))
         c->coming->row.condition = KEY_AS_KNOWN;
     put_refused(c->coming, 0);
@@ -267,21 +270,22 @@ static int admit(struct change *c)
         return -EEXIST;
     if (error == CV_SYNC_CONFLICT && c->draft && c->draft->source)
         return -CV_SOURCE_CHANGED;
-    return error == CV_SYNC_CONFLICT && !c->key.n && c->condition == KEY_SAME ? -CV_CONFLICT : refusal(error);
+    return error == CV_SYNC_CONFLICT && !c->key.n && c->condition == KEY_SAME ? -CV_CONFLICT : map_store_error(error);
 }
 
-/* Begins or renews the intents of the change. Returns 0 if the store has the change, and 1 if a draft has to be completed first. */
+/* Begins or renews the intents of the change. Returns 0 if the store has the change, and 1 if the caller must first put
+ * the published file in its final form. */
 static int advance(struct change *c)
 {
     struct writeback_item *coming = c->coming, *leaving = c->leaving;
-    bool progress = leaving && pursue(c, leaving, c->key.n ? INTENT_YIELD : INTENT_REMOVE);
+    bool progress = leaving && begin_or_renew_intent(c, leaving, c->key.n ? INTENT_YIELD : INTENT_REMOVE);
     bool met = !leaving || writeback_intent_is_met(leaving);
     if (met && c->draft && !c->draft->complete && !has_intent(coming))
         return 1;
     if (coming && met && leaving && !has_intent(coming))
-        pair(c);
+        link_partners(c);
     if (coming && (met || has_intent(coming))) {
-        progress |= pursue(c, coming, INTENT_MOVE);
+        progress |= begin_or_renew_intent(c, coming, INTENT_MOVE);
         met &= writeback_intent_is_met(coming) && !c->tree.lags && !(coming->inode.writeback_flags & MARK_SPREADING);
     }
     return met ? 0 : progress ? -CV_STORE_WORKS : -CV_STORE_FIRST;
@@ -297,10 +301,10 @@ static void fulfil(struct writeback_item *t, struct meta_inode *ret)
 }
 
 /*
- * Handles a condition that the store has refused, and imports the object that has won. A listing replaces only a file
- * that has left the queue.
+ * Handles a condition that has failed in the store, and imports the other program's object. The caller retries while
+ * the replaced file is queued, since a listing replaces only a file that has left the queue.
  */
-static int lose(struct change *c)
+static int handle_failed_condition(struct change *c)
 {
     struct writeback_item *t = c->coming, *old = c->leaving;
     const bool yields = has_intent(old) && old->row.wish == c->wish && !old->row.refused;
@@ -325,7 +329,7 @@ static int lose(struct change *c)
  * Fails a condition that the cached names do not meet. The cached names may be outdated, so the store is checked before
  * the caller is refused.
  */
-static int refuse_here(struct change *c)
+static int fail_cached_condition(struct change *c)
 {
     int r = read_fresh_name(c->u, c->dir, c->name);
     if (r < 0 || c->u->dry)
@@ -338,9 +342,9 @@ static int refuse_here(struct change *c)
 static int change_names(struct change *c, struct meta_inode *coming, struct meta_inode *leaving)
 {
     if (c->coming && has_begun(c) && c->coming->row.error == CV_CONFLICT)
-        return lose(c);
+        return handle_failed_condition(c);
     if (c->fails_here && !has_begun(c))
-        return refuse_here(c);
+        return fail_cached_condition(c);
     int r = read_below_key(c);
     if (r == 0)
         r = read_below(c, c->coming);
@@ -404,7 +408,8 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
     return r < 0 ? r : change_names(&c, i, replaced);
 }
 
-/* Returns the identity of a copy's change. A copy has no inode at first, so its request identifies it. */
+/* Returns the number that identifies a copy across retries (its `wish`). A copy has no inode at first, so the number
+ * comes from the request's session, slot and sequence. */
 static uint64_t wish_of_copy(const struct run *u)
 {
     const struct rec_op_head *h = &u->q->message.head;
@@ -504,7 +509,8 @@ static void put_named(struct run *u, struct meta_inode *dir, struct text name, s
     u->result.other = dir->id;
 }
 
-/* The vacant directory takes over the new one's object. The new one stays without a name, and leaves the queue. */
+/* Revives a vacant directory for a mkdir: it takes over the object that was made for the new inode. The new inode stays
+ * without a name, and leaves the queue. */
 static void put_reused(struct change *c, struct meta_inode *dir, const struct new_node *n, struct meta_inode *i)
 {
     struct writeback_item *t = c->coming;

@@ -1,23 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes of names that go to the store first. */
+/* With --rw, a change of names is made in the store first, and only then in the namespace. Operations call these
+ * functions to start such a change, and to learn whether the store has made it. */
 #pragma once
 
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 
-/* Where writeback_goes_first(), an operation calls one of the next three after its checks.
- * With 0, the store has the change, the inodes are up to date, and the operation's own put_reserve() will succeed.
- * Errors: -CV_STORE_FIRST and -CV_STORE_WORKS mean retry; the store's refusal; -CV_SYNC_PAUSED; that of a condition. */
+/* If writeback_goes_first() holds, an operation calls one of the next three functions after its checks. If that returns
+ * 0, the store has the change, the inodes are up to date, and the operation's own put_reserve() will succeed. Errors:
+ * -CV_STORE_FIRST and -CV_STORE_WORKS mean retry; the error with which the store refused; -CV_SYNC_PAUSED; the error of
+ * a failed condition. */
 int writeback_first_make(struct run *u, struct meta_inode *dir, const struct new_node *n,
                          struct meta_inode *ret); /* *ret is set as by put_new_node() */
 int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_condition condition);
 int writeback_first_rename(struct run *u, struct meta_inode *i, const struct meta_inode *dir, struct text name,
                            struct meta_inode *replaced, bool exclusive);
-/* dir cannot be removed or replaced, because it has names. If those came after such a change had begun, its intent is withdrawn. Otherwise
- * calls in dir would wait until the intent expires. Returns -ENOTEMPTY, or an error of read_*. */
+/* Fails the removal or replacement of a directory that is not empty. If its names came after such a change had begun,
+ * this withdraws the change's intent. Otherwise calls in the directory would wait until the intent expires. Returns
+ * -ENOTEMPTY, or an error of read_*. */
 int writeback_first_not_empty(struct run *u, const struct meta_inode *dir);
 
-/* A file without a key that is to get one: op/meta_op_publish.c. */
+/* Describes the publication of a file that has no key yet (op/meta_op_publish.c). */
 struct writeback_draft {
     struct meta_inode *inode, *replaced; /* inode->id is 0 for a copy that is not made yet. `replaced` may be NULL. */
     const struct meta_inode *dir;
@@ -25,15 +28,15 @@ struct writeback_draft {
     const struct meta_inode *source; /* the source of a copy inside the store, or NULL */
     enum key_condition condition;
     bool holds;    /* the names in the cache meet the condition */
-    bool inherits; /* the draft inherits the headers of the replaced object */
+    bool inherits; /* the new file inherits the headers of the replaced object */
     bool complete; /* the caller has put the inode as it is to be stored */
 };
 /*
- * Publishes a draft in the store first, and returns as writeback_first_make() does. Returns 1 if the upload can begin:
- * then complete the draft, and call again.
+ * Publishes a new file in the store first, and returns as writeback_first_make() does. Returns 1 if the upload can
+ * begin: then put the inode in its final form, set d->complete, and call again.
  */
 int writeback_first_publish(struct run *u, const struct writeback_draft *d);
-/* Reads the copy that this request has made before, if there is one. */
+/* Reads the inode that an earlier attempt of this copy request has made, if there is one. */
 int writeback_first_read_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret);
 /*
  * Call this before making a name that does not go to the store first. Errors: -CV_STORE_FIRST and -CV_STORE_WORKS

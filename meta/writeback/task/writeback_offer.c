@@ -20,7 +20,7 @@ bool writeback_offer_takes_early(const struct writeback_offer *o)
     return o->large + o->kept_large + 1 < o->msg->slots_large;
 }
 
-/* A large file belongs to the worker that has its first block. */
+/* A large file is left to the worker that has its first block, as long as that worker polls. */
 int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t)
 {
     struct meta_extent e;
@@ -37,7 +37,7 @@ int writeback_offer_passes_large(const struct writeback_offer *o, struct writeba
     return o->large + o->kept_large >= o->msg->slots_large ? 1 : writeback_offer_is_anothers(o, t);
 }
 
-/* Most writers pause within a millisecond, so the worker polls again soon at first. */
+/* Most writers pause within a millisecond, so the worker's next poll comes soon at first, and later less often. */
 bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
                                     enum writeback_writers writers, bool large)
 {
@@ -140,7 +140,7 @@ static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t ino
 /*
  * Frees the steps that never reached the polling worker. An earlier leader may have committed steps and died before it
  * responded. The worker says which response it got last, so it has never begun a step with a later task id. Such steps
- * need no fence. Our own task ids are left alone: a delayed request could name an old response.
+ * need no fence. This leader's own task ids are left alone: a delayed request could name an old response.
  */
 int writeback_release_lost(struct run *u)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records what a worker says about its step. The inode then returns to the head of the queue, or waits to be tried again. */
+/* Records a worker's report on its step, for the planner of --rw. The inode then returns to the head of the queue, or
+ * waits for a retry. */
 #include "meta/writeback/task/writeback_pass.h"
 #include "meta/writeback/writeback_xattr.h"
 
@@ -78,7 +79,7 @@ bool writeback_not_written(struct writeback_item *t, const struct msg_writeback_
     return at_once;
 }
 
-static uint64_t failed(struct writeback_item *t, const struct msg_writeback_report *msg)
+static uint64_t record_failure(struct writeback_item *t, const struct msg_writeback_report *msg)
 {
     const uint64_t late_ns = t->u->now_ns + writeback_fence_ns(t);
     const uint64_t due_ns = writeback_report_failure(t, msg->outcome == WRITEBACK_IN_DOUBT ? late_ns : 0);
@@ -86,7 +87,8 @@ static uint64_t failed(struct writeback_item *t, const struct msg_writeback_repo
     return due_ns;
 }
 
-static void record(struct writeback_item *t, const struct msg_writeback_report *msg, writeback_outcome_fn *ended)
+static void record_outcome(struct writeback_item *t, const struct msg_writeback_report *msg,
+                           writeback_outcome_fn *ended)
 {
     struct meta_writeback_counters counters = writeback_counters(t->u, t->inode.attachment);
     uint64_t due_ns;
@@ -96,11 +98,11 @@ static void record(struct writeback_item *t, const struct msg_writeback_report *
     case WRITEBACK_DONE: due_ns = ended(t, msg, &counters); break;
     case WRITEBACK_NOT_DONE:
         if (t->u->now_ns < t->row.late_until_ns) /* the silent worker's request may still take effect */
-            due_ns = t->row.fence_until_ns = max(failed(t, msg), t->row.late_until_ns);
+            due_ns = t->row.fence_until_ns = max(record_failure(t, msg), t->row.late_until_ns);
         else
             due_ns = ended(t, msg, &counters);
         break;
-    default: due_ns = failed(t, msg);
+    default: due_ns = record_failure(t, msg);
     }
     writeback_counters_put(t->u, t->inode.attachment, &counters);
     writeback_item_put(t, due_ns, msg->outcome != WRITEBACK_RUNNING);
@@ -123,7 +125,7 @@ static void record_in_doubt(struct writeback_item *t, const struct msg_writeback
         t->row.late_until_ns = max(t->row.late_until_ns, t->u->now_ns + writeback_fence_ns(t));
     else
         fenced.outcome = WRITEBACK_IN_DOUBT;
-    record(t, &fenced, ended);
+    record_outcome(t, &fenced, ended);
 }
 
 int writeback_outcome_read(struct writeback_item *t, struct run *u)
@@ -152,10 +154,10 @@ int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)
     writeback_xattr_change_put(u, &t->inode, &xattrs);
     const bool has_lost =
         msg->outcome == WRITEBACK_NOT_DONE && (msg->error == CV_SYNC_CONFLICT || msg->error == CV_CONFLICT);
-    /* After a lost condition, a late request would fail that condition too. */
+    /* A failed condition needs no fence, since a late request would fail that condition too. */
     if (msg->in_doubt && msg->outcome != WRITEBACK_RUNNING && !has_lost)
         record_in_doubt(t, msg, ended);
     else
-        record(t, msg, ended);
+        record_outcome(t, msg, ended);
     return 0;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles a worker's request for tasks: carries out the plans of the inodes that are due, oldest first, until the worker has no free slots.
+ * Walks the upload queue when a worker polls for tasks with --rw. It carries out the plans of the inodes that are due,
+ * oldest first, until the worker has no free slots.
  *
  * Plans depend on the time, which only the apply thread has. So the apply thread goes through the inodes twice: first to find all rows that
  * are not in memory, then to change them. Each inode is changed whole or not at all.
@@ -54,7 +55,8 @@ void writeback_put_leased(struct writeback_item *t)
 {
     writeback_claim(t->u, &t->inode, t->row.key);
     if (t->at.key.n && text_equal(t->at.key, t->wanted) && writeback_is_staging_key(t->row.key))
-        writeback_claim(t->u, &t->inode, t->at.key); /* the object is going to be obsolete */
+        /* Reserve the object's key, since the object is going to be obsolete. */
+        writeback_claim(t->u, &t->inode, t->at.key);
     writeback_item_put_blocker(t);
     writeback_item_put(t, t->u->now_ns + writeback_fence_ns(t), false);
 }
@@ -86,7 +88,7 @@ void writeback_put_blocked(struct writeback_item *t, uint32_t error)
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves)
 {
     struct buf blocks cleanup(buf_fini) = {0};
-    /* The notified worker keeps the file's blocks as clean cache. */
+    /* Leave the file to the worker that has its blocks, because the notified worker keeps them as cached data. */
     int r = t->inode.nlink && !p->is_sweep ? writeback_offer_is_anothers(&p->offer, t) : 0;
     if (r != 0)
         return r < 0 ? r : VISIT_PASSED;
@@ -108,7 +110,8 @@ int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bo
         fresh_forget(&t->u->m->listed, t->inode.id);
         fresh_forget(&t->u->m->looked_up, t->inode.id);
     }
-    /* The purge of an open file fails, and then the master pauses all purges for a second. Its last close requests a purge. */
+    /* Request no purge of an open file: that would fail, and pause all purges for a second. The file's last close
+     * requests the purge. */
     if (!t->inode.nlink && (t->inode.trashed_ns || !handle_any(&t->u->m->sessions, t->inode.id)))
         purge_wanted(t->u->m, t->inode.id);
     writeback_item_put(t, 0, true);
@@ -163,7 +166,7 @@ int writeback_pass_run(struct writeback_pass *p)
 
 /* --- until a restored cluster resumes --- */
 
-/* Would the ledger find that the store has all that the file's entries require? */
+/* Does the store already have all that the file's ledger entries would upload? */
 static bool entries_are_met(const struct writeback_item *t)
 {
     return !t->row.first_entry || (!t->row.second_entry && text_equal(t->row.known_key, t->at.key) &&
@@ -171,8 +174,8 @@ static bool entries_are_met(const struct writeback_item *t)
 }
 
 /*
- * Makes a file clean if the store has it. The file stays in the queue for its planner. A planner may rely on the
- * written blocks of a file that it still has work for.
+ * Makes a file clean if the store has it. The file stays in the queue for its planner. A file for which the planner
+ * still has work is skipped, since the planner may rely on its written blocks.
  */
 static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
 {
@@ -187,7 +190,8 @@ static int clean_if_saved(struct writeback_pass *p, uint64_t inode)
     return writeback_may_be_written(&t) ?: writeback_pass_finish(p, &t, false);
 }
 
-/* The written blocks of an uploaded file may be gone since the backup. Once it is clean, readers get its object. */
+/* After a restore, the written blocks of a file that was uploaded since the backup may be gone. Making the file clean
+ * sends its readers to its object. */
 int writeback_pass_sweep(struct run *u)
 {
     struct writeback_pass p = {.offer = {u, &u->q->message.writeback_take, .put = !u->dry}, .is_sweep = true};
@@ -227,7 +231,8 @@ static int list_one(struct run *u, uint64_t inode, writeback_describe_fn *descri
     int r = writeback_item_read(&t, u, inode);
     if (r < 0 || t.inode.writeback_flags & MARK_SAVED)
         return r;
-    /* An inode whose directory was removed may have been the caller's: a flush must wait for it, but gets no name. */
+    /* An inode whose directory was removed may have been in the caller's subtree. It is listed without its key, so that
+     * a flush waits for it. */
     const int own = subtree_check_inode(u, inode);
     if (own < 0 && (own != -ESTALE || t.inode.nlink == 1 || (t.inode.nlink && S_ISDIR(t.inode.mode))))
         return own == -ESTALE ? 0 : own;

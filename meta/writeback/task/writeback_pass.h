@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For the planner of --rw, which has no ledger and goes through the queue of inodes.
+ * The loop over the upload queue for the planner of --rw, which has no ledger, and the functions that record the
+ * outcomes of its steps.
  *
- * An inode owns up to three keys of the store: that of its object (ufs_at), that of an *obsolete object* whose content nobody needs, and
- * the key of its running step. It *claims* each of them unless the key simply is its path. Nobody else writes or deletes a claimed key.
+ * An inode owns up to three keys of the store: that of its object (ufs_at), that of an *obsolete object* whose content
+ * nobody needs, and the key of its running step. The inode *claims* (reserves) each of these keys, unless the key
+ * simply is its path. No other inode writes or deletes a claimed key.
  */
 #pragma once
 
 #include "meta/writeback/task/writeback_task.h"
 
 #define WRITEBACK_WAIT_MIN_NS (50 * WRITEBACK_MS)
-/* A directory's old key waits this long for the keys below it. */
+/* The deletion of a directory's old key waits this long for the keys below it to go. */
 #define WRITEBACK_EMPTYING_NS  (60000 * WRITEBACK_MS)
 #define WRITEBACK_NOT_EMPTY_NS (200 * WRITEBACK_MS)
-/* After this many refused deletions, the directory holds files of another program, and stays. */
+/* After this many refused deletions, a directory is assumed to hold files of another program, and stays. */
 #define WRITEBACK_NOT_EMPTY_ATTEMPTS 25u
 
 /* --- writeback_pass.c --- */
@@ -22,15 +24,17 @@ enum { VISIT_HANDLED, VISIT_PASSED, VISIT_FULL }; /* After PASSED and FULL, the 
 struct writeback_pass {
     struct writeback_offer offer;
     uint64_t left_ns; /* no inode that stays in the queue is due before this */
-    /* The pass is writeback_pass_sweep(). All workers share its cursor, so it leaves no file to another worker. */
+    /* True in writeback_pass_sweep(). All workers share that scan's cursor, so no file is left to another worker. */
     bool is_sweep;
     int (*visit)(struct writeback_pass *, uint64_t inode);
 };
 /* Visit each inode that is due, and respond to the worker. */
 int writeback_pass_run(struct writeback_pass *p);
-/* The store lacks nothing of the item. Its blocks become cache, and it may leave the queue. Returns as a visit does. */
+/* Finishes an item that the store has completely: its written blocks become cached data. With `leaves`, the item leaves
+ * the queue. Returns a VISIT_* value or an error. */
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves);
-/* After a restore, in any mode: scan the next page of the queue, and make clean the files that the store has. Gives no task. */
+/* Scans the next page of the queue while a restored cluster is paused, in any mode. Files that the store already has
+ * become clean. The worker gets no task. */
 int writeback_pass_sweep(struct run *u);
 /* Call the next three in this order to start an attempt of the item's step. `needed` goes to writeback_hold_begin(). */
 void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bool takes_state, bool needed);
@@ -51,7 +55,8 @@ typedef uint64_t writeback_outcome_fn(struct writeback_item *t, const struct msg
                                       struct meta_writeback_counters *counters);
 /* Reads the reported item. -ESTALE: the report is about another attempt. */
 int writeback_outcome_read(struct writeback_item *t, struct run *u);
-/* Records the report, and puts the item. ended() deals with a step that is known to be done or not done. */
+/* Records the worker's report, and writes the item. ended() is called if the step is known to have succeeded or to have
+ * had no effect. */
 int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended);
 bool writeback_step_is_cancelled(const struct writeback_item *t);
 void writeback_step_end(struct writeback_item *t);

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A writer has found the cache full, and queries whether uploads will free space.
+ * Frees space for a writer that has found the cache full, and tells it whether uploads will help.
  *
- * If no other file will, its own *spills*: while the writer holds still, what it has written is uploaded to a staging key and becomes
- * cache. The file goes on from there like one that was opened in the bucket. So it can grow beyond the cache, and still appears
- * whole under its name.
+ * If no other file's upload will free space, the writer's own file *spills*: while the writer pauses, what it has
+ * written is uploaded to a staging key and becomes cache. The file goes on from there like one that was opened in the
+ * bucket. So it can grow beyond the cache, and still appears whole under its name.
  *
  *      WILLING --> OWN     IDLE --> MARK_FULL --> upload --> IDLE --> extent rows go --> SPILLED
  *
- * The rows go only within a request of the idle writer. At any other time workers may have bytes that it has not committed.
+ * The extent rows are removed only within a request of the idle writer. At any other time workers may have bytes that
+ * it has not committed.
  *
- * The parts of multipart uploads lie in staged files, which are closed between requests. Those spill first, for any writer.
- * So does a closed file that is blocked because it is incomplete. It would otherwise keep the cache full until a person removes it.
+ * The parts of multipart uploads lie in unpublished (staged) files, which are closed between requests. Those spill
+ * first, for any writer. So does a closed file that is blocked because it is incomplete. It would otherwise keep the
+ * cache full until a person removes it.
  */
 #include "meta/step/meta_move.h"
 #include "meta/meta_handlers.h"
@@ -21,7 +23,7 @@
 
 /* A writer does not wait for uploads that are this many times smaller than its own file. */
 #define LITTLE_SHARE      16
-#define STAGED_SEEN_MAX   64u /* one request examines this many staged files of an attachment */
+#define STAGED_SEEN_MAX   64u /* the most unpublished files of an attachment that one request examines */
 #define STAGED_SPILLS_MAX 4u
 
 static int read_others(struct run *u, uint64_t inode, struct writeback_backlog *sum)
@@ -85,7 +87,7 @@ static int request_upload(struct writeback_item *t)
     t->inode.writeback_bytes = t->inode.size;
     attachment_written(t->u, t->inode.attachment);
     if (t->at.key.n && text_equal(t->at.key, t->path) &&
-        !t->inode.ledger_flags) /* the object is going to be obsolete */
+        !t->inode.ledger_flags) /* reserve the object's key, since the object is going to be obsolete */
         writeback_claim(t->u, &t->inode, t->at.key);
     writeback_item_hurry(t);
     return 0;
@@ -117,12 +119,13 @@ static int spill(struct run *u, uint64_t inode, bool idle)
     if (!saved && t.inode.writeback_flags & MARK_FAILED && !writeback_may_stage(&t))
         return 0;
     u->q->response.writeback_room.outlook = OUTLOOK_THIS_FILE;
-    if (!u->dry && writeback_is_fenced(&t)) /* a fence outlasts the writer's deadline */
+    if (!u->dry && writeback_is_fenced(&t)) /* report progress, since a fence outlasts the writer's deadline */
         u->q->response.writeback_room.progress += u->now_ns;
     int n = idle && saved ? writeback_clean_read(&t, &blocks) : 0;
     if (n < 0 || !idle || u->dry)
         return min(n, 0);
-    /* From now on, the writer's next write changes the stamp. So a request that arrives late finds the file unsaved, or a grant. */
+    /* End the writer's grants, so that its next write changes the file's version (writeback_stamp). A delayed duplicate
+     * of this request then finds the file unsaved or a new grant, and cleans nothing. */
     bool granted = handle_granted(&u->m->sessions, inode, u->q->caller.session);
     handle_end_grants(&u->m->sessions, inode, 0);
     return !saved ? request_upload(&t) : granted ? 0 : make_clean(&t, wire_list_of(&blocks, (uint32_t)n));
@@ -241,7 +244,7 @@ int op_writeback_room(struct run *u)
         u->q->response.writeback_room.outlook = OUTLOOK_OTHERS;
     if (r == 0 && !seen.spilling && msg->requester == REQUESTER_WILLING && may_spill(u, &i))
         r = spill(u, i.id, false);
-    if (r == 0 && !u->dry) /* the writer's next request does the rest */
+    if (r == 0 && !u->dry) /* start the uploads; the writer's next request does the rest */
         (void)spill_staged(u, &(struct staged){.requester = i.id, .put = true});
     return r;
 }

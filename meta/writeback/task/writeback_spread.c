@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rename of a directory is one row. Here it spreads to everything below, a page at a time: each inode records its
- * whole old key, claims it and is queued. The claims are not complete until the last page. So with --rw, no step of a
- * renamed inode begins. In a ledger, only keys below the old prefix wait.
+ * Queues everything below a renamed directory, a page at a time, because a store has to move each object. The rename
+ * itself changes only one row. Here each inode records its full old key, reserves (claims) that key, and enters the
+ * queue.
+ *
+ * The reservations are not complete until the last page. So with --rw, no step of a renamed inode begins before that.
+ * In a ledger, only keys below the old prefix wait.
  */
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
@@ -64,7 +67,7 @@ static bool may_have_new_names(const struct run *u, const struct meta_inode *i)
            !judge_names(u, i->id, 0, allowed_ns).fresh;
 }
 
-static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put)
+static int queue_child(struct run *u, struct meta_inode *dir, uint64_t child, bool put)
 {
     char key[META_ORIGIN_KEY_MAX];
     struct meta_inode i;
@@ -95,11 +98,11 @@ static int carry(struct run *u, struct meta_inode *dir, uint64_t child, bool put
 }
 
 /* Queues the children of a page. A page that stops halfway is done again: queuing an inode twice does no harm. */
-static int carry_all(struct run *u, struct page *p, bool put)
+static int queue_children(struct run *u, struct page *p, bool put)
 {
     int missing = 0;
     for (uint32_t k = 0, mark = texts_mark(u); k < p->count; k++) {
-        int r = carry(u, &p->dir, p->children[k], put);
+        int r = queue_child(u, &p->dir, p->children[k], put);
         texts_release(u, mark);
         if (r < 0 && r != -CV_NOT_PREPARED)
             return r;
@@ -111,7 +114,7 @@ static int carry_all(struct run *u, struct page *p, bool put)
 int writeback_carry(struct run *u, uint64_t inode)
 {
     struct meta_inode i;
-    return read_inode(u, inode, &i) ?: read_inode(u, i.parent, &i) ?: carry(u, &i, inode, !u->dry);
+    return read_inode(u, inode, &i) ?: read_inode(u, i.parent, &i) ?: queue_child(u, &i, inode, !u->dry);
 }
 
 int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory)
@@ -124,10 +127,10 @@ int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory
     if (r == 0)
         r = read_page(u, attachment, &p);
     if (r == 0)
-        r = carry_all(u, &p, false);
+        r = queue_children(u, &p, false);
     if (r < 0 || u->dry)
         return r;
-    r = carry_all(u, &p, true);
+    r = queue_children(u, &p, true);
     if (r == 0)
         r = put_reserve(u, 2, PUT_INODE_BYTES + PUT_NAME_BYTES);
     if (r < 0)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The step in an inode's row, from its start to its report, whichever planner has chosen it. */
+/* Updates an inode's row as a step (one request to the store) starts, makes progress, succeeds or fails. Both planners
+ * use it. */
 #include "attachment/attachment_key.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
@@ -127,7 +128,7 @@ uint64_t writeback_report_error(struct writeback_item *t)
     return writeback_retry_ns(t->u, ++t->row.attempts);
 }
 
-/* An unknown outcome alone is no error. */
+/* An attempt whose outcome is merely unknown records no error. */
 uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns)
 {
     const bool has_failed = !late_until_ns || t->u->q->message.writeback_report.outcome >= WRITEBACK_FAILED;

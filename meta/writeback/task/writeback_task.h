@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What all planners share. writeback_item.h lists the files. */
+/* The functions that both planners of write-back (ledger/ and rw/) use to turn queued inodes into tasks for workers,
+ * and to record the workers' reports. */
 #pragma once
 
 #include "meta/writeback/writeback_item.h"
@@ -13,7 +14,7 @@ int writeback_carry(struct run *u, uint64_t inode); /* queues one inode of a ren
 /* --- writeback_tree.c --- */
 struct writeback_tree {
     bool locked;    /* before the rename: a name below the directory has an intent */
-    bool lags;      /* during the rename: some object is not yet at its new key alone */
+    bool lags;      /* during the rename: some object has not moved yet, or its old key still exists */
     uint32_t error; /* the error of a name whose object has not moved */
     uint64_t progress;
 };
@@ -30,20 +31,23 @@ bool writeback_early_is_wasted(const struct writeback_item *t);
 void writeback_early_adopt(struct writeback_item *t); /* Turns the early step into an ordinary upload. Puts no row. */
 
 /* --- writeback_space.c --- */
-/* Is this a large, closed file whose blocks no upload will free, because it is incomplete? */
+/*
+ * Is this a large, closed file that is incomplete? Such a file is *stranded*: no ordinary upload will free its blocks.
+ */
 bool writeback_is_stranded(const struct run *u, const struct meta_inode *i);
-/* Has such a stranded file been uploaded whole to a staging key? Then its blocks can become clean. */
+/* Has a closed, incomplete file been uploaded whole to a staging key? Then its blocks can become clean. */
 bool writeback_has_spilled_all(struct writeback_item *t);
 
 /* --- writeback_commands.c --- */
-/* Describes an item for cv sync status. The result has all its texts, whoever the caller is. */
+/* Describes an item for cv sync status. The result has the key and the error message, even if the requester may not see
+ * them. */
 struct rec_writeback_entry writeback_item_shown(const struct writeback_item *t, bool open);
 struct text writeback_key_to_show(const struct writeback_item *t);
 bool writeback_is_callers(const struct writeback_item *t);
 int writeback_control(struct run *u);
 
 /* --- writeback_step.c: these change the item, and put nothing --- */
-/* With `same`, the step writes nothing that the inode's object lacks. */
+/* Starts a step in the item. With `same`, the step writes the same data and attributes that the inode's object has. */
 void writeback_step_begin(struct writeback_item *t, enum writeback_step step, struct text key, bool same);
 void writeback_step_undo(struct writeback_item *t); /* for an upload or copy that has not happened */
 struct rec_writeback_task writeback_task_of(const struct writeback_item *t);
@@ -70,22 +74,28 @@ struct writeback_version {
 };
 
 /* --- writeback_offer.c --- */
-/* The response to a worker's request for tasks. The tasks lie in the request's data. */
+/*
+ * The response that is being built for a worker's poll for tasks. The tasks are appended to the request's data buffer.
+ */
 struct writeback_offer {
     struct run *u;
     const struct msg_writeback_take *msg;
     bool put; /* false: this pass only fetches rows, and changes nothing */
     uint32_t tasks, large, saved_count;
-    uint32_t kept, kept_large; /* slots for uploads whose writers are about to yield */
+    uint32_t kept, kept_large; /* slots that are kept free for uploads whose writers are about to pause */
     struct buf saved;
 };
 bool writeback_offer_is_full(const struct writeback_offer *o); /* Has the response reached its limit of bytes? */
 bool writeback_offer_takes_early(const struct writeback_offer *o);
-/* Was the last attempt an early one, which this worker has ended? The next one then goes without WRITEBACK_AGAIN. */
+/*
+ * Did this worker finish the last attempt of this early upload? Then the next attempt is sent without WRITEBACK_AGAIN.
+ */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t);
 /* Is the item better left to the worker that has the data? 1 or 0. */
 int writeback_offer_is_anothers(const struct writeback_offer *o, struct writeback_item *t);
-/* Is a large item left to another worker, or is there no slot for it? */
+/*
+ * Should this worker skip a large item? It should if it has no slot for large files, or if another worker has the data.
+ */
 int writeback_offer_passes_large(const struct writeback_offer *o, struct writeback_item *t);
 /* Pauses the item's writers. Returns false if they will not yield soon, so the caller postpones the item. */
 bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
@@ -110,22 +120,23 @@ bool writeback_has_open_needs(const struct run *u); /* Has the apply thread requ
  * Returns how many changes of extended attributes it leaves out. */
 int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *task,
                           const struct writeback_version *version, struct buf *list);
-/* Does this attempt copy the beginning of the file from its object, although the cache may have it? Only a first attempt does. */
+/* Does this attempt copy the beginning of the file from its existing object, even if the cache has those bytes? Only a
+ * first attempt does. */
 bool writeback_extends_object(const struct writeback_item *t);
 /* May a session that has not reported its open files to this leader be writing the file? Returns 1 or 0. */
 int writeback_content_has_unreported_writer(struct writeback_item *t);
 /* Is the file open for writing, or may an unreported session write it? */
 int writeback_may_be_written(struct writeback_item *t);
 /*
- * Make a file clean once the store has all of it. The first appends a saved_block for each extent row and returns how
- * many. The second removes these rows.
+ * These two make a file clean once the store has all of it. writeback_clean_read() appends a saved_block for each
+ * extent row, and returns how many. writeback_clean_put() removes these rows.
  */
 int writeback_clean_read(struct writeback_item *t, struct buf *list);
 void writeback_clean_put(struct writeback_item *t, struct wire_list blocks);
 
 /*
- * May the request read more rows ahead? A page of deep keys can need more rows than a request may read. So after half
- * of those, only the first inode of the page reads on.
+ * May the request ask for more rows in advance? A page of deep keys can need more rows than a request may read. So once
+ * half of that limit is used, only the first inode of the page asks for more.
  */
 static inline bool writeback_may_read_ahead(const struct run *u)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Checks whether the rename of a directory may go to the store, and how far it has got. Each name below it claims its
- * old key until that is deleted. So the first claims below the old key show that, however large the directory is.
- * Changes nothing.
+ * Checks whether a directory's rename may start in the store, and how far a running rename has got. Each name below the
+ * directory reserves its old key until that key is deleted. So the first few reservations below the old key are enough
+ * to tell, however large the directory is. Nothing here changes a row.
  */
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
@@ -17,7 +17,7 @@ struct tree_check {
 };
 
 /* Returns whether the walk stops. It continues after a missing row, so that all rows are fetched at once. */
-static int go_on(struct tree_check *l, int r)
+static int walk_stops(struct tree_check *l, int r)
 {
     if (r == -CV_NOT_PREPARED) {
         l->missing = r;
@@ -36,12 +36,12 @@ static int visit_intent(void *arg, uint64_t inode)
     int r = read_inode(l->directory->u, inode, &i);
     texts_release(l->directory->u, mark);
     l->tree->locked = r == 0 && writeback_has_intent(&i);
-    return go_on(l, r);
+    return walk_stops(l, r);
 }
 
 /*
- * Notes the error and progress of an inode whose old key lies below the directory. A file that has left the directory
- * before may still have a key there.
+ * Notes the error and progress of an inode whose old key lies below the directory. A file that left the directory
+ * earlier is ignored, although it may still have a key there.
  */
 static int visit_lagging(void *arg, uint64_t inode)
 {
@@ -61,7 +61,7 @@ static int visit_lagging(void *arg, uint64_t inode)
             row.done_bytes + (u->now_ns < max(row.fence_until_ns, row.late_until_ns) || row.running ? u->now_ns : 0);
     }
     texts_release(u, mark);
-    return go_on(l, r);
+    return walk_stops(l, r);
 }
 
 int writeback_tree_read(const struct writeback_item *directory, struct writeback_tree *ret)
