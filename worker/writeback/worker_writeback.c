@@ -13,7 +13,7 @@
 #include "worker/fill/saved_blocks.h"
 #include "worker/writeback/writeback_task.h"
 
-#define REQUEST_NS (20 * NS_PER_S) /* the leader may have to list a directory first */
+#define REQUEST_NS (20 * NS_PER_S) /* a poll's deadline is long, since the leader may have to list a directory first */
 #define PAUSE_NS   (500 * NS_PER_MS)
 #define GATHER_NS  (100 * NS_PER_MS)
 #define HEAVY_MAX  32u
@@ -37,12 +37,13 @@ struct taker {
     uint64_t requested_ns, retry_ns;
     uint64_t responded_ns; /* the time of the last response, by the leader's clock */
     struct io_op clean_op;
-    /* struct rec_saved_block: blocks that wait, and blocks that a file thread is making clean. */
+    /* Lists of struct rec_saved_block: uploaded blocks that wait to be made clean, and those that a file thread is
+     * making clean. */
     struct buf saved, cleaning;
     bool requesting, detached;
 };
 
-static void go_on(struct taker *k);
+static void advance_poller(struct taker *k);
 
 /* ---- blocks that the store has now --------------------------------------------------------------------------------- */
 
@@ -80,7 +81,7 @@ static void cleaned(struct io_op *op, int result)
 {
     struct taker *k = container_of(op, struct taker, clean_op);
     k->cleaning.n = 0;
-    go_on(k);
+    advance_poller(k);
 }
 
 static void clean_some(struct taker *k)
@@ -98,7 +99,7 @@ static void take_saved(struct taker *k, const struct wire_list *blocks)
     saved_blocks_announce(core->saved, core->peers, blocks);
     rec_for_each (saved_block, b, blocks) {
         (void)saved_blocks_note(core->saved, &b);
-        b.holders = TEXT(""); /* the text borrows from the response */
+        b.holders = TEXT(""); /* drop the string, which points into the response */
         if (k->saved.n / sizeof(b) < bound(worker_saved_blocks))
             (void)buf_append(&k->saved, &b, sizeof(b));
     }
@@ -121,7 +122,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
         if (writeback_task_start(&k->tasks, &task, k->writeback->stopping ? 0 : k->requested_ns) < 0)
             log_warn(-ENOMEM, "begin to save inode %llu, retrying later", (unsigned long long)task.inode);
     k->requesting = false;
-    go_on(k);
+    advance_poller(k);
 }
 
 /* Returns how many tasks may start. Any of them may be a heavy one (writeback_task.h). */
@@ -160,7 +161,7 @@ static void request_when_due(struct taker *k)
     request_tasks(k);
 }
 
-static void go_on(struct taker *k)
+static void advance_poller(struct taker *k)
 {
     if (!k->detached && !k->writeback->stopping) {
         if (k->saved.n && !k->cleaning.n)
@@ -180,12 +181,12 @@ static void go_on(struct taker *k)
 
 static void pause_ended(struct loop_timer *timer)
 {
-    go_on(container_of(timer, struct taker, pause));
+    advance_poller(container_of(timer, struct taker, pause));
 }
 
 static void task_ended(struct writeback_tasks *tasks)
 {
-    go_on(container_of(tasks, struct taker, tasks));
+    advance_poller(container_of(tasks, struct taker, tasks));
 }
 
 static void on_attachment(void *arg, uint32_t attachment)
@@ -206,7 +207,7 @@ static void on_attachment(void *arg, uint32_t attachment)
     list_init(&k->link);
     loop_timer_init(&k->pause, pause_ended);
     list_push_back(&m->takers, &k->link);
-    go_on(k);
+    advance_poller(k);
 }
 
 /* ---- life ---------------------------------------------------------------------------------------------------------- */
@@ -233,7 +234,7 @@ static int stop_on_loop(void *arg)
     list_for_each_safe (e, &m->takers) {
         struct taker *k = list_entry(e, struct taker, link);
         writeback_tasks_cancel(&k->tasks);
-        go_on(k);
+        advance_poller(k);
     }
     return 0;
 }

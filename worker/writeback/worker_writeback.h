@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker's part of write-back. For each attachment that writes back it polls the leader for steps and carries them out. It decides
- * nothing and stores nothing. Owner: the background loop. Each line calls those below it:
+ * Uploads, copies and deletes objects for write-back, in a worker. For each attachment that writes back, the worker
+ * polls the leader for tasks and carries them out. It decides nothing and stores nothing. Owner: the background loop.
+ * Each file calls only those on the lines below it:
  *
  *      worker_writeback.c   polls for tasks
  *      writeback_task.c     the requests of one task to the store
@@ -24,12 +25,12 @@ struct worker_writeback_options {
     const struct cluster_options *cluster;
 };
 
-/* Errors: -ENOMEM. */
+/* Creates the worker's part of write-back. Errors: -ENOMEM. */
 int worker_writeback_new(const struct worker_writeback_options *o, struct worker_writeback **ret);
 
 /*
- * Do not call these on the loop. The first cancels the tasks and gives them a moment to report. After
- * worker_master_stop(), the second waits for the rest.
+ * worker_writeback_stop() cancels the tasks, and gives them a moment to report. Call worker_writeback_end() after
+ * worker_master_stop(): it waits for the remaining tasks. Call neither on the loop's thread.
  */
 void worker_writeback_stop(struct worker_writeback *m);
 void worker_writeback_end(struct worker_writeback *m);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides which steps need the store to evaluate their condition. Hadoop creates and renames every file exclusively, also where
- * no two writers compete for a name. Such steps need no help from the store. Any other exclusive step may be a commit.
+ * Decides which conditional writes the store itself must enforce, rather than a check by the worker just before. Hadoop
+ * creates and renames every file exclusively, also where no two writers compete for a name. Such steps need no help
+ * from the store. Any other exclusive write may be the commit of a transaction.
  *
  * Outside AWS, Azure and Google, a server-side copy may ignore the condition. There a rename sends a file below 4 MiB again, and copies a
  * larger one as a multipart upload. Each worker first tests with a hidden key whether the bucket enforces conditions on such uploads. In an

@@ -45,7 +45,8 @@ static uint64_t run_length(const struct writeback_cow *s, uint64_t offset, uint6
     return min(end - offset, n);
 }
 
-/* A block that was copied during the read may have changed during the read, too. */
+/* Handles the end of one partial read. The read is repeated if one of its blocks was copied aside while it ran, because
+ * a writer may then have changed that block. */
 static void piece_read(struct writeback_request *q)
 {
     struct cow_read *rd = container_of(q, struct cow_read, request);

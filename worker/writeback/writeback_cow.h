@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state of a file that an upload holds (meta/writeback/writeback_hold.c). Before the leader lets a block change, the worker copies it
- * to the same place in the *copy-on-write file*: a nameless scratch file, which goes with the upload or with the worker's session.
+ * Gives an upload a snapshot of a file that programs keep writing (meta/writeback/writeback_hold.c). Before the leader
+ * lets a block change, the worker copies it to the same place in the *copy-on-write file*: a nameless scratch file,
+ * which is deleted when the upload or the worker's session ends. The states of a block:
  *
  *      LIVE --+--> COPIED     the upload reads the copy-on-write file
  *             +--> SKIPPED    the store has these bytes already
@@ -21,10 +22,10 @@ struct writeback_cow {
     bool (*will_read)(struct writeback_cow *s, uint64_t offset, uint64_t n);
     void (*copied)(struct writeback_cow *s); /* runs when copied_first and copied_end have changed */
 
-    uint64_t copied_first, copied_end; /* a range of blocks that writers may change: none is LIVE */
+    uint64_t copied_first, copied_end; /* a range of blocks that writers may change, since each is COPIED or SKIPPED */
     uint64_t read_bytes;
 
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct curvine_file *file;
     struct writeback_request request;
     uint8_t *states, *chunk;
@@ -34,20 +35,20 @@ struct writeback_cow {
     void (*stopped)(struct writeback_cow *s);
 };
 
-/* Copy these blocks, unless a copy runs or one has failed. */
+/* Starts to copy these blocks to the copy-on-write file, unless a copy is running or has failed. */
 void writeback_cow_want(struct writeback_cow *s, uint64_t first, uint64_t end);
 /* Delete the copy-on-write file. stopped() may run inside this call. No read may be running. */
 void writeback_cow_stop(struct writeback_cow *s, void (*stopped)(struct writeback_cow *s));
 
 /*
- * A read of the held state. The caller fills the first four fields. done runs once, perhaps inside the call. Errors:
- * -ESTALE the state is gone; those of the library.
+ * A read of the file as it was when the upload began. The caller fills the first four fields. done() runs once, perhaps
+ * inside the call. Errors: -ESTALE that content is gone; those of the library.
  */
 struct cow_read {
     uint64_t offset, n;
     uint8_t *p;
     void (*done)(struct cow_read *rd, int result);
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct writeback_cow *cow;
     struct writeback_request request;
 };

@@ -80,7 +80,8 @@ static struct wire_list next_parts(struct task *t, struct buf *list)
 static void send_report(struct task *t, struct worker_call *call, uint8_t outcome)
 {
     const struct ufs_upload *up = &t->upload;
-    /* A client's part may take minutes, and whoever waits needs to see progress. A part can be read twice. */
+    /* For a gateway's PUT, count half of the bytes read as sent, since a part can be read twice. A part of the client's
+     * size may take minutes, and waiting callers need to see progress. */
     const uint64_t sent_bytes =
         t->segments.sent_bytes + max(up->sent_bytes, t->description.n ? min(t->cow.read_bytes / 2, t->what.size) : 0);
     const uint64_t progress_ns = t->store_watch.progress_ns;
@@ -88,7 +89,7 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
     char upload_id[UFS_UPLOAD_ID_MAX];
     const char *mark = t->began_early && *up->upload_id ? WRITEBACK_EARLY_ID : "";
     if (snprintf(upload_id, sizeof(upload_id), "%s%s", mark, up->upload_id) >= (int)sizeof(upload_id))
-        upload_id[0] = '\0'; /* writeback_sweep.c finds an upload whose id does not fit */
+        upload_id[0] = '\0'; /* report no id if it does not fit: writeback_sweep.c finds the upload by listing */
     const struct msg_writeback_report m = {
         .worker = t->tasks->o->core->worker,
         .attachment = t->tasks->attachment,
@@ -112,7 +113,8 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
         .in_doubt = up->in_doubt,
         .idle_ms = (uint32_t)((clock_ns() - max(progress_ns, t->began_ns)) / NS_PER_MS + 1),
     };
-    call->patient = true; /* A lost report would fail a close, or block the object until the fence ends. */
+    /* Keep retrying: a lost report would fail a close, or block the object until the fence ends. */
+    call->patient = true;
     worker_master_call(t->tasks->o->master, call, MSG_writeback_report, msg_writeback_report_desc(), &m,
                        clock_ns() + REPORT_NS);
 }
@@ -268,7 +270,7 @@ static bool store_has_part(struct task *t, uint64_t index)
     return t->copies_parts && task_is_unchanged(&t->upload, offset, min(t->part_bytes, t->what.size - offset));
 }
 
-/* Will the upload still read these bytes? A wrong "no" only ends the upload. */
+/* Will the upload still read these bytes? A wrong "no" is safe: it only makes the upload fail. */
 static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
 {
     struct task *t = container_of(s, struct task, cow);
@@ -279,8 +281,9 @@ static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
 }
 
 /*
- * Extends a running upload to the file's new size. Otherwise the new parts would wait for the slowest part of this
- * attempt. A part that fits into the window always gets an ETag that we recognise.
+ * Extends a running early upload to the file's new size. Otherwise the new parts would wait for the slowest part of
+ * this attempt. The attempt may go further if the file is closed and a part fits into ufs_window, since such a part
+ * always gets an ETag that we recognise.
  */
 static void follow_growth(struct task *t)
 {
@@ -413,7 +416,7 @@ static void read_cancel(struct ufs_read *rd)
     x->waiter.bytes = 0;
 }
 
-/* Returns NULL without memory, and then has failed the read. */
+/* Allocates the state of one read. Without memory, it fails the read and returns NULL. */
 static struct reading *reading_new(struct task *t, struct ufs_read *rd)
 {
     assert(t->in_upload && t->file);
@@ -432,7 +435,8 @@ static void unpaced_read(struct ufs_source *source, struct ufs_read *rd)
         writeback_cow_read(&x->task->cow, &x->read);
 }
 
-/* Only the start of a request waits for the bandwidth limit: a store closes a connection that pauses. */
+/* Reads file data for a request to the store. Only the request's first read waits for the bandwidth limit, because a
+ * store closes a connection that pauses. */
 static void source_read(struct ufs_source *source, struct ufs_read *rd)
 {
     struct task *t = container_of(source, struct task, source);
@@ -441,7 +445,7 @@ static void source_read(struct ufs_source *source, struct ufs_read *rd)
     struct reading *x = reading_new(t, rd);
     if (!x)
         return;
-    /* A read of an unchanged part shows that the store has refused to copy it. */
+    /* A read of an unchanged part shows that the store has refused to copy it, so stop counting on such copies. */
     t->copies_parts = t->copies_parts && !store_has_part(t, rd->offset / t->part_bytes);
     x->waiter = (struct writeback_waiter){
         .bytes = rd->n + rd->after, .at_once = rd->offset % t->part_bytes != 0, .go = read_now};

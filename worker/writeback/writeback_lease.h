@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A task and the leader. The task renews its lease while it runs, and cancels its requests when the lease ends. After each read it
- * checks whether a change has spoiled the upload. While it holds a state, it also queries which blocks writers wait for.
- * An early attempt checks whether the file is closed.
- * Owner: the background loop.
+ * A running write-back task in a worker, and its communication with the leader. The task renews its lease while it
+ * runs, and cancels its requests when the lease ends. After each read it checks whether a write has invalidated the
+ * upload. With copy-on-write, it also asks which blocks writers are waiting for. An upload that began before the close
+ * asks whether the file is closed. Owner: the background loop.
  */
 #pragma once
 
@@ -39,10 +39,11 @@ struct task {
     struct loop_timer renew_timer, lease_timer, watch_timer;
     uint64_t began_ns, renewal_ns, lease_until_ns;
     bool in_op, in_upload, renewing, watching, cancelled, ending, reporting, reported, large, heavy;
-    bool copies_parts; /* the store takes unchanged parts from the base */
+    bool copies_parts; /* the store copies unchanged parts from the base object */
     bool checked;      /* the task has just checked what the key holds */
     bool moves;        /* the store renames the previous object, or changes it in place: no byte is copied */
-    /* A read of the file has failed. So the last request was not sent, unless it was the only one and has read before. */
+    /* A read of the file has failed. Then the request that completes the object was not sent, unless the upload is a
+     * single request that had already read some bytes. */
     bool read_failed;
     bool began_early;    /* the upload began before the close, so parts may differ from the file */
     bool refreshes_size; /* file_request is fetching the file's size */
@@ -59,9 +60,9 @@ struct task {
         void (*uploaded)(struct ufs_upload *up);
         void (*deleted)(struct task *t);
     } segments;
-    bool may_have_orphan_uploads; /* the step may have open uploads that no row names */
+    bool may_have_orphan_uploads; /* the step may have open multipart uploads whose ids were never recorded */
     unsigned orphan_uploads;
-    uint64_t orphan_uploads_until_ns; /* no upload of this step began later; since 1970 */
+    uint64_t orphan_uploads_until_ns; /* no upload of this step began later than this wall-clock time */
     char orphan_upload_id[UFS_UPLOAD_ID_MAX];
     uint8_t outcome;
     int error;
@@ -77,7 +78,7 @@ void task_change(struct task *t, struct ufs *u, const struct ufs_write *w, void 
 
 /* Set up t->source, which reads t->file. */
 void task_source_start(struct task *t);
-/* Has the base object these bytes? */
+/* Are these bytes of the file unchanged, so that the base object already has them? */
 bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n);
 
 void task_lease_start(struct task *t, uint64_t requested_ns);
@@ -93,8 +94,8 @@ void task_fail(struct task *t, int error, const char *message);
 void task_sweep_and_end(struct task *t, enum writeback_outcome outcome);
 
 /*
- * Upload and delete the segments of a file (writeback_segments.c). The first replaces ufs_upload_start() for t->upload.
- * A failed deletion ends the task.
+ * These two upload and delete the segments of a file that has outgrown the cache (writeback_segments.c). Call
+ * task_segments_upload() in place of ufs_upload_start() for t->upload. A failed deletion ends the task.
  */
 void task_segments_upload(struct task *t, struct ufs *u, void (*done)(struct ufs_upload *up));
 void task_segments_delete(struct task *t, struct ufs *u, void (*done)(struct task *t));

@@ -7,7 +7,7 @@
 #define POLL_NS  (20 * NS_PER_MS)
 #define BURST_NS (100 * NS_PER_MS)
 
-static void let_go(struct loop_timer *timer)
+static void release_waiters(struct loop_timer *timer)
 {
     struct writeback_pace *p = container_of(timer, struct writeback_pace, timer);
     uint64_t now = loop_now(p->loop);
@@ -28,7 +28,7 @@ static void let_go(struct loop_timer *timer)
 void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options)
 {
     *p = (struct writeback_pace){.loop = loop, .options = options};
-    loop_timer_init(&p->timer, let_go);
+    loop_timer_init(&p->timer, release_waiters);
     list_init(&p->waiting);
 }
 
@@ -36,5 +36,5 @@ void writeback_pace_wait(struct writeback_pace *p, struct writeback_waiter *wait
 {
     list_init(&waiter->link);
     list_push_back(&p->waiting, &waiter->link);
-    let_go(&p->timer);
+    release_waiters(&p->timer);
 }

@@ -22,5 +22,6 @@ struct writeback_waiter {
 };
 
 void writeback_pace_init(struct writeback_pace *p, struct loop *loop, const struct worker_options *options);
-/* The waiter's callback runs exactly once, inside this call or later. The caller may set at_once while it waits. */
+/* Calls waiter->go() once the bandwidth limit allows its bytes. The callback runs exactly once, inside this call or
+ * later. The caller may set at_once during the wait. */
 void writeback_pace_wait(struct writeback_pace *p, struct writeback_waiter *waiter);

@@ -18,11 +18,11 @@ struct writeback_reader {
     struct list running;
 };
 
-/* The caller fills `request` and `done`. done() runs once, later, on the loop. */
+/* A request to libcurvine. The caller fills `request` and `done`. done() runs once, later, on the loop. */
 struct writeback_request {
     struct curvine_request request;
     void (*done)(struct writeback_request *q);
-    /* Private. */
+    /* The following fields are private to the implementation. */
     struct writeback_reader *reader;
     struct list link;
     struct loop_job job;
@@ -31,6 +31,6 @@ struct writeback_request {
 void writeback_reader_init(struct writeback_reader *r, struct loop *loop, const struct cluster_options *cluster);
 void writeback_reader_fini(struct writeback_reader *r); /* This call blocks. No request may be running. */
 void writeback_reader_submit(struct writeback_reader *r, struct writeback_request *q);
-/* End a read or a write early. Other requests run on, so that no file stays open. */
+/* Cancels a read or a write. Other requests run to their end, so that no file stays open. */
 void writeback_reader_cancel(struct writeback_request *q);
 void writeback_reader_cancel_reads(struct writeback_reader *r);

@@ -68,7 +68,7 @@ void task_segments_upload(struct task *t, struct ufs *u, void (*done)(struct ufs
 static void list_uploads(struct task *t, struct ufs *u);
 static void list_segments(struct task *t, struct ufs *u);
 
-static void go_on(struct ufs_op *op, void (*next)(struct task *, struct ufs *))
+static void continue_or_fail(struct ufs_op *op, void (*next)(struct task *, struct ufs *))
 {
     struct task *t = task_op_ended(op);
     op->result < 0 && op->result != -ENOENT ? task_fail(t, op->result, op->message) : task_with_store(t, next);
@@ -82,7 +82,7 @@ static void directory_deleted(struct ufs_op *op)
 
 static void segment_deleted(struct ufs_op *op)
 {
-    go_on(op, list_segments);
+    continue_or_fail(op, list_segments);
 }
 
 static void delete_listed(struct task *t, struct ufs *u)
@@ -109,7 +109,7 @@ static int segment_listed(struct ufs_op *op, const struct ufs_entry *e)
 
 static void segments_listed(struct ufs_op *op)
 {
-    go_on(op, delete_listed);
+    continue_or_fail(op, delete_listed);
 }
 
 static void list_segments(struct task *t, struct ufs *u)

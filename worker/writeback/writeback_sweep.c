@@ -3,8 +3,9 @@
  * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be
  * *orphaned uploads*: a worker died before it reported the id, or the response with the id was lost.
  *
- * A bucket does not say who began an upload, and other programs have some, too. So the sweep aborts only an upload to the step's
- * own key that began between the step and its last attempt. The step ends after the sweep, so a new leader or worker repeats it.
+ * A bucket does not say who began an upload, and other programs have some, too. So this file aborts only an upload to
+ * the step's own key that began between the step and its last attempt. The step ends only after that, so a new leader
+ * or worker repeats an interrupted clean-up.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -16,18 +17,19 @@
 
 #define SKEW_NS (2 * NS_PER_S) /* the store has its own clock, and reports whole seconds */
 
-static void go_on(struct task *t);
+static void abort_next_upload(struct task *t);
 
-/* A store that refuses will refuse again, so only other failures keep the step open. */
+/* Handles the response to a listing or an abort of uploads. Only a temporary failure keeps the step open for a retry,
+ * since a store that refuses will refuse again. */
 static void on_response(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     int r = op->result;
     if (r == 0)
-        return go_on(t);
+        return abort_next_upload(t);
     if (r == -CV_UNREACHABLE || r == -CV_DEADLINE || r == -ECANCELED)
         return task_fail(t, r, op->message);
-    if (t->upload.upload_id[0] || t->what.flags & WRITEBACK_AGAIN) /* otherwise no upload is likely to be open */
+    if (t->upload.upload_id[0] || t->what.flags & WRITEBACK_AGAIN) /* warn only if an upload is likely to be open */
         log_warn(r, "abort the uploads of inode %llu, leaving them", (unsigned long long)t->what.inode);
     task_end(t, t->outcome);
 }
@@ -38,7 +40,8 @@ static int upload_listed(struct ufs_op *op, const struct ufs_open_upload *upload
     if (!text_equal(upload->key, text_of(t->key)) || upload->begun_ns + SKEW_NS < t->what.begun_ns ||
         upload->begun_ns > t->orphan_uploads_until_ns + SKEW_NS)
         return 0;
-    t->may_have_orphan_uploads = t->orphan_upload_id[0]; /* the step has more than one orphaned upload */
+    /* List again later if the step has more than one orphaned upload. */
+    t->may_have_orphan_uploads = t->orphan_upload_id[0];
     snprintf(t->orphan_upload_id, sizeof(t->orphan_upload_id), TEXT_FMT, TEXT_ARG(upload->id));
     return 0;
 }
@@ -57,7 +60,7 @@ static void abort_orphan_upload(struct task *t, struct ufs *u)
     t->orphan_upload_id[0] = '\0';
 }
 
-static void go_on(struct task *t)
+static void abort_next_upload(struct task *t)
 {
     if (t->orphan_upload_id[0])
         task_with_store(t, abort_orphan_upload);
@@ -71,5 +74,5 @@ void task_sweep_and_end(struct task *t, enum writeback_outcome outcome)
 {
     t->outcome = (uint8_t)outcome;
     memcpy(t->orphan_upload_id, t->upload.upload_id, sizeof(t->orphan_upload_id));
-    go_on(t);
+    abort_next_upload(t);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One step of write-back:
+ * Carries out one write-back task in a worker: the upload, copy, rename or deletion of one object. The stages:
  *
  *      check the key ----> check the base ----> open the file --> write --> abort the upload --> close --> report
  *      (if need be)    |   (if there is one)    (if need be)                (if not done)
@@ -58,7 +58,8 @@ static void remember_parts(const struct task *t)
     (void)buf_append(&e->parts, t->parts.p, t->parts.n); /* without memory, the next attempt lists the parts */
 }
 
-/* Takes over the parts of the previous early attempt. They leave the table, since this attempt may replace parts. */
+/* Takes over the list of parts from the previous early attempt. The list leaves the table, since this attempt may
+ * replace parts. */
 static void recall_parts(struct task *t)
 {
     struct early_parts *e = early_parts_of(t);
@@ -80,30 +81,31 @@ static bool is_impossible(int error)
     return error == -ENAMETOOLONG || error == -EILSEQ || error == -EINVAL || error == -ENOTDIR || error == -EISDIR;
 }
 
-/* Did the caller say what the key must hold? */
+/* Has the step a condition from its caller, such as that the key must be absent? */
 static bool has_condition(const struct task *t)
 {
     return t->what.condition > KEY_ANY;
 }
 
-static const struct ufs_identity *expected(const struct task *t)
+static const struct ufs_identity *expected_identity(const struct task *t)
 {
     return t->what.condition == KEY_ANY ? NULL : &t->expect;
 }
 
-static void conflict(struct task *t)
+static void report_conflict(struct task *t)
 {
     give_up(t, -CV_SYNC_CONFLICT, "the object was written or deleted since this namespace last saw it");
 }
 
-static void written(struct task *t, int r, const char *message)
+static void on_write_result(struct task *t, int r, const char *message)
 {
     bool unsent = t->read_failed && (!t->read_some || t->upload.parts > 1);
     bool refused = is_impossible(r) || r == -EACCES || r == -EPERM || r == -EROFS || r == -ENOSPC || r == -EFBIG ||
                    r == -EEXIST || r == -ENOENT || r == -CV_NO_PARTS;
     if (r == 0 && *message)
         log_warn(0, "write back inode %llu: %s", (unsigned long long)t->what.inode, message);
-    /* The store refused the directory's deletion, too. */
+    /* A refusal to recreate an emptied directory counts as done: such a store has refused the directory's deletion,
+     * too. */
     if (r == 0 || (refused && S_ISDIR(t->what.mode) && t->what.flags & WRITEBACK_IF_MISSING))
         return task_sweep_and_end(t, WRITEBACK_DONE);
     if (t->what.step == WRITEBACK_DELETE && (r == -CV_STALE_IDENTITY || r == -ENOTEMPTY || is_impossible(r))) {
@@ -113,10 +115,11 @@ static void written(struct task *t, int r, const char *message)
     if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) ||
         (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED || r == -CV_NO_CONDITIONS)
         return give_up(t, r, message);
-    if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t)) /* ufs_write() has checked for our tag */
+    /* Another program has won: ufs_write() has checked that the object lacks our tag. */
+    if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t))
         return give_up(t, -CV_CONFLICT, "");
     if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
-        return t->checked ? conflict(t) : task_with_store(t, stat_key);
+        return t->checked ? report_conflict(t) : task_with_store(t, stat_key);
     task_note(t, r, message);
     task_end(t, unsent || refused ? WRITEBACK_FAILED : WRITEBACK_IN_DOUBT);
 }
@@ -126,7 +129,7 @@ static void op_written(struct ufs_op *op)
     struct task *t = task_op_ended(op);
     if (S_ISLNK(t->what.mode))
         t->upload.identity = op->entry.identity;
-    written(t, op->result, op->message);
+    on_write_result(t, op->result, op->message);
 }
 
 static void uploaded(struct ufs_upload *up)
@@ -139,11 +142,11 @@ static void uploaded(struct ufs_upload *up)
         return task_end(t, t->read_failed ? WRITEBACK_FAILED : WRITEBACK_IN_DOUBT);
     }
     if (!(t->what.flags & WRITEBACK_EARLY))
-        return written(t, up->result, up->message);
+        return on_write_result(t, up->result, up->message);
     if (up->result == 0)
         remember_parts(t);
     if (up->result < 0 || up->size % t->part_bytes)
-        up->parts = 0; /* the remaining parts wait for the close */
+        up->parts = 0; /* report no parts, so that the remaining ones wait for the close */
     task_end(t, WRITEBACK_FAILED);
 }
 
@@ -151,14 +154,15 @@ static void upload_begun(struct ufs_upload *up)
 {
     struct task *t = container_of(up, struct task, upload);
     t->parts.n = t->parts_reported = 0;
-    t->may_have_orphan_uploads = true; /* libcurl repeats a request by itself if a used connection breaks */
+    /* Libcurl repeats a request if a reused connection breaks, which may start a second upload. */
+    t->may_have_orphan_uploads = true;
     t->orphan_uploads_until_ns = clock_wall_ns();
     task_renew(t);
 }
 
 static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
 {
-    /* only sync.db needs the list of parts. */
+    /* A failure is harmless: only sync.db needs the list of parts. */
     (void)buf_append(&container_of(up, struct task, upload)->parts, part, sizeof(*part));
 }
 
@@ -194,8 +198,8 @@ static struct ufs_attributes attributes_of(struct task *t)
 }
 
 /*
- * Sets the attributes of an object with a record. The object is as the gateway's client sent it. Only its mode and
- * owner are added, and a time that somebody has set.
+ * Sets the attributes of an object that a gateway's client has sent. The object gets the client's headers. Only its
+ * mode and owner are added, and a modification time if somebody has set one.
  */
 static void describe(const struct task *t, struct ufs_attributes *a)
 {
@@ -211,7 +215,7 @@ static void write_file(struct task *t, struct ufs *u)
     struct ufs_upload *up = &t->upload;
     up->key = text_of(t->key);
     up->size = t->what.size;
-    up->expect = expected(t);
+    up->expect = expected_identity(t);
     up->tag = t->what.tag;
     up->attributes = attributes_of(t);
     up->previous = ufs_segment_bytes(t->what.previous.key, &t->previous)
@@ -243,7 +247,7 @@ static void write_other(struct task *t, struct ufs *u)
                 : directory                      ? UFS_WRITE_MKDIR
                                                  : UFS_WRITE_PUT,
         .key = text_of(t->key),
-        .expect = directory ? NULL : expected(t),
+        .expect = directory ? NULL : expected_identity(t),
         .atomic = t->upload.atomic,
         .replaces = t->what.flags & WRITEBACK_REPLACES,
         .tag = t->what.tag,
@@ -276,7 +280,7 @@ static void open_and_write(struct task *t)
 
 /* ---- renaming, and attributes in place ----------------------------------------------------------------------------- */
 
-static void proceed(struct task *t);
+static void start_next_request(struct task *t);
 
 static bool is_renamed(const struct task *t)
 {
@@ -287,10 +291,11 @@ static bool is_renamed(const struct task *t)
 static void write_instead(struct task *t)
 {
     t->moves = false;
-    proceed(t);
+    start_next_request(t);
 }
 
-/* After a rename the step has happened, whatever becomes of the attributes: readers need the new key. */
+/* Handles the result of setting attributes. After a rename, the step counts as done even if the store refuses the
+ * attributes, because readers need the new key. */
 static void attributes_set(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
@@ -301,7 +306,7 @@ static void attributes_set(struct ufs_op *op)
     if (r < 0 && !refused && !lost)
         task_fail(t, r, op->message);
     else if (r == 0 || is_renamed(t) || t->what.flags & WRITEBACK_CHECK)
-        written(t, 0, op->message);
+        on_write_result(t, 0, op->message);
     else if (lost)
         write_instead(t);
     else
@@ -315,32 +320,32 @@ static void set_attributes(struct task *t, struct ufs *u)
 }
 
 /*
- * Continues once the key holds the previous object. It keeps its recorded identity, so that readers notice what others
- * have written to it.
+ * Continues once the previous object lies at the new key. The object keeps its recorded identity, so that readers
+ * notice what other programs have written to it.
  */
-static void placed(struct task *t)
+static void on_object_at_key(struct task *t)
 {
     t->upload.identity = t->previous;
     if (t->what.changed || !is_renamed(t))
         task_with_store(t, set_attributes);
     else
-        written(t, 0, "");
+        on_write_result(t, 0, "");
 }
 
 static void renamed(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     if (op->result == 0)
-        placed(t);
+        on_object_at_key(t);
     else if (op->result == -ENOENT || op->result == -CV_SOURCE_CHANGED || op->result == -EXDEV)
         write_instead(t);
     else
-        written(t, op->result, op->message);
+        on_write_result(t, op->result, op->message);
 }
 
 /*
- * Renames the previous object to the key. Another program's changes move with the file, but not to a staging key: there
- * nobody would find it.
+ * Renames the previous object to the key. A file that another program has changed is moved too, except to a staging
+ * key, where nobody would find those changes.
  */
 static void rename_previous(struct task *t, struct ufs *u)
 {
@@ -352,7 +357,8 @@ static void rename_previous(struct task *t, struct ufs *u)
     task_change(t, u, &w, renamed);
 }
 
-/* Has an earlier attempt renamed the previous object to the key, or perhaps given it a new time there? That leaves no tag. */
+/* Has an earlier attempt already renamed the previous object to the key, and perhaps set its time? A rename leaves no
+ * tag, so this compares the files' identities. */
 static bool was_placed(struct task *t, struct ufs *u, const struct ufs_identity *found)
 {
     bool hard_link = t->what.step == WRITEBACK_UPLOAD && ufs_identity_equal(found, &t->expect);
@@ -366,10 +372,10 @@ static bool was_placed(struct task *t, struct ufs *u, const struct ufs_identity 
 
 /* ---- checks first ------------------------------------------------------------------------------------------------- */
 
-/* Deletes the segments after a conflict. An earlier attempt may have left some, and no row names them. */
+/* Deletes the segments after a conflict. An earlier attempt may have left some, which no row records. */
 static void abandon_segments(struct task *t, struct ufs *u)
 {
-    task_segments_delete(t, u, conflict);
+    task_segments_delete(t, u, report_conflict);
 }
 
 static void on_base_stat(struct ufs_op *op)
@@ -378,7 +384,7 @@ static void on_base_stat(struct ufs_op *op)
     if (op->result < 0 && op->result != -ENOENT)
         task_fail(t, op->result, op->message);
     else if (op->result < 0 || !ufs_identity_equal(&op->entry.identity, &t->base))
-        t->segments.bytes && !t->what.expect.key.n ? task_with_store(t, abandon_segments) : conflict(t);
+        t->segments.bytes && !t->what.expect.key.n ? task_with_store(t, abandon_segments) : report_conflict(t);
     else
         open_and_write(t);
 }
@@ -388,7 +394,8 @@ static void stat_base(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, t->what.base.key, on_base_stat);
 }
 
-/* The file inherits nothing from another program's object under its old name, least of all the ACL. */
+/* Checks that the object at the file's old key is still ours. If not, the file inherits nothing from it, least of all
+ * the ACL. */
 static void on_old_key_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
@@ -406,7 +413,8 @@ static void stat_old_key(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, t->what.previous.key, on_old_key_stat);
 }
 
-/* Does the step inherit from an object that nothing checks? The write itself checks only its key and its base. */
+/* Does the step inherit metadata from an object whose identity no other request checks? The write itself checks only
+ * its key and its base object. */
 static bool inherits_unchecked(const struct task *t)
 {
     const struct text old = t->what.previous.key, staging = TEXT(WRITEBACK_STAGING);
@@ -415,15 +423,15 @@ static bool inherits_unchecked(const struct task *t)
 }
 
 /*
- * Starts the step's next request. The base is checked first: while a step runs, readers wait for an object that has
- * changed, so our own read would not report that.
+ * Starts the step's next request. An upload first checks that its base object is unchanged. Our own read would not
+ * report that, because while a step runs, readers of a changed object wait.
  */
-static void proceed(struct task *t)
+static void start_next_request(struct task *t)
 {
     if (t->moves && is_renamed(t))
         task_with_store(t, rename_previous);
     else if (t->moves)
-        placed(t);
+        on_object_at_key(t);
     else if (t->what.step == WRITEBACK_UPLOAD && t->what.base.key.n && !ufs_segment_bytes(t->what.base.key, &t->base))
         task_with_store(t, stat_base);
     else if (inherits_unchecked(t))
@@ -432,21 +440,22 @@ static void proceed(struct task *t)
         open_and_write(t);
 }
 
-/* A store that ignores case shows one file under both keys. To delete the previous key would then delete the only copy. */
+/* Checks whether the old and the new key are one file, as in a store that ignores case. Deleting the old key would then
+ * delete the only copy. */
 static void on_previous_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
     if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
         return task_fail(t, op->result, op->message);
     if (op->result < 0 || !ufs_same_file(&op->entry.identity, &t->previous))
-        return placed(t);
+        return on_object_at_key(t);
     if (t->what.flags & WRITEBACK_CHECK)
         return give_up(t, 0, "");
     if (!(t->what.flags & WRITEBACK_OVERWRITE))
         return give_up(t, -CV_SYNC_CONFLICT,
                        "both names are one file in the store: it ignores case, or has a hard link");
     t->expect = op->entry.identity;
-    write_instead(t); /* a copy is another file, which the deletion of the old key does not expect */
+    write_instead(t); /* a copy gets a new identity, so the conditional deletion of the old key spares it */
 }
 
 static void stat_previous(struct task *t, struct ufs *u)
@@ -468,7 +477,7 @@ static void finished(struct ufs_op *op)
     if (op->result < 0)
         return task_fail(t, op->result, op->message);
     t->upload.identity = op->entry.identity;
-    written(t, 0, op->message);
+    on_write_result(t, 0, op->message);
 }
 
 static void finish(struct task *t, struct ufs *u)
@@ -494,7 +503,7 @@ static void on_key_stat(struct ufs_op *op)
         return task_sweep_and_end(t, WRITEBACK_DONE);
     }
     if (is_previous)
-        return placed(t);
+        return on_object_at_key(t);
     if (t->what.flags & WRITEBACK_CHECK)
         return give_up(t, 0, "");
     const bool as_expected =
@@ -504,8 +513,8 @@ static void on_key_stat(struct ufs_op *op)
     if (!there || t->what.flags & WRITEBACK_OVERWRITE || t->what.condition == KEY_ANY)
         t->expect = there ? op->entry.identity : ufs_absent;
     else if (!as_expected)
-        return conflict(t);
-    proceed(t);
+        return report_conflict(t);
+    start_next_request(t);
 }
 
 static void stat_key(struct task *t, struct ufs *u)
@@ -519,7 +528,7 @@ static int marker_listed(struct ufs_op *op, const struct ufs_entry *e)
     return e->type == UFS_FILE && text_equal(e->key, text_of(container_of(op, struct task, op)->key)) ? -EEXIST : 0;
 }
 
-/* An object "dir/" that has content is a file, and stays as it is. */
+/* Leaves an object "dir/" alone if it has content, since it is then a file and no directory marker. */
 static void on_marker_stat(struct ufs_op *op)
 {
     struct task *t = task_op_ended(op);
@@ -528,7 +537,7 @@ static void on_marker_stat(struct ufs_op *op)
     else if (op->result < 0 && op->result != -ENOENT)
         task_fail(t, op->result, op->message);
     else
-        proceed(t);
+        start_next_request(t);
 }
 
 static void on_directory_stat(struct ufs_op *op)
@@ -540,24 +549,26 @@ static void on_directory_stat(struct ufs_op *op)
     else if (op->result != -ENOENT && !is_impossible(op->result))
         task_fail(t, op->result, op->message);
     else
-        proceed(t);
+        start_next_request(t);
 }
 
-/* Checks a directory's key. With its '/', the key names the directory's own object. MinIO refuses to list "dir//". */
+/* Checks whether a directory exists in the store. In a bucket, this looks only for the directory's own object "dir/",
+ * because MinIO refuses to list "dir//". */
 static void stat_directory(struct task *t, struct ufs *u)
 {
     t->op.seek = ufs_abilities(u) & UFS_HAS_TREE ? UFS_SEEK_ANY : UFS_SEEK_OBJECT;
     ufs_stat(u, &t->op, text_of(t->key), on_directory_stat);
 }
 
-/* Begins an upload before the close. It sends only whole parts, and only while they have the size that they had at first. */
+/* Begins an upload before the close. It sends only whole parts, and stops once the file is so large that it needs a
+ * larger part size. */
 static void begin_early(struct task *t, const struct ufs *u)
 {
     t->in_op = false;
     t->began_early = true;
     t->what.size -= t->what.size % t->part_bytes;
     if (t->what.size && t->part_bytes == ufs_upload_part_bytes(u, 0))
-        proceed(t);
+        start_next_request(t);
     else
         task_end(t, WRITEBACK_FAILED);
 }
@@ -573,8 +584,9 @@ static void take_upload_id(struct task *t, struct text id)
 }
 
 /*
- * Applies the record of a gateway's PUT. With the client's own parts, the store computes the ETag that the client was
- * given. But a PUT that a full cache has already uploaded is copied by parts.
+ * Applies the headers and the part size of a gateway's PUT. With the client's own part size, the store computes the
+ * ETag that the client was given. But a PUT that a full cache has already uploaded is copied in parts, even if it came
+ * as one.
  */
 static int take_record(struct task *t)
 {
@@ -595,9 +607,9 @@ static int take_record(struct task *t)
     return r;
 }
 
-/* Few stores evaluate the condition of a copy. So a small file is sent again. A large one is copied in parts, and the store
- * evaluates the condition at their completion. */
-static void guard_copy(struct task *t, const struct ufs *u)
+/* Makes the store enforce the condition of a copy, which few stores do by themselves. A small file is uploaded again. A
+ * large one is copied in parts, and the store evaluates the condition when it completes them. */
+static void enforce_copy_condition(struct task *t, const struct ufs *u)
 {
     const struct rec_writeback_task *w = &t->what;
     const unsigned abilities = ufs_abilities(u);
@@ -611,7 +623,8 @@ static void guard_copy(struct task *t, const struct ufs *u)
         t->upload.part_bytes = t->part_bytes = max(t->part_bytes, COPIED_PART_BYTES);
 }
 
-/* A directory that is only a prefix moves and goes with the keys below it. */
+/* Can the step end without a request? A directory that is only a prefix needs none: it moves and vanishes with the keys
+ * below it. */
 static bool needs_no_request(const struct rec_writeback_task *w)
 {
     if (w->step == WRITEBACK_DELETE)
@@ -633,7 +646,8 @@ static bool changes_segments(const struct task *t)
     return w->flags & WRITEBACK_SEGMENTS && !(w->flags & WRITEBACK_INLINE);
 }
 
-/* Begins a step on a key with segments. Segments that an abandoned upload has added to earlier ones are deleted with those. */
+/* Begins a step on a key whose object is stored in segments. If an abandoned upload has added segments to earlier ones,
+ * they stay until the earlier ones are deleted. */
 static void begin_segments(struct task *t, struct ufs *u)
 {
     const struct rec_writeback_task *w = &t->what;
@@ -641,7 +655,7 @@ static void begin_segments(struct task *t, struct ufs *u)
         return task_segments_delete(t, u, segments_deleted);
     t->in_op = t->moves = false;
     t->segments.bytes = w->block_shift ? 1ull << w->block_shift : ufs_segment_bytes(w->key, &t->expect);
-    w->flags &WRITEBACK_CHECK ? task_end(t, WRITEBACK_NOT_DONE) : proceed(t);
+    w->flags &WRITEBACK_CHECK ? task_end(t, WRITEBACK_NOT_DONE) : start_next_request(t);
 }
 
 /*
@@ -672,7 +686,7 @@ static void begin(struct task *t, struct ufs *u)
         why = why ?: cv_error_text(r);
         return t->what.flags & WRITEBACK_AGAIN ? task_fail(t, r, why) : give_up(t, r, why);
     }
-    guard_copy(t, u);
+    enforce_copy_condition(t, u);
     t->copies_parts = ufs_abilities(u) & UFS_CAN_COPY_PARTS;
     t->may_have_orphan_uploads = !bad && (t->what.flags & WRITEBACK_AGAIN || t->began_early) &&
                                  (t->what.size > t->part_bytes || t->upload.in_parts);
@@ -684,12 +698,14 @@ static void begin(struct task *t, struct ufs *u)
         return ufs_list(u, &t->op, text_of(t->key), TEXT(""), 1, false, marker_listed, on_marker_stat);
     if (!bad && !directory && !deletes &&
         t->what.flags & (WRITEBACK_AGAIN | WRITEBACK_OVERWRITE | WRITEBACK_IF_MISSING))
-        return stat_key(t, u); /* the other steps leave no tag, and are simply repeated */
+        /* Look for the tag of an earlier attempt first. Deletions and directories leave no tag, and are simply
+         * repeated. */
+        return stat_key(t, u);
     t->in_op = false;
     if (bad)
         give_up(t, bad, attachment_key_problem((uint32_t)-bad));
     else
-        proceed(t);
+        start_next_request(t);
 }
 
 int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t requested_ns)

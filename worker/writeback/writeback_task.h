@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tasks that run for one attachment. Owner: the background loop. */
+/* Starts and cancels the write-back tasks (uploads, copies and deletions) that a worker runs for one attachment. Owner:
+ * the background loop. */
 #pragma once
 
 #include "ufs/ufs_sent.h"
@@ -17,14 +18,15 @@ struct writeback_tasks {
     struct early_parts {
         uint64_t name;    /* a hash of the step and the upload id */
         struct buf parts; /* struct ufs_part */
-    } early[64];          /* the parts that the store had after the last early attempt, by inode */
+    } early[64];          /* by inode: the parts that the store had after the last attempt before the file's close */
     uint32_t attachment;
     struct list all;
     uint32_t count, large, heavy;                 /* the tasks that have not begun their last report */
     void (*ended)(struct writeback_tasks *tasks); /* runs after each task has left `all` */
 };
 
-/* Starts a copy of the task, whose lease counts from requested_ns. Errors: -ENOMEM; the leader then waits for the lease to end. */
+/* Starts a task, and keeps a copy of `what`. The task's lease counts from requested_ns. Errors: -ENOMEM; the leader
+ * then waits for the lease to end. */
 int writeback_task_start(struct writeback_tasks *tasks, const struct rec_writeback_task *what, uint64_t requested_ns);
 void writeback_tasks_cancel(struct writeback_tasks *tasks);
 void writeback_tasks_fini(struct writeback_tasks *tasks); /* no task may be running */
