@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The store requests for one object, and for one page of keys:
+ * Queries a bucket for the headers and tags of one object, or for one page of keys, when a gateway asks the master for
+ * them:
  *
  *      set the tags --> HEAD --> get the tags
  *      (object_tag)              (if it has some)
@@ -38,7 +39,7 @@ struct master_describe {
     struct ufs_op op;
     struct ufs_identity identity;
     char version[UFS_VERSION_SIZE];
-    struct buf lines, record;             /* lines: the headers to or from the store */
+    struct buf lines, record;             /* `lines` has the headers that go to or come from the store */
     struct msg_object_list_response page; /* the page's objects point into `record` */
     struct buf directories;               /* struct meta_page_directory */
     struct buf marked;                    /* uint32_t indexes of the directories that wait for a HEAD */
@@ -53,7 +54,8 @@ static struct text text_in(const struct buf *b)
     return (struct text){(const char *)b->p, (uint32_t)b->n};
 }
 
-/* Ends the query, and maps its error. The daemon takes -ENOENT for "no such name", and would run the request again. */
+/* Ends the query, and posts its result to the requester. -ENOENT becomes another error, because the daemon would take
+ * it for "no such name" and run the request again. */
 static void finish(struct master_describe *d, int r)
 {
     if (r == 0)
@@ -78,13 +80,15 @@ static void tags_read(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
     struct buf tagged cleanup(buf_fini) = {0}, plain cleanup(buf_fini) = d->record;
-    int r = op->result == -EACCES ? 0 : op->result; /* tags need a separate permission */
+    /* Treat a denial as no tags, since tags need a separate permission. */
+    int r = op->result == -EACCES ? 0 : op->result;
     d->record = (struct buf){0};
     r = r ? r : object_record_of_description(text_in(&d->lines), TEXT(""), &tagged);
     finish(d, r ? r : object_record_with_tags(text_in(&plain), text_in(&tagged), &d->record));
 }
 
-/* Handles the response to the object's HEAD. Some stores do not count the tags in the response to a HEAD. */
+/* Handles the response to the object's HEAD. Tags are fetched if the response counts some. They are also fetched if the
+ * caller wants them, since some stores do not count tags there. */
 static void on_stat(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
@@ -123,8 +127,8 @@ static int key_below(struct text directory, struct text rest, struct buf *out)
     return min(buf_printf(out, TEXT_FMT "%s" TEXT_FMT, TEXT_ARG(directory), directory.n ? "/" : "", TEXT_ARG(rest)), 0);
 }
 
-/* Adds the directories above `key` that are not above the previous key. A page has their markers, unless it begins
- * among their keys. */
+/* Adds the directories above `key` that are not above the previous key. A directory gets a HEAD if the page has its own
+ * object, or if the page begins inside it and so may have missed that object. */
 static int add_directories(struct master_describe *d, struct text before, struct text key, bool is_start)
 {
     uint32_t *count = &d->request->described.directory_count;
@@ -234,8 +238,8 @@ static void listed(struct ufs_op *op)
     r < 0 || d->request->caller.uid == 0 ? finish(d, r) : request_markers(d);
 }
 
-/* Lists a page of keys. If the import needs no HEADs, this refuses: the import then lists flat itself, and keeps the
- * names. */
+/* Lists a page of keys from the store. It returns -EOPNOTSUPP if an ordinary import needs no HEAD requests. The import
+ * then does the recursive listing itself, and caches the names. */
 static void list(struct master_describe *d)
 {
     const struct meta_request *q = d->request;
@@ -246,7 +250,8 @@ static void list(struct master_describe *d)
         return;
     if (!master_ufs_restores(d->ufs, q->unlisted.attachment) || ufs_abilities(u) & UFS_LISTS_METADATA)
         return finish(d, -EOPNOTSUPP);
-    if (q->message.object_list.after.n && !(ufs_abilities(u) & UFS_LISTS_SORTED)) /* clients continue by key */
+    /* Refuse an unsorted store, since clients continue after the last key. */
+    if (q->message.object_list.after.n && !(ufs_abilities(u) & UFS_LISTS_SORTED))
         return finish(d, -EOPNOTSUPP);
     d->op.one_page = true;
     ufs_list(u, &d->op, text_in(&prefix), text_in(&after), PAGE_KEYS, true, take_object, listed);
@@ -273,7 +278,8 @@ static void request_staged(struct master_describe *d)
 
 /* ---- lifetime ---- */
 
-/* While the store is down, the gateway serves cached bytes without their headers, and lists the names that are here. */
+/* Cancels the query if its requester has gone, or if it is optional and the store is down. The gateway then serves
+ * cached bytes without their headers, and lists the names that the master has. */
 static void on_tick(struct loop_timer *timer)
 {
     struct master_describe *d = container_of(timer, struct master_describe, tick);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queries a bucket about objects, on the thread ufs. It serves MSG object_describe, object_tag, object_list and
- * writeback_strays (meta/op/meta_op_object.c). */
+/* Lets the master query a bucket about objects for a client's request, on the thread "ufs". It serves the requests
+ * object_describe, object_tag, object_list and writeback_strays (meta/op/meta_op_object.c). */
 #pragma once
 
 #include "master/attachments/master_ufs.h"

@@ -92,7 +92,7 @@ void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_
     const uint64_t now = clock_ns();
     const bool outdated = atomic_exchange(&s->outdated, false);
     for (struct orphan_key_count *c = s->counts; c < s->counts + array_size(s->counts); c++) {
-        if (outdated && c->keys) /* more deletions may follow */
+        if (outdated && c->keys) /* count again after a short delay, since more deletions may follow */
             c->due_ns = now + NS_PER_S / 2;
         if (c->attachment && c->due_ns <= now && !s->searched)
             search_begin(s, c);

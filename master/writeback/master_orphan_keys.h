@@ -14,7 +14,7 @@
 struct master_orphan_keys {
     struct master_core *core;
     struct master_ufs *ufs;
-    struct thread *thread; /* is woken when the store has responded */
+    struct thread *thread; /* the thread to wake when the store has responded */
 
     /* The following fields are private to the implementation. */
     struct orphan_key_count {
@@ -33,8 +33,9 @@ struct master_orphan_keys {
  * a follower. q is reused for queries of the namespace. */
 void master_orphan_keys_advance(struct master_orphan_keys *s, const struct wire_list *attachments,
                                 struct meta_request *q);
-void master_orphan_keys_outdate(struct master_orphan_keys *s); /* any thread: some keys may have been deleted */
-/* Any thread may call this. */
+/* Requests a new count, since keys may have been deleted. Any thread may call it. */
+void master_orphan_keys_outdate(struct master_orphan_keys *s);
+/* Returns the attachment's last count of orphaned keys. Any thread may call this. */
 uint64_t master_orphan_keys_of(const struct master_orphan_keys *s, uint32_t attachment);
 uint64_t master_orphan_keys_total(const struct master_orphan_keys *s); /* any thread may call this */
 void master_orphan_keys_fini(struct master_orphan_keys *s);            /* call it after the thread ufs has ended */

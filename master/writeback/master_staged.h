@@ -29,4 +29,4 @@ struct master_staged {
 void master_staged_list(struct master_staged *s, struct text directory, struct text after);
 /* keys is a list of rec_listed_object, which must stay valid until done(). A key that has changed is skipped. */
 void master_staged_delete(struct master_staged *s, const struct wire_list *keys);
-void master_staged_fini(struct master_staged *s); /* any thread */
+void master_staged_fini(struct master_staged *s); /* any thread may call this */

@@ -16,13 +16,14 @@
 #include "master/writeback/sync_db.h"
 #include "wire/writeback_flags.h"
 
-#define PAGES_A_TICK  32          /* pages read of one attachment in a tick: a long queue takes several seconds */
-#define REPORTS_BYTES (64u << 20) /* limit of the reports that wait for a slow disk */
+/* The pages of one attachment's queue that a tick reads, so a long queue takes several seconds. */
+#define PAGES_A_TICK  32
+#define REPORTS_BYTES (64u << 20) /* the most bytes of reports that may wait for a slow disk */
 #define KEY_SIZE      256
 /* An upload is overdue at this many times max_dirty_age, since it begins at that age and needs time. */
 #define OVERDUE 2
 
-/* A pass over the queue of an attachment. */
+/* The progress of one scan over an attachment's upload queue. */
 struct pass {
     uint32_t attachment;
     uint64_t number, from, rows, oldest_so_far_ns;

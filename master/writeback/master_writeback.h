@@ -14,8 +14,8 @@ struct master_writeback;
 /* sync.db is created in dir once an attachment writes back. Errors: -ENOMEM; those of thread_start(). */
 int master_writeback_start(struct master_core *core, struct master_ufs *ufs, const char *dir,
                            struct master_writeback **ret);
-void master_writeback_stop(struct master_writeback *m); /* before the thread ufs ends; accepts NULL */
-/* Call it after the thread ufs has ended. */
+void master_writeback_stop(struct master_writeback *m); /* call it before the thread "ufs" ends; accepts NULL */
+/* Call this after the thread "ufs" has ended. */
 struct master_writeback *master_writeback_free(struct master_writeback *m);
 
 /* Triggers a new count of orphaned keys, after an attachment was added or such keys were deleted. */

@@ -24,11 +24,11 @@ bool sync_db_is_lost(struct sync_db *db);
 void sync_db_begin(struct sync_db *db, bool leading, uint64_t now_ns);
 int sync_db_commit(struct sync_db *db);
 
-/* Call this for each attachment in each transaction. The commit removes all others. */
+/* Call this for each attachment in each transaction. The commit removes the attachments that were not given. */
 void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachment *m, uint64_t oldest_ns);
 /* Records one pending object. A pass over the objects of an attachment may take several transactions. Its end removes
  * the objects of other passes. */
 void sync_db_object(struct sync_db *db, uint32_t attachment, uint64_t pass, const struct rec_writeback_entry *e);
 void sync_db_pass_end(struct sync_db *db, uint32_t attachment, uint64_t pass);
-/* Records a worker's report. Its parts stay as long as an object has their upload. */
+/* Records a worker's report. The rows of its uploaded parts stay as long as a pending object refers to their upload. */
 void sync_db_step(struct sync_db *db, const struct msg_writeback_report *report);
