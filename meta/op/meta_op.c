@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of operations. */
+/* The table that maps each message type, and each request of the master itself, to the function that handles it. */
 #include "meta/meta_core.h"
 #include "meta/op/meta_op.h"
 #include "wire/meta_flags.h"

@@ -12,15 +12,17 @@ int read_object_tag(struct run *u, const struct meta_inode *i, char tag[META_ETA
 int object_record_show(struct run *u, const struct meta_inode *i, struct buf *out);
 /* Put the record's row. The caller puts the inode. had: the row exists already. Reserve: PUT_RECORD_BYTES(record). */
 void object_record_put(struct run *u, struct meta_inode *i, struct text record, bool had);
-/* Checks a new record, which replaces all headers of the object. Errors: -CV_DIRTY the caller cannot have known those headers. */
+/* Checks that the inode may get a new object record, which replaces all headers of its object. Errors: -CV_DIRTY the
+ * caller cannot have known those headers. */
 int object_record_check(struct run *u, const struct meta_inode *i, struct text record);
-/* Build the record that the inode needs after a change of an xattr. `out` stays empty if it needs no new one. */
+/* Builds the object record that the inode needs after a change of an xattr. `out` stays empty if the inode needs no new
+ * record. */
 int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf *out);
 #define OBJECT_RECORD_MAX        (META_XATTR_MAX - sizeof(uint64_t))
 #define PUT_RECORD_BYTES(record) (PUT_NAME_BYTES + 16ull + (record).n)
 
-/* meta_op_catalog.c. If the caller may open this file without a handle, lease its entry and set *ret to a list of that
- * one catalog_single, in the request's data. Errors: -CV_NOT_PREPARED. */
+/* If the caller may open this file without a handle, this leases its catalog entry (meta_op_catalog.c). *ret then gets
+ * a list of that one catalog_single, in the request's data. Errors: -CV_NOT_PREPARED. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use,
                           struct wire_list *ret);
 

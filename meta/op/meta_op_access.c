@@ -47,8 +47,8 @@ static int check_quotas(struct run *u, const struct meta_attachment_row *row)
     return r;
 }
 
-/* The update must set the parameter `attributes`. Its default depends on write-back, and the known names were listed
- * under the old value. */
+/* Does the update set the parameter `attributes`? A switch must, because that parameter's default depends on
+ * write-back, and the cached names were listed under the old value. */
 static bool names_attributes(const struct msg_attachment_update *msg)
 {
     rec_for_each (attachment_param, p, &msg->params)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The part of attachment_update that changes between read-only and writable (meta/access/meta_access.h). */
+/* Switches an attachment between read-only and writable, for MSG attachment_update (meta/access/meta_access.h). */
 #pragma once
 
 #include "meta/op/meta_op.h"

@@ -25,7 +25,8 @@
 
 /* --- attaching ---------------------------------------------------------------------------------------------------- */
 
-/* Read the attachment's top directory. It must be empty, or else *exists is false and the name is free. */
+/* Reads the directory at which a store is to be attached. That directory must be empty, or not exist: then *exists is
+ * false. */
 static int read_attachment_root(struct run *u, const struct msg_attachment_add *msg, struct meta_inode *parent,
                                 struct meta_inode *dir, bool *exists)
 {
@@ -216,11 +217,12 @@ int op_attachment_remove(struct run *u)
         return -CV_DIRTY;
     if ((writeback_has_fences(u, msg->attachment) || writeback_may_keep_copies(u, msg->attachment)) &&
         !(msg->flags & ATTACHMENT_FORCE))
-        return -CV_STORE_WORKS; /* the next attachment would not know of the pending requests and staging copies */
+        /* Wait, since a later attachment would not know of the pending requests and staging copies. */
+        return -CV_STORE_WORKS;
     int r = writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE)
                 ? trash_has_entries(u, msg->attachment)
                 : 0;
-    if (r != 0) /* the bucket would keep the objects of removed files for ever */
+    if (r != 0) /* refuse while the trash has files, or the bucket would keep their objects for ever */
         return r < 0 ? r : -ENOTEMPTY;
     r = read_inode(u, k->attachment.inode, &dir);
     if (r == 0)
@@ -263,7 +265,8 @@ int op_attachment_set(struct run *u)
     r = put_reserve(u, 1, META_ATTACHMENT_MAX + 16);
     if (r < 0)
         return r;
-    struct meta_attachment_row row = k->attachment; /* the copy's texts are read before the row is replaced */
+    /* A shallow copy is safe: its strings are read before the row is replaced. */
+    struct meta_attachment_row row = k->attachment;
     meta_attachment_set_ack(&row, msg->ack_mode);
     put_op(u, REDO_attachment_set, row.inode, row.attachment, msg->ack_mode);
     put_attachment(u, &row);
@@ -316,10 +319,11 @@ int op_attachment_update(struct run *u)
         return -ENOENT;
     if (msg->freezes)
         return freeze_step(u, &k->attachment);
-    struct meta_attachment_row row = k->attachment; /* the copy's texts are read before the row is replaced */
+    /* A shallow copy is safe: its strings are read before the row is replaced. */
+    struct meta_attachment_row row = k->attachment;
     struct meta_inode dir;
     int r = update_params(u, msg, params, sizeof(params), &row);
-    /* The attachment's existing files were meant to stay. */
+    /* Refuse to turn eviction on later, since the attachment's existing files were meant to stay. */
     if (r == 0 && eviction_limit_of(&row) && !eviction_limit_of(&k->attachment))
         r = -EINVAL;
     if (r == 0)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG capability: what a worker's client may do with the content of files. It runs with that client's rights. */
+/* Handles MSG capability, with which a worker asks which files its client may read or write. The request runs with that
+ * client's rights. */
 #include "meta/access/meta_acl.h"
 #include "meta/format/meta_job.h"
 #include "meta/lease/meta_catalog.h"
@@ -21,7 +22,8 @@ static bool is_unreported(struct run *u, uint64_t inode)
     return inode >= log.ids_from && inode < log.ids_to;
 }
 
-/* The caller that results if the client tries to act as this user and group. A local user cannot act as another. */
+/* Returns the identity that the client gets if it tries to act as this user and group. A local user cannot act as
+ * another. */
 static struct meta_caller acting_as(const struct run *u, uint32_t uid, uint32_t gid)
 {
     const struct meta_rights *rights = &u->q->rights;
@@ -49,7 +51,8 @@ static uint8_t rights_as(const struct run *u, const struct meta_inode *i, uint32
     return FILE_STAT | (may(&c, i, MAY_READ) == 0 || may(&c, i, MAY_EXEC) == 0 ? FILE_READ : 0);
 }
 
-/* A key has the rights of every user that it can act as. */
+/* Returns the rights that the file's mode and ACL give the caller. An access key has the rights of every user that it
+ * can act as. */
 static uint8_t rights_by_mode(const struct run *u, const struct meta_inode *i)
 {
     uint8_t rights = rights_as(u, i, i->uid, i->gid);
@@ -97,7 +100,8 @@ struct survey {
     int inside;      /* the result of mark_ancestors() for `parent` */
 };
 
-/* Encode all inputs of rights_by_mode() and of the subtree check. Callers with equal bytes share their bits. */
+/* Encodes everything about the caller on which rights_by_mode() and the subtree check depend. Callers with the same
+ * encoding share their cached permissions. */
 static int describe_reader(const struct run *u, struct buf *to)
 {
     const struct meta_rights *rights = &u->q->rights;
@@ -109,8 +113,9 @@ static int describe_reader(const struct run *u, struct buf *to)
     return buf_append(to, facts, sizeof(facts)) ?: ids.n ? buf_append(to, ids.p, ids.n) : 0;
 }
 
-/* Mark the directories up to the subtree's top, so that moving one clears the bits. Returns 1 if the directory is in
- * the subtree and all were marked. Delegated directories send no notices, so they return 0. */
+/* Marks the directories up to the subtree's top in the cache of permissions, so that moving one of them clears the
+ * cache. Returns 1 if the directory is in the subtree and all were marked. A delegated directory gives 0, since its
+ * moves send no notices. */
 static int mark_ancestors(struct run *u, const struct survey *s, uint64_t directory)
 {
     const uint64_t top = u->q->rights.subtree;
@@ -141,8 +146,8 @@ static int check_readable(struct run *u, struct survey *s, uint64_t inode)
     return s->inside;
 }
 
-/* Mark the readable files in the page of `wanted`, except damaged ones. `wanted` comes last, since a request that lacks
- * rows runs again. */
+/* Caches which files the caller may read, for the page of inode ids around `wanted`. Damaged files are skipped.
+ * `wanted` is marked last, since a request that lacks rows runs again. */
 static int survey_page(struct run *u, struct survey *s, uint64_t wanted)
 {
     const uint64_t first = wanted - wanted % CATALOG_PAGE_INODES;

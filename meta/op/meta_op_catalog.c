@@ -23,7 +23,7 @@
 
 #define FRESH_MAX_NS (3600 * NS_PER_S)
 #define USES_MIN     4u   /* this many uses justify renewing the listing of a small directory */
-#define NAMES_A_USE  250u /* a large directory needs one more use for each this many names */
+#define NAMES_A_USE  250u /* a large directory needs one more use for every this many names */
 
 static_assert(ATTR_INLINE == INODE_HAS_INLINE, "clients see the flags of the row");
 static_assert(CATALOG_INLINE_INODES * INLINE_MAX <= CATALOG_INLINE_BYTES, "a run always fits");
@@ -53,8 +53,8 @@ static int read_readable(struct run *u, uint64_t id, struct meta_inode *ret)
 }
 
 /*
- * Returns the longest time for which a catalog may keep the directory. A directory may leave the caller's subtree
- * without a notice about its files. So confined callers renew each lease.
+ * Returns the longest time for which a catalog may keep the directory. A caller that is confined to a subtree gets only
+ * one lease term, because a directory may leave the subtree without a notice about its files.
  */
 static uint64_t fresh_max_ns(const struct run *u, const struct meta_inode *dir)
 {
@@ -118,20 +118,21 @@ static int append_directories(struct run *u, const struct directories *d, struct
 
 /* ---- files ---- */
 
-/* An inode does not know its name, but its key in the store nearly always ends with the name. */
+/* Returns the last component of the inode's key in the store. An inode does not store its name, but that component is
+ * nearly always the name. */
 static struct text name_by_key(const struct meta_inode *i)
 {
     const char *slash = i->ufs_at.n ? memrchr(i->ufs_at.p, '/', i->ufs_at.n) : NULL;
     return slash ? (struct text){slash + 1, i->ufs_at.n - (uint32_t)(slash + 1 - i->ufs_at.p)} : i->ufs_at;
 }
 
-/* Saved files of up to INLINE_MAX keep their content with the master. */
+/* Does the master keep the file's content? It does for saved files of up to INLINE_MAX bytes. */
 static bool is_inline(const struct meta_inode *i)
 {
     return i->flags & INODE_HAS_INLINE && !i->base_bytes && i->size && i->size <= INLINE_MAX;
 }
 
-/* A mount shows the time of each directory on a path. Other clients only pass through. */
+/* Is the caller a mount? A mount needs the modification time of each directory on a path, and other clients do not. */
 static bool is_for_mount(const struct run *u)
 {
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
@@ -139,8 +140,8 @@ static bool is_for_mount(const struct run *u)
 }
 
 /*
- * Returns why pages omit an inode, if they do. Pages have directories, and saved files with one name, no writer and an
- * equal object.
+ * Returns why catalog pages omit an inode, or CATALOG_HAS_IT. Pages have directories, and saved files that have one
+ * name, no writer, and the same content as their object.
  */
 static enum catalog_left_out left_out_reason(struct run *u, const struct meta_inode *i)
 {
@@ -180,7 +181,9 @@ static int read_entry(struct run *u, const struct meta_inode *i, struct rec_cata
     return 1;
 }
 
-/* A new leader does not know which files a session writes until the session has reported them. */
+/*
+ * Does the leader know which files the caller is writing? A new leader does not, until the session has reported them.
+ */
 static bool knows_writes_of_caller(const struct run *u, uint32_t attachment)
 {
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
@@ -215,7 +218,8 @@ int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalo
 
 /* ---- paths for tickets ---- */
 
-/* Walk to a directory through the current rows, without querying the store. The granted state has their age. */
+/* Walks to a directory through the cached rows, without querying the store. The lease that is then granted takes their
+ * age into account. */
 static int walk_cached_path(struct run *u, struct rec_catalog_path use, struct catalog_path *p)
 {
     struct meta_dentry next = {.child = META_ROOT};
@@ -241,8 +245,8 @@ static int walk_cached_path(struct run *u, struct rec_catalog_path use, struct c
 }
 
 /*
- * Describes the object of a name for a ticket. *ret stays as it is for a file that can have no ticket. A directory's
- * state covers only files with that parent.
+ * Describes the object of a name for a ticket. *ret stays as it is for a file that can have no ticket. That includes a
+ * hard link whose parent is another directory, which this directory's lease does not cover.
  */
 static int read_object(struct run *u, uint64_t directory, struct text name, struct rec_catalog_object *ret)
 {
@@ -268,7 +272,7 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
 
 static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
-    struct catalog_path p; /* The struct is not cleared, since a request has hundreds of short paths. */
+    struct catalog_path p; /* The struct is not cleared, to save time: a request has hundreds of short paths. */
     uint8_t bytes[CATALOG_STATE_SIZE];
     struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
     p.refused = false;
@@ -338,7 +342,8 @@ struct page {
     int readable;                 /* the result of read_readable() for `parent` */
 };
 
-/* May the page have this inode? No worker checks the access to inline content, so the caller needs the right to read that. */
+/* May the page have this inode? For a file with inline content, the caller needs the right to read it, since no worker
+ * checks that access. */
 static bool is_wanted(const struct run *u, const struct page *p, const struct meta_inode *i)
 {
     return (!(i->flags & INODE_UNCHECKED) || p->flags & CATALOG_UNCHECKED) &&

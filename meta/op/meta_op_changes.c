@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG changes: a mount sends the log of changes that it made in its delegated directories (meta_delegation.h). The
- * leader executes the log, grants a claimed directory, and returns new terms.
+ * Handles MSG changes, with which a mount sends the log of changes that it made in its delegated directories
+ * (meta_delegation.h). The leader executes the log, grants a newly requested delegation, and returns the ids and
+ * workers that the mount may use next.
  *
  * Each change runs as an ordinary operation. The message stops at a change that lacks a row or memory, and the client
  * resends the rest. A failed change, or a gap in the numbers, ends the session. So the namespace always has a prefix of
@@ -61,7 +62,7 @@ static int give_back(struct changes_run *t, struct run *u)
     if (r < 0)
         return r;
     root.delegation_root = 0;
-    put_inode(t->u, &root); /* with a notice: the mount may have older attributes under a lease */
+    put_inode(t->u, &root); /* notify the mount too, since it may have older attributes under a lease */
     t->log.delegation_count--;
     t->session->gave_back_ns = u->now_ns;
     return 0;
@@ -83,7 +84,7 @@ static const struct change_kind {
 #undef KIND
 };
 
-/* Returns the kind of a logged change, or NULL if no log may have this change. */
+/* Returns the kind of a change in a delegation's log, or NULL if no such log may have this change. */
 static const struct change_kind *kind_of(const struct changes_run *t, const struct rec_change *c)
 {
     bool next_inode = c->inode == t->log.ids_from && c->inode < t->log.ids_to && c->block_shift >= SHIFT_MIN &&
@@ -95,8 +96,8 @@ static const struct change_kind *kind_of(const struct changes_run *t, const stru
 }
 
 /*
- * Runs a logged change as an ordinary operation. Supplementary groups are ignored, because the client acknowledges no
- * change that depends on them.
+ * Runs one change of a delegation's log as an ordinary operation. Supplementary groups are ignored, because the client
+ * acknowledges no change that depends on them.
  */
 static int run_as_request(struct changes_run *t, struct run *u)
 {
@@ -118,7 +119,7 @@ static int run_as_request(struct changes_run *t, struct run *u)
     if (r == 0)
         r = kind->run(u);
     t->log.ids_from += r == 0 && kind->how == MAKES_INODE;
-    /* A new leader may purge a file without a name before the last changes to it arrive. */
+    /* Ignore a change to a file that is gone: a new leader may purge a nameless file before its last changes arrive. */
     return r == -ESTALE && kind->how == BY_INODE ? 0 : r;
 }
 
@@ -136,8 +137,8 @@ static int run_change(struct changes_run *t, const struct rec_change *c)
     return 0;
 }
 
-/* The first change needs the database, so later ones probably do too. Collect their missing rows now, or each would
- * take another message. They may depend on each other, so their errors are ignored. */
+/* Collects the missing rows of the later changes, after the first change has needed the database. Otherwise each would
+ * take another message. The changes may depend on each other, so their errors are ignored. */
 static int find_later_needs(struct changes_run *t, uint64_t first, int result)
 {
     rec_for_each (change, c, &t->msg.changes) {
@@ -183,7 +184,7 @@ static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
            !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id) && !catalog_has(u, d);
 }
 
-/* Grant the claimed directory, if possible. A retry gets the same response, unless the directory was given back. */
+/* Grants the requested delegation, if possible. A retry gets the same response, unless the delegation was returned. */
 static void claim(struct changes_run *t)
 {
     struct run *u = t->u;
@@ -195,7 +196,8 @@ static void claim(struct changes_run *t)
             return;
         d.delegation_session = t->msg.session;
         d.delegation_root = d.id;
-        writeback_attributes(u, &d, 0); /* Write-back must not count as finished before the directory is given back. */
+        /* Queue the directory, so that write-back does not count as finished before the delegation is returned. */
+        writeback_attributes(u, &d, 0);
         put_inode_without_notice(u, &d);
         t->log.delegation_count++;
     }
@@ -216,7 +218,8 @@ static void give_ids(struct changes_run *t)
     t->log.ids_to = m->next_id += min(bound(meta_own_ids), m->id_limit - m->next_id);
 }
 
-/* Choose the workers for the mount's next blocks. The changing ids make each response choose other ones. */
+/* Chooses the workers for the mount's next blocks. The choice depends on the log's position, so each response names
+ * other workers. */
 static struct text choose_workers(const struct changes_run *t)
 {
     const struct meta *m = t->u->m;
@@ -270,7 +273,7 @@ static uint8_t *headroom_put(uint8_t *p, uint64_t quota, struct quota_headroom h
     return p + DELEGATION_HEADROOM_BYTES;
 }
 
-/* Encode the headroom of each quota. In the request's data, they follow the workers of the terms. */
+/* Encodes the free space and inodes of each quota. In the request's data buffer, they follow the list of workers. */
 static struct text headrooms(const struct changes_run *t)
 {
     uint8_t *first = t->u->q->data.p + WORKERS_BYTES, *p = first;
@@ -285,7 +288,7 @@ static struct text headrooms(const struct changes_run *t)
 
 /* --- the message --- */
 
-/* Put the slot row of the log. Every put_reserve() includes a slot row. */
+/* Writes the state of the delegation's log into its slot row. Every put_reserve() includes a slot row. */
 static void put_log(struct changes_run *t, const struct meta_slot_row *before)
 {
     uint8_t key[META_KEY_MAX], value[META_SLOT_MAX];
@@ -312,7 +315,8 @@ static int execute_logged_changes(struct changes_run *t)
     if (!u->dry &&
         ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
         return r;
-    if (!u->dry && !before.ids_to && ids_left(u, 1) < 0) /* a log's row needs a range of ids */
+    /* Wait for free inode ids, since the log's row needs a range of them. */
+    if (!u->dry && !before.ids_to && ids_left(u, 1) < 0)
         return -CV_BUSY;
     r = run_changes(t);
     if (u->dry || (is_passing(r) && t->log.sequence == before.sequence))
@@ -345,12 +349,12 @@ int op_changes(struct run *u)
         return 0;
     }
     q->barrier.refused = true;
-    q->as_of_ns = 0; /* query no store */
+    q->as_of_ns = 0; /* accept metadata of any age, so that no store is queried */
     q->caller.session = t.msg.session;
     int r = execute_logged_changes(&t);
     q->caller = sender;
     q->message.changes = t.msg;
     q->response.changes = t.response;
-    q->barrier.deadline_ns = 0; /* nobody else has a lease on what the log has changed */
+    q->barrier.deadline_ns = 0; /* wait for no notices: nobody else has a lease on what the log has changed */
     return r;
 }

@@ -114,7 +114,8 @@ static void grant_spread(struct grant *g, uint32_t k, uint32_t wanted, uint64_t 
     row->replica_count = s.count;
 }
 
-/* Replace the worker `avoid` with one on another host, and keep the others. Returns whether there was one. */
+/* Replaces the worker `avoid` with one on another host, and keeps the block's other workers. Returns whether it has
+ * found a replacement. */
 static bool grant_replace(struct grant *g, uint32_t k, uint64_t avoid)
 {
     struct meta_extent *row = &g->blocks[k].row;
@@ -163,8 +164,8 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
 }
 
 /*
- * Chooses the workers for a new block. A writer that cannot mark replicas stale would fail with any of them. So it gets
- * one, and the repair adds more.
+ * Chooses the workers for a new block. An older writer that cannot mark replicas stale would fail if any replica fails.
+ * So it gets one replica, and the repair adds more.
  */
 static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
@@ -212,8 +213,8 @@ static bool grant_unchecked(const struct grant *g)
 }
 
 /*
- * Returns the extent flags that the grant sets. An overwrite makes the row unsettled (meta_replica.h). Older writers do
- * not announce overwrites, so all their grants do.
+ * Returns the extent flags that the grant sets. An overwrite sets EXTENT_UNSETTLED, since the replicas may then differ
+ * (meta_replica.h). Older writers do not announce overwrites, so all their grants set it.
  */
 static uint32_t grant_flags(const struct grant *g, uint32_t k)
 {
@@ -229,7 +230,8 @@ static bool grant_renews(const struct grant *g, uint32_t k)
     return msg->flags & GRANT_RENEW && g->blocks[k].block == msg->first_block;
 }
 
-/* Does the session keep its grant of the block, and begin to overwrite a settled row? */
+/* Does the session keep its grant of the block, but begin to overwrite replicas that are known to be equal? Then the
+ * row needs EXTENT_UNSETTLED. */
 static bool grant_unsettles(const struct grant *g, uint32_t k)
 {
     const struct meta_extent *row = &g->blocks[k].row;
@@ -245,7 +247,8 @@ static void grant_put_row(struct grant *g, uint32_t k)
     }
     extent_flag(g->u->m, row, grant_flags(g, k));
     row->writer = g->u->q->caller.session;
-    for (uint32_t w = 0; w < row->replica_count; w++) /* an empty block may have moved to a stale worker */
+    /* Drop the block's workers from its stale list, since an empty block may have moved to one. */
+    for (uint32_t w = 0; w < row->replica_count; w++)
         extent_forget_stale(row, row->replicas[w]);
     if (!g->blocks[k].ours) {
         g->blocks[k].before = g->blocks[k].old ? row->epoch : 0;
@@ -263,7 +266,9 @@ static void grant_put(struct grant *g)
     const bool overwrites = overwrite_by_grant(i, &u->q->message.write_grant);
     if (overwrites)
         i->overwrites++;
-    /* otherwise the file has had its epoch since its creation. */
+    /*
+     * Take a new epoch, except for a delegated or provisional change: such a file has had its epoch since its creation.
+     */
     if (g->fresh && !was_acknowledged(u) && !u->provisional)
         i->epoch = next_epoch(u, i);
     else if (g->fresh && !u->logged)
@@ -304,8 +309,9 @@ static int grant_fill_response(struct grant *g)
 }
 
 /*
- * A grant waits for an upload only if the file has no other writer. Such a writer would wait for the write lease all
- * that time, and its deadline does not move.
+ * Lets a grant wait for a running upload of its blocks. It waits for as long as the upload makes progress only if the
+ * file has no other writer. Another writer would wait for the write lease all that time, and its deadline is not
+ * extended.
  */
 static int grant_await_upload(struct grant *g, const struct msg_write_grant *msg)
 {
@@ -323,7 +329,8 @@ int op_write_grant(struct run *u)
     if (r < 0)
         return r;
     struct handle *h = write_handle(u, msg->handle, msg->inode);
-    if (!h && !was_acknowledged(u)) /* a new leader gets a delegation's log before its handles */
+    /* A delegated or resent change needs no handle: a new leader gets it before the handles. */
+    if (!h && !was_acknowledged(u))
         return -EBADF;
     if (h && handle_lacks_write_lease(u, h))
         return -CV_STALE_EPOCH;
@@ -405,8 +412,8 @@ static int fence_rows(struct run *u, const struct meta_inode *i, bool put, uint3
 }
 
 /*
- * Gives the blocks of an ended session a new epoch. The new epoch refuses the ended session's late commits. Workers of
- * 0.3 know no fences, and learn it from readers.
+ * Gives the blocks of an ended session a new epoch, so that its late commits are refused. Workers of version 0.3 get no
+ * revocations from the leader, and learn the epoch from readers.
  */
 int inner_fence(struct run *u)
 {
@@ -461,7 +468,8 @@ static int lengths_read(struct run *u, const struct meta_inode *i, const struct 
     return missing < 0 ? missing : i->flags & INODE_HAS_INLINE && !block_0 ? -EINVAL : 0;
 }
 
-/* Do blocks rule out inline content? Those of an inline file do only while another session may still commit them. */
+/* Has the file blocks that rule out inline content? The blocks of a file that is still inline do so only while another
+ * session may commit them. */
 static bool has_blocks(const struct run *u, const struct meta_inode *i)
 {
     if (i->base_bytes || !(i->flags & INODE_HAS_EXTENTS))
@@ -484,8 +492,8 @@ static int commit_read(struct run *u, const struct meta_inode *i, const struct m
 }
 
 /*
- * Records what a commit says about a block's replicas. After another grant, the row may name workers that never got the
- * writer's version.
+ * Records what a commit says about a block's replicas. min_epoch is raised only if no other grant came in between,
+ * since the row may then name workers that never got the writer's version.
  */
 static void commit_replicas(const struct run *u, const struct rec_written_length *w, struct meta_extent *row)
 {
@@ -500,7 +508,7 @@ static void lengths_put(struct run *u, struct meta_inode *i, const struct msg_wr
 {
     rec_for_each (written_length, w, &msg->lengths) {
         struct meta_extent row, before;
-        /* read the row again, since a commit may name one block twice. */
+        /* Read the row again, since a commit may name one block twice. */
         int r = extent_read(u, i->id, w.block, &before);
         assert(r == 0);
         row = before;
@@ -533,7 +541,8 @@ static void inline_put(struct run *u, struct meta_inode *i, struct text data)
     i->flags |= INODE_HAS_INLINE;
 }
 
-/* Scratch files expire by their ctime, so it must advance even if the writer's clock is behind. */
+/* Sets the file's times from a commit. The ctime is at most a minute behind the leader's clock, even if the writer's
+ * clock is. It must advance, because scratch files expire by their ctime. */
 static void commit_times(const struct run *u, const struct meta_inode *before, const struct msg_write_commit *msg,
                          struct meta_inode *i)
 {
@@ -565,7 +574,7 @@ static void commit_put(struct run *u, struct meta_inode *i, const struct msg_wri
     uint64_t size = v & COMMIT_INLINE ? msg->inline_data.n : i->size;
     if (v & COMMIT_SIZE)
         size = max(size, msg->size);
-    content_changed(u, i); /* even a commit that carries only a time may follow an overwrite */
+    content_changed(u, i); /* count a change even if the commit carries only a time, since it may follow an overwrite */
     if (v & COMMIT_LENGTHS)
         lengths_put(u, i, msg);
     if (v & COMMIT_INLINE)
@@ -642,7 +651,8 @@ int op_write_commit(struct run *u)
     return 0;
 }
 
-/* Close the handle on a retry too. An earlier leader may have executed the commit, and we still have the handle. */
+/* A retry closes the handle too. An earlier leader may have executed the commit, while this leader still has the
+ * handle. */
 void write_commit_again(struct run *u)
 {
     const struct msg_write_commit *msg = &u->q->message.write_commit;

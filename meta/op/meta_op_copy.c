@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's part of the copy operation, which repairs, settles and moves blocks (worker/repair/copy_block.h has the
- * worker's).
+ * Handles the requests with which workers repair, reconcile and move the replicas of written blocks
+ * (worker/repair/copy_block.h has the worker's part).
  *
  *      repair_scan   which rows need a copy, and which worker should run it
  *      copy_begin    the row gets a new version; a worker makes its replicas and a target equal under it, and syncs them
  *      copy_end      if the row is still as it was, the equal ones are its replicas
  *
- * Every grant, truncation and copy_begin changes the epoch, and every stale mark the number of replicas. So copy_end
- * never accepts an outdated copy, and the leader keeps no state of one.
+ * Every grant, truncation and copy_begin changes the epoch, and marking a replica as stale changes the number of
+ * replicas. So copy_end never accepts an outdated copy, and the leader keeps no state of a running copy.
  *
  * A writer may have acknowledged bytes that the row does not count yet, and a worker would truncate them at the first
  * request under a new version. So a copy first pauses the file's writers (meta_pause.h).
@@ -30,7 +30,7 @@ struct plan {
     enum repair_state state;
 };
 
-/* Returns a writer that no notice reaches, so that it cannot be made to yield. */
+/* Returns a writer that the leader's notices do not reach, so that it cannot be made to give up its write lease. */
 static const struct handle *deaf_writer(const struct run *u, uint64_t inode)
 {
     return active_writer(u, inode, REACHABLE_NEVER) ?: active_writer(u, inode, REACHABLE_NO_MORE);
@@ -55,8 +55,9 @@ static uint64_t choose_target(const struct meta *m, uint64_t inode, uint32_t ind
 }
 
 /*
- * Returns the state of a block's repair. Writers pause only for a missing, damaged or leaving replica: the next
- * overwrite would unsettle the row again.
+ * Returns the state of a block's repair. Writers are paused only for a replica that is missing, damaged or on a
+ * draining worker. Replicas that merely may differ are not worth a pause, since the next overwrite would make them
+ * differ again.
  */
 static enum repair_state state_of(const struct run *u, const struct meta_inode *i, const struct meta_extent *row,
                                   const struct plan *p)
@@ -185,7 +186,8 @@ static int copied_put(struct run *u, struct copied *c, bool new_version)
 
 /* --- copy_begin --------------------------------------------------------------------------------------------------- */
 
-/* Pause the file's writers. Returns whether all have yielded. The others get a notice. */
+/* Pauses the file's writers, and returns whether all have given up their write lease. Those that have not are sent a
+ * notice. */
 static bool take_write_lease(struct run *u, uint64_t inode)
 {
     if (!pause_begin(u, inode, PAUSE_COPY))
@@ -205,7 +207,8 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
         return 0;
     }
     int r = buf_reserve(&u->q->data, 512);
-    extent_flag(u->m, &c->row, 0); /* upgrade the row first, before the new version hides that it is old */
+    /* Set the flags of an old-format row first, since the new version would hide that it is old. */
+    extent_flag(u->m, &c->row, 0);
     if (r < 0 || (r = copied_put(u, c, true)) < 0)
         return r;
     handle_end_grants(&u->m->sessions, c->inode.id, 0);
@@ -218,7 +221,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
     return 0;
 }
 
-/* Blocks for which memory runs out are left for the next request. */
+/* If memory runs out, the remaining blocks are left for the next request. */
 int op_copy_begin(struct run *u)
 {
     const struct wire_list *blocks = &u->q->message.copy_begin.blocks;
@@ -238,19 +241,20 @@ int op_copy_begin(struct run *u)
 
 /* --- copy_end ----------------------------------------------------------------------------------------------------- */
 
-static bool stays(const struct meta *m, const struct copied *c, uint64_t worker)
+static bool keeps_replica(const struct meta *m, const struct copied *c, uint64_t worker)
 {
     return worker != move_leaves(m, c->inode.id, c->index) &&
            (replica_state(m, worker) & (META_WORKER_IN | META_WORKER_DRAINS)) == META_WORKER_IN;
 }
 
-/* Surplus replicas are dropped from the end. So put those first that a new block would get, on different racks. */
+/* Sorts the equal copies so that those come first that a new block would get, on different racks. Surplus replicas are
+ * then dropped from the end. */
 static void order_surplus(const struct meta *m, const struct copied *c, uint64_t *equal, uint32_t count)
 {
     struct meta_spread s = {.inode = c->inode.id,
                             .block = c->index,
                             .workers = {equal[0]},
-                            .count = stays(m, c, equal[0]),
+                            .count = keeps_replica(m, c, equal[0]),
                             .wanted = replicas_most(m, &c->inode),
                             .preferred = equal,
                             .preferred_count = count,
@@ -273,12 +277,12 @@ static void take_equal(const struct meta *m, struct copied *c, const uint64_t *e
     const struct meta_extent before = *row;
     uint32_t staying = 0;
     for (uint32_t k = 0; k < count; k++)
-        staying += stays(m, c, equal[k]);
+        staying += keeps_replica(m, c, equal[k]);
     bool complete = staying >= replicas_possible(m, &c->inode);
     row->replica_count = 0;
     for (uint32_t k = 0; k < count; k++) {
         extent_forget_stale(row, equal[k]);
-        bool wanted = !complete || (stays(m, c, equal[k]) && row->replica_count < replicas_most(m, &c->inode));
+        bool wanted = !complete || (keeps_replica(m, c, equal[k]) && row->replica_count < replicas_most(m, &c->inode));
         if (wanted && !extent_held_by(row, equal[k]))
             row->replicas[row->replica_count++] = equal[k];
     }

@@ -92,7 +92,7 @@ int op_worker_blocks(struct run *u)
     for (uint32_t seen = 0; r == 0 && (r = scan_next(&s, &key, &value)) == 0 && seen < page; seen++)
         r = list_if_held(u, key, value, &count);
     uint32_t list_bytes = (uint32_t)data->n;
-    if (r == 0) /* note the first row of the next page */
+    if (r == 0) /* append the key of the next page's first row */
         r = buf_append(data, key.p, key.n);
     scan_fini(&s);
     u->q->response.worker_blocks.blocks = (struct wire_list){data->p, list_bytes, count};
@@ -120,7 +120,8 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
         const bool counts = replica_counts(u->m, row->replicas[k]);
         const bool stops = is_stopped(u->q->message.stop_check.stopped, row->replicas[k]);
         const unsigned state = replica_state(u->m, row->replicas[k]);
-        up += counts || (stops && state & META_WORKER_FAILED); /* a failed disk may still serve the last replica */
+        /* A worker with a failed disk counts as up, since it may still serve the last replica. */
+        up += counts || (stops && state & META_WORKER_FAILED);
         left += counts && !stops;
         down += !counts && state & META_WORKER_IN;
     }
@@ -181,7 +182,7 @@ static int move_put(struct run *u, struct move *m)
     return 0;
 }
 
-/* A new leader knows the open files only when all sessions have reported them. */
+/* May a client be writing the file? A new leader assumes so until all sessions have reported their open files. */
 static bool may_be_written(const struct meta *m, uint64_t inode)
 {
     return m->sessions.unreported || handle_writer(&m->sessions, inode, 0);
@@ -194,7 +195,7 @@ static int name_writer(struct run *u, const struct move *m)
     return r;
 }
 
-/* The best worker that takes data and has no copy yet; 0: none. */
+/* Returns the best worker that accepts data and has no copy of the block yet, or 0. */
 static uint64_t choose_target(const struct meta *meta, const struct move *m)
 {
     uint64_t order[META_REPLICAS_MAX + 1];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the number of names within its bound. The leader does not know what is cached, so one worker drives this
- * (worker/job/worker_forgetting.h):
+ * Keeps the number of names in the master within its limit, by forgetting unused imported files. The leader does not
+ * know what the workers have cached, so one worker drives this (worker/job/worker_forgetting.h):
  *
  *      forget_scan     the leader offers files that it could forget, in the order of their rows
  *                      the worker leaves out those that any worker has blocks of
@@ -33,7 +33,8 @@
 #include "meta/writeback/writeback.h"
 
 #define LOW_TENTHS 9 /* forgetting stops at this many tenths of the bound */
-/* The bitmap of uses has one bit for this many bytes of the tree. A name in the tree takes about 180. */
+/* The bitmap of recently used inodes has one bit for this many bytes of the name cache. A cached name takes about 180
+ * bytes. */
 #define MEMORY_A_BIT    32
 #define RESPONSE_LEASES 3 /* the worker waits this many leases for the responses of mounts */
 
@@ -97,15 +98,16 @@ uint64_t meta_forget_held_stamp(const struct meta *m)
 
 /* ---- which files may be forgotten ---- */
 
-/* A web server cannot list all its files. The cached models of a hub must stay complete while the hub is away. */
+/* Can the store bring forgotten names back? A web server cannot list all its files. The cached models of a hub must
+ * stay complete while the hub is unreachable. */
 static bool can_list_again(const struct run *u, uint32_t attachment)
 {
     const struct meta_attachment_row *row = &registry_find(&u->m->attachments, attachment)->attachment;
     return !row->freeze_state && (attachment_is_bucket(row->uri) || attachment_has_directories(row->uri));
 }
 
-/* A writable directory must have no write-back work, delegation or quota. A quota would lose the bytes of forgotten
- * files, and let writers use them again. */
+/* May files of this writable directory be forgotten? It must have no write-back work, delegation or quota. A quota
+ * would lose the bytes of forgotten files, and let writers use them again. */
 static bool is_at_rest(struct run *u, const struct meta_inode *dir)
 {
     return writeback_is_idle(u, dir->attachment, UINT64_MAX) && !dir->quota && !delegation_may_exist(u, dir);
@@ -126,8 +128,8 @@ static bool may_lose_files(struct run *u, const struct meta_inode *dir)
     return read_only(u, dir->attachment) || is_at_rest(u, dir);
 }
 
-/* Would a new import restore this inode exactly? It may take its owner from the directory. Extended attributes in a
- * writable attachment may have been set here. */
+/* Would a new import restore this inode exactly? An import may take the owner from the directory. In a writable
+ * attachment, extended attributes may have been set here, and would be lost. */
 static bool is_as_imported(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     if (i->flags & ~(uint32_t)(INODE_UNCHECKED | ATTR_INCOMPLETE) || i->epoch || i->writeback_due_ns)
@@ -192,7 +194,7 @@ static int read_file(struct visit *v, uint64_t inode, struct meta_inode *ret)
     return r > 0 ? may_forget(v->u, &v->dir, ret) : r;
 }
 
-/* A unique id of the current period, also across leaders. */
+/* Returns an id of the current period of use tracking (meta_used.h) that is unique, also across leaders. */
 static uint64_t period_of(const struct meta *m)
 {
     return (uint64_t)m->epoch << 32 | (uint32_t)m->forgetting.used.period;
@@ -265,7 +267,8 @@ int op_forget_scan(struct run *u)
 
 /* ---- held_directories ---- */
 
-/* A held directory counts as used, so the mounts are not queried about it again for a period. */
+/* A directory that a mount's kernel still references counts as used, so the mounts are not queried about it again for a
+ * period. */
 int op_held_directories(struct run *u)
 {
     const struct msg_held_directories *msg = &u->q->message.held_directories;
@@ -320,7 +323,8 @@ static int read_all(struct run *u, struct plan *p)
     return v.missing;
 }
 
-/* An interrupted listing would resume after its bookmark, and assume that the names before it are still here. */
+/* Deletes the saved position of the directory's interrupted listing. Otherwise the listing would resume there, and
+ * assume that the earlier names are still here. */
 static void erase_bookmark(struct run *u, uint64_t directory)
 {
     const char slot = (char)directory;
@@ -347,8 +351,8 @@ static void put_directory(struct visit *v, uint32_t files)
     f->files += files;
 }
 
-/* Mounts are queried only about directories that one has got. A speculative listing can import thousands of others for
- * one lookup. */
+/* May a mount's kernel still reference the directory? The mounts are queried only if one of them was ever shown the
+ * directory, because a speculative listing can import thousands of others for one lookup. */
 static bool may_be_in_a_kernel(struct meta *m, uint64_t directory)
 {
     return forget_mount_may_have(m, directory) && !mounted_query(&m->forgetting.mounted, directory);
@@ -368,7 +372,8 @@ int op_forget(struct run *u)
         return -E2BIG;
     if (!meta_forget_is_due(u->m))
         return 0;
-    /* Workers have reported that they lack these files. We must still know of each use since then. */
+    /* Refuse an old request. Workers have reported that they lack these files, and the leader must still know of each
+     * use since then. */
     if (period_of(u->m) - msg->period > 1)
         return -ESTALE;
     int r = read_all(u, &p);
@@ -384,7 +389,7 @@ int op_forget(struct run *u)
         }
         r = enter_directory(&v, f.directory);
         const uint32_t mark = texts_mark(u);
-        /* The request may name a file twice. */
+        /* Check the file again, since the request may name it twice. */
         const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0;
         if (may_go && !catalog_withdraw(u, &i)) {
             a->recalled++;

@@ -6,17 +6,19 @@
 #include "meta/step/meta_fsck.h"
 #include "meta/op/meta_op.h"
 
-/* A larger directory is not compared with the tree, which is unordered: each page would visit all names. */
+/* A directory with more names is not compared with the master's name cache. That cache is unordered, so each page would
+ * visit all names. */
 #define TREE_NAMES_MAX 4096u
 
 struct page {
     struct run *u;
     enum meta_table table;
-    uint8_t key[META_KEY_MAX]; /* a copy of the current row's key, since noting a need moves fetched rows */
+    /* A copy of the current row's key, since requesting another row may move the fetched ones. */
+    uint8_t key[META_KEY_MAX];
     uint32_t key_n;
     uint32_t count;            /* rows in the response */
     struct rec_fsck_row owner; /* the inode in the previous row's key */
-    uint32_t in_tree;          /* names of the page that the tree has, too */
+    uint32_t in_tree;          /* the page's names that are also in the name cache */
     bool tree_differs;
 };
 
@@ -45,7 +47,8 @@ static void compare_name(struct page *p, const struct rec_fsck_row *row, struct 
             n ? name_child(n) != d.child || n->object.type != d.type : directory && directory->flags & NODE_COMPLETE;
 }
 
-/* Has the tree more names than the page after `after`, up to `last` (empty: to the end)? */
+/* Does the name cache have more names of the directory than this page, between `after` and `last`? An empty `last`
+ * means the end. */
 static bool tree_has_more(const struct page *p, uint64_t id, struct text after, struct text last)
 {
     const struct tree *t = &p->u->m->tree;
@@ -126,7 +129,8 @@ static const struct range {
     [FSCK_JOBS] = {META_TABLE_record, 1, take_keyed},
 };
 
-/* Checks the newest version of a row. A scan misses the deltas of an unordered table, so this searches those. */
+/* Checks the newest version of a row. For a table that the deltas do not keep sorted, a scan misses the deltas' rows,
+ * so this looks the key up there. */
 static int take_newest(struct page *p, const struct range *range, struct text value)
 {
     struct text key = key_of(p->key, p->key_n);
@@ -137,7 +141,8 @@ static int take_newest(struct page *p, const struct range *range, struct text va
     return newer && newer->deleted ? 0 : range->take_row(p, newer ? row_value(newer) : value);
 }
 
-/* Check one page. Leaves its last key in p, or none at the end of the range. It notes all missing rows at once. */
+/* Checks one page of rows, and leaves its last key in p, or no key at the end of the range. It requests all missing
+ * rows at once. */
 static int take_page(struct page *p, const struct range *range, struct text from)
 {
     struct scan s;
@@ -174,7 +179,7 @@ static int scan_range(struct run *u, const struct msg_fsck_scan *msg, struct msg
         meta_key_id(range->table, 0, prefix);
     else
         meta_key_inode(msg->inode, prefix);
-    /* A scan needs a key to begin at, and every id begins with a zero byte. */
+    /* Begin at a zero byte by default: a scan needs a first key, and every id begins with a zero byte. */
     struct text from = msg->after.n ? msg->after : key_of(prefix, max(range->prefix_n, 1u));
     if (from.n < range->prefix_n || from.n > META_KEY_MAX || memcmp(from.p, prefix, range->prefix_n) != 0)
         return -EINVAL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Imports the names of an under file system, up to META_IMPORT_NAMES at a time, and sweeps those that it has lost.
- * Below, "here" is the namespace, and "there" is the store.
+ * Imports the names of an under file system, up to META_IMPORT_NAMES at a time, and removes (sweeps) those that the
+ * store has lost. Below, "here" is the namespace, and "there" is the store.
  *
  *   not here                          created: base_version 1, base_bytes its size, ufs_at its name in the key
  *   here, the same object             left alone
@@ -24,8 +24,8 @@
  * come later, in mode fs too. No kernel reports which directories it needs. So a vacant one goes only after a week,
  * and only if it was not used lately. meta_vacant.h says what changes do to it.
  *
- * A directory with a quota or a key stays, with its parents. With over 1,024 of those, any directory stays until its
- * subdirectories were listed again.
+ * A directory with a quota or a key stays, with its parents. With over 1,024 quotas or keys, any directory stays until
+ * its subdirectories were listed again.
  */
 #include <dirent.h>
 
@@ -60,7 +60,7 @@ struct import {
     struct meta_inode dir;
     bool written; /* the attachment was ever written to */
     const struct attachment_owner *owner;
-    bool truth; /* mode fs: a listed directory ignores the store, unless a user compares */
+    bool truth; /* mode fs: a completely listed directory ignores the store, unless a user runs cv refresh */
     bool was_unlisted, is_bucket;
     bool follows_growth, is_freezing;
     uint64_t bytes;
@@ -73,17 +73,18 @@ struct import {
 
 static struct text etag_of(const struct meta_import_name *n)
 {
-    /* without an ETag, times and sizes are compared. */
+    /* An ETag that is too long is dropped. Then times and sizes are compared. */
     return n->etag.n <= META_ETAG_MAX ? n->etag : (struct text){NULL, 0};
 }
 
 static bool same_object(const struct meta_inode *i, const struct meta_import_name *n)
 {
     struct text etag = etag_of(n);
-    /* The size counts even with the same ETag, which may date from the middle of a change. */
+    /* Compare the size even if the ETag is the same, since the ETag may date from the middle of a change. */
     if (i->ufs_length != n->size)
         return false;
-    /* The same bytes were written again, perhaps with other headers than the record has. A HEAD gives whole seconds. */
+    /* A later time counts as a change for a file with xattrs: the same bytes were written again, perhaps with other
+     * headers. The margin allows for a HEAD, which gives whole seconds. */
     if (i->xattr_count && i->ufs_mtime_ns && n->mtime_ns >= i->ufs_mtime_ns + REWRITTEN_NS)
         return false;
     if (i->ufs_etag.n && etag.n)
@@ -101,8 +102,9 @@ static bool same_kind(const struct meta_inode *i, const struct meta_import_name 
     return S_ISLNK(i->mode) ? text_equal(i->target, n->target) : n->target.n == 0;
 }
 
-/* A file that only a HEAD has found loses its name to a directory, even in mode fs or to an older result. */
-static bool gives_way(const struct meta_inode *i, const struct meta_import_name *n)
+/* Must the file give its name to a directory of the store? A file that only a HEAD has found does, even in mode fs, and
+ * even if the directory's result is older. */
+static bool yields_to_directory(const struct meta_inode *i, const struct meta_import_name *n)
 {
     return n->directory && (i->flags & (INODE_UNCHECKED | INODE_LOCAL_ATTRS)) == INODE_UNCHECKED;
 }
@@ -110,12 +112,13 @@ static bool gives_way(const struct meta_inode *i, const struct meta_import_name 
 /* May the import remove or replace i? n: the store's entry, or NULL if it has none. */
 static bool may_go(const struct import *m, const struct meta_inode *i, const struct meta_import_name *n)
 {
-    const bool is_truth = m->truth && !(n && gives_way(i, n));
+    const bool is_truth = m->truth && !(n && yields_to_directory(i, n));
     return i->ufs_at.n && !(i->flags & INODE_DIRTY) && !is_truth &&
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* Returns 1 if i must stay for what may be below it. */
+/* Returns 1 if the directory i must not be removed, because unsaved changes, a quota or a key's subtree may lie below
+ * it. */
 static int check_tree(const struct import *m, const struct meta_inode *i)
 {
     const bool is_saved = !m->written || ((m->what->changes || is_vacant(&m->dir)) &&
@@ -187,7 +190,8 @@ static bool seen_later(const struct import *m, uint64_t child)
     return fresh_at(&m->u->m->looked_up, child) > m->what->requested_ns;
 }
 
-/* A HEAD gives whole seconds, and a listing may give more. The time must not depend on which one found the object. */
+/* Returns the modification time of an imported name. A bucket's times are cut to whole seconds, as a HEAD gives them,
+ * so that the time does not depend on whether a HEAD or a listing found the object. */
 static int64_t time_of(const struct import *m, const struct meta_import_name *n)
 {
     /* In a bucket, a directory has a time only if a file system has written its object. */
@@ -198,7 +202,7 @@ static int64_t time_of(const struct import *m, const struct meta_import_name *n)
     return m->is_bucket ? (int64_t)(n->mtime_ns / NS_PER_S * NS_PER_S) : store_time_ns(n->mtime_ns);
 }
 
-/* Does the file show the time of an upload, and have the same bytes been uploaded again? */
+/* Was the object uploaded again with the same bytes, while the file still shows the time of the earlier upload? */
 static bool is_uploaded_again(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
     const uint64_t known_s = i->ufs_mtime_ns / NS_PER_S;
@@ -242,8 +246,8 @@ static bool has_new_facts(const struct import *m, const struct meta_import_name 
 }
 
 /*
- * Returns the ufs_etag of a directory, which says whether it has an object of its own. Such an object with a mode is a
- * file system's, and the gateway does not list it.
+ * Returns the ufs_etag of a directory, which says whether the directory has an object of its own. "+" marks an object
+ * with a mode: a file system has written that, and the gateway does not list it.
  */
 static struct text marker_of(const struct import *m, const struct meta_import_name *n)
 {
@@ -262,11 +266,12 @@ static bool has_new_marker(const struct import *m, const struct meta_import_name
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* The ufs_version for inode i, or for a new inode if i is NULL. An existing inode does not become growable, since
- * mounts may believe that it never changes. */
+/* Returns the ufs_version for inode i, or for a new inode if i is NULL. An existing inode never gets the version that
+ * lets a file grow in place, since mounts may believe that it never changes. */
 static struct text version_for(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
-    if (is_change_stamp(n->version) && !m->is_freezing) /* the next freeze compares the last freeze's stamp */
+    /* Keep the change stamp of the last freeze, which the next freeze compares. */
+    if (is_change_stamp(n->version) && !m->is_freezing)
         return i && read_only(m->u, i->attachment) ? i->ufs_version : TEXT("");
     const bool may_grow = m->follows_growth && (!i || text_equal(i->ufs_version, n->version));
     return may_grow || !object_grows(n->version) ? n->version : TEXT("");
@@ -290,7 +295,7 @@ static int import_choose_action(struct import *m, uint32_t k)
     const bool checks = !m->was_checked[k] && !n->unchecked;
     bool same = !n->gone && same_kind(&i, n) && (n->directory || (i.ufs_at.n && same_object(&i, n)));
     const bool vacant = is_vacant(&i);
-    if (seen_later(m, i.id) ? !gives_way(&i, n) && !(checks && same)
+    if (seen_later(m, i.id) ? !yields_to_directory(&i, n) && !(checks && same)
                             : n->unchecked && S_ISDIR(i.mode) && (n->gone || !vacant)) {
         m->children[k] = 0; /* this result does not apply to the inode */
         texts_release(m->u, mark);
@@ -427,7 +432,8 @@ static void vacate(struct import *m, struct text name, struct meta_inode *dir)
     m->dir.ufs_flags |= UFS_FLAG_HAD_VACANT;
     dir->ufs_flags |= UFS_FLAG_VACANT;
     dir->ufs_mtime_ns = date_of(m->u);
-    if (writeback_is_on(m->u, dir->attachment)) { /* The directory's object has gone, and its parent may be renamed. */
+    /* Keep only the directory's own name as its key: its object has gone, and its parent may be renamed. */
+    if (writeback_is_on(m->u, dir->attachment)) {
         dir->ufs_at = writeback_name_of(dir);
         dir->ufs_etag = TEXT("");
     }
@@ -466,7 +472,7 @@ static void take_length(const struct import *m, const struct meta_import_name *n
     i->change++;
 }
 
-/* Update an inode in place, which keeps its cached content. CHECK needs no notice: a client that still sees
+/* Updates an inode in place, which keeps its cached content. The action CHECK notifies no client: one that still sees
  * INODE_UNCHECKED just sends a request. */
 static void import_update(struct import *m, const struct meta_import_name *n, uint64_t child, enum action action)
 {
@@ -489,7 +495,7 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
         i.ufs_mtime_ns = 0;
         date_follow(m->u, &i, &(struct directory_date){.is_known = true}, true);
         put_name(m->u, m->dir.id, n->name, i.id, DT_DIR);
-        /* An older listing may have found the directory empty. */
+        /* Discard an older listing of the revived directory, which may have found it empty. */
         if (fresh_at(&m->u->m->listed, i.id) < m->what->requested_ns) {
             forget_listing(m->u, &i);
             i.change++;
@@ -511,7 +517,7 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
              !(i.ufs_flags & (UFS_FLAG_UNDATED | UFS_FLAG_DATED)))
         i.ctime_ns = (int64_t)date_of(m->u);
     else
-        i.change += has_new_marker(m, n, &old); /* Gateways cache a directory's object by `change` and the ctime. */
+        i.change += has_new_marker(m, n, &old); /* gateways cache a directory's object by `change` and the ctime */
     put_inode(m->u, &i);
     texts_release(m->u, mark);
 }
@@ -536,7 +542,7 @@ static void import_put(struct import *m)
     for (uint32_t k = 0; k < w->count; k++) {
         const struct meta_import_name *n = &w->names[k];
         if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
-            continue; /* the import has this name twice */
+            continue; /* skip a name that needs no change, or that this import has already created */
         w->replaced += m->actions[k] == REVIVE;
         if (m->actions[k] >= GROW) {
             import_update(m, n, m->children[k], m->actions[k]);
@@ -558,8 +564,9 @@ static void import_put(struct import *m)
     }
 }
 
-/* Record whether the listing was speculative. One that renews a requested listing in time counts as requested. */
-static void note_guess(const struct import *m)
+/* Records whether the listing was speculative. A speculative listing that renews a requested one in time counts as
+ * requested. */
+static void note_speculative(const struct import *m)
 {
     const struct meta_import *w = m->what;
     const uint64_t before_ns = fresh_at(&m->u->m->listed, w->directory);
@@ -581,7 +588,7 @@ static void note_listed(struct meta *m, const struct meta_import *w)
                  crowded);
 }
 
-/* An existing key also confirms the directories above it. */
+/* Marks the directories above an existing key as confirmed, since the key proves that they exist. */
 static void note_parents(const struct import *m)
 {
     const struct meta_import *w = m->what;
@@ -605,10 +612,10 @@ static void import_note(const struct import *m)
             fresh_note(&m->u->m->looked_up, m->children[k], w->requested_ns);
     note_parents(m);
     if (w->complete)
-        note_guess(m);
+        note_speculative(m);
     if (w->took_ns)
         fresh_forget(&m->u->m->took, w->directory);
-    /* faster listings fit the usual margin of renewal. */
+    /* Remember the duration only of a slow listing. A faster one fits into the usual margin for renewal. */
     if (w->took_ns > max_staleness_ns(m->u, m->dir.attachment) / 8)
         fresh_note(&m->u->m->took, w->directory, w->took_ns);
     if (w->complete && !w->more_here)
@@ -627,8 +634,8 @@ static void import_report(const struct import *m)
 }
 
 /*
- * Must names be swept after this listing? Equal counts prove nothing while the listing may have names that write-back
- * is about to delete.
+ * Must the names that the store has lost be removed after this listing? Usually equal counts of names rule that out.
+ * But they prove nothing while the listing may have names that write-back is about to delete.
  */
 static bool needs_sweep(const struct import *m)
 {
@@ -657,22 +664,22 @@ static bool has_new_date(const struct import *m)
     return date_follow(m->u, &dir, m->what->date, false);
 }
 
-/* New names in an incomplete directory are no change, and send no notice. A notice would invalidate all its files in
- * each catalog. */
+/* Writes the directory's row after an import. New names in an incompletely listed directory do not count as a change,
+ * and notify no client. A notice would invalidate all the directory's files in each catalog. */
 static void put_directory(struct import *m, uint32_t flags)
 {
     const struct meta_import *w = m->what;
     if (!date_directory(m, w->date, w->replaced || w->removed || (w->created && !m->was_unlisted)) &&
         flags == m->dir.flags)
         return put_inode_without_notice(m->u, &m->dir);
-    /* A partial listing may have added names in earlier batches. */
+    /* A partial listing counts as a change, since it may have added names in earlier batches. */
     m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL;
     m->dir.flags = flags;
     put_inode(m->u, &m->dir);
 }
 
-/* May the directory take names from the store? With --rw, one that only waits for its own object must not hide the
- * files that others write into it. */
+/* May names be imported into the directory? With --rw they may even while it waits for the upload of its own object, or
+ * it would hide the files that other programs write into it. */
 static bool takes_names(const struct import *m)
 {
     const uint32_t harmless =
@@ -684,7 +691,8 @@ static bool takes_names(const struct import *m)
     return writeback_is_settled(m->u, &dir, m->what->requested_ns);
 }
 
-/* Import the dates that requests wait for. Their directories may have gone or changed since. */
+/* Imports the modification times of directories that requests are waiting for. These directories may have gone or
+ * changed since. */
 static int import_dates(struct run *u, struct text dated)
 {
     const uint32_t count = dated.n / sizeof(struct dated_directory), mark = texts_mark(u);
@@ -721,7 +729,7 @@ int inner_import(struct run *u)
     if (r == 0 && (late || ((m.truth || !takes_names(&m)) && !(m.dir.flags & unlisted)))) {
         w->unsaved = w->count;
         if (w->changes && w->complete && !late && !u->dry && writes_back(u, m.dir.attachment))
-            /* The directory itself is unsaved, so it was not compared. */
+            /* Report the directory itself as unsaved: its names were not compared. */
             meta_changes_add(w->changes, STORE_UNSAVED, true, TEXT(""));
         return 0;
     }
@@ -816,7 +824,7 @@ static int sweep_read(struct import *m, uint8_t (*names)[META_NAME_MAX], uint8_t
     return r < 0 && r != -ENODATA ? r : missing;
 }
 
-/* After the last page of a sweep, the directory matches the listing. */
+/* Records the time of the listing after the sweep's last page, since the directory then matches the listing. */
 static void sweep_note(const struct run *u)
 {
     const struct meta_import *w = u->q->import;

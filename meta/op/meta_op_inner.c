@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations that open and close sessions, and the master's inner ones: create the root, grant ids, purge orphans.
+ * Operations that open and close sessions, and the master's own requests that create the root, reserve inode ids and
+ * purge orphans.
  */
 #include <errno.h>
 
@@ -44,7 +45,7 @@ int op_session_open(struct run *u)
     uint64_t id = id_take(u);
     put_session(u, id, &row);
     put_op(u, REDO_session_open, id, 0, 0);
-    /* A new session holds no directory yet. */
+    /* A new mount references no directory yet, so it counts as having answered all queries about directories. */
     session_find(&u->m->sessions, id)->held_stamp = u->m->forgetting.mounted.stamp;
     a->session = id;
     a->slots = slots;
@@ -85,7 +86,7 @@ int op_evict(struct run *u)
 {
     const uint64_t session = u->q->message.evict.session;
     int r = !is_root(&u->q->caller) ? -EPERM : session == u->q->caller.session ? -EINVAL : end_session(u, session);
-    /* The missing session is not the caller's own. */
+    /* Return -ENOENT for a missing session, so that the caller does not take the error to be about its own session. */
     return r == -CV_SESSION_ENDED || r == -CV_SESSION_UNKNOWN ? -ENOENT : r;
 }
 
@@ -260,7 +261,8 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
     int missing = 0;
     *step = (struct purge_step){0};
     struct text from = bookmark_get(&u->m->bookmarks, dir->id);
-    from.n = min(from.n, (uint32_t)META_NAME_MAX); /* remove_below may have left a whole path */
+    /* Cut the bookmark to one name, since remove_below may have left a whole path. */
+    from.n = min(from.n, (uint32_t)META_NAME_MAX);
     const uint32_t from_n = meta_key_dentry(dir->id, from, key);
     int r = scan_init(&s, u, META_TABLE_dentry, key_of(key, from_n), 8, PURGE_NAMES + 1, false);
     while (r == 0 && step->names < PURGE_NAMES && (r = scan_next(&s, &k, &value)) == 0) {

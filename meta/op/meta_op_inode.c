@@ -56,8 +56,8 @@ int op_readlink(struct run *u)
     return r;
 }
 
-/* An attachment whose write-back frees space has no limit. statfs(2) cannot say so, and programs refuse to write more
- * than it offers. */
+/* Reports a huge capacity for an attachment whose write-back frees cache space. Such an attachment has no limit, but
+ * statfs(2) cannot say so, and programs refuse to write more than it offers. */
 static int store_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a)
 {
     const uint64_t unlimited_bytes = 1ull << 50;
@@ -165,7 +165,8 @@ static void set_times(struct run *u, const struct msg_setattr *msg, struct meta_
         i->mtime_ns = msg->valid & SETATTR_MTIME_NOW ? inode_time(u) : (int64_t)msg->mtime_ns;
 }
 
-/* Returns enum writeback_change, or 0 if the request only repeats the old values. A new owner may clear set-id bits. */
+/* Returns the changed attributes as enum writeback_change, or 0 if the request only repeats the old values. The mode
+ * can change without being set, since a new owner clears set-id bits. */
 static uint32_t changes_of(uint32_t valid, const struct meta_inode *i, const struct meta_inode *old)
 {
     if (i->mode == old->mode && i->uid == old->uid && i->gid == old->gid &&
@@ -205,7 +206,7 @@ static bool atime_moves(const struct run *u, const struct meta_inode *i, int64_t
     return !read_only(u, i->attachment) && read_moves_atime(times_of(i), atime_ns, strict);
 }
 
-/* A read-only key updates no atime. */
+/* Reads an inode whose atime is to be updated. It returns -ESTALE for a read-only key, which updates no atime. */
 static int read_accessed(struct run *u, uint64_t inode, struct meta_inode *ret)
 {
     int r = u->q->rights.read_only ? -ESTALE : subtree_check_inode(u, inode);

@@ -40,7 +40,7 @@ static int read_job(struct run *u, uint64_t id, struct rec_job *ret)
     return now.revision == RECORD_ABSENT ? -ENOENT : rec_job_decode(now.value.p, now.value.n, ret);
 }
 
-/* The holder that marks the caller's jobs, so that workers run them with the caller's key. 0: none. */
+/* Returns the access key to record in the caller's jobs, so that workers run them with that key. 0: none. */
 static uint64_t job_holder(const struct run *u)
 {
     return u->q->rights.confined && holder_is_key(u->q->rights.holder) ? u->q->rights.holder : 0;
@@ -52,7 +52,8 @@ static bool is_mapped(const struct run *u)
     return u->q->rights.squash == SQUASH_UNMAPPED;
 }
 
-/* Is the job of the caller's key? A revoked key may have had the same name, and so the same holder. */
+/* Does the job belong to the caller's access key? A revoked key may have had the same name, so the job must also be
+ * newer than the key. */
 static bool is_of_key(const struct run *u, const struct rec_job *job)
 {
     char holder[HOLDER_TEXT_SIZE];
@@ -129,7 +130,8 @@ static int check_next(struct run *u, struct rec_job *job)
     return job->version == before.version + 1 ? 0 : -CV_CONFLICT;
 }
 
-/* The limit of records refuses only pages. Jobs have their own bounds, and a job must always be able to end. */
+/* Checks a new or changed job. The limit on records refuses only a job's pages, because jobs have their own limits, and
+ * a job must always be able to end. */
 static int check_job_put(struct run *u, const struct msg_job_put *msg, struct change *c)
 {
     const struct record_set *set = &u->m->records[RECORD_JOB];
@@ -144,7 +146,8 @@ static int check_job_put(struct run *u, const struct msg_job_put *msg, struct ch
     return r == 0 && msg->content.n && full && !c->forget_count ? -CV_TABLE_FULL : r;
 }
 
-/* Remove obsolete records, or only count them. A finished job loses its spec, with the keys of its buckets. */
+/* Removes the records of old jobs, or only counts them. A finished job loses its specification, which holds the
+ * credentials of its buckets. */
 static uint32_t drop_old(struct run *u, const struct change *c, bool only_count)
 {
     uint8_t key[PAGE_KEY_BYTES];
@@ -197,7 +200,7 @@ int op_job_list(struct run *u)
             break;
         if ((msg->active && !job_needs_driver(&j)) || (u->q->rights.subtree && !is_of_key(u, &j)))
             continue;
-        if (msg->active || !is_owner(u, &j)) { /* a job's details hold names of files */
+        if (msg->active || !is_owner(u, &j)) { /* omit the details, which hold names of files */
             j.cursor_name = j.reason = (struct text){0};
             j.uploads = (struct wire_list){0};
         }
@@ -220,7 +223,7 @@ int op_job_page(struct run *u)
         return -EPERM;
     if (!meta_record_find(u->m, RECORD_JOB, page_key(key, msg->id, msg->page), &page))
         return -ENOENT;
-    /* copy the page, since the response is encoded without the lock. */
+    /* Copy the page, since the response is encoded without the lock. */
     int r = buf_append(&u->q->data, page.value.p, page.value.n);
     u->q->response.job_page.content = key_of(u->q->data.p, u->q->data.n);
     return r;

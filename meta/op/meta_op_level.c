@@ -9,7 +9,8 @@
 #include "meta/meta_handlers.h"
 #include "meta/writeback/ledger/ledger.h"
 
-/* The batch with this operation already has the new level, so a master that does not know that level stops there. */
+/* Raises the feature level. The batch with this operation already has the new level, so a master that does not know
+ * that level stops there. */
 static int raise_level(struct run *u, uint32_t level)
 {
     if (u->dry || level <= u->m->level)
@@ -18,7 +19,7 @@ static int raise_level(struct run *u, uint32_t level)
     if (r < 0)
         return r;
     u->m->level = level;
-    put_grant(u); /* a batch must have a row */
+    put_grant(u); /* write the id grant again, only because a batch must have a row */
     put_op(u, REDO_level, 0, 0, level);
     return 0;
 }
@@ -64,7 +65,8 @@ int inner_migrate(struct run *u)
     return r;
 }
 
-/* The conversion has to know which files are open, so it waits for the clients of the last leader. */
+/* No attachment is returned until the last leader's clients have reported, since the conversion has to know which files
+ * are open. */
 uint32_t migration_next_attachment(struct meta *m)
 {
     const struct run u = {.m = m};

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG readdir and MSG compare. A directory is listed a page at a time, sorted by name. A page begins after a given
- * name, which need not exist any more, so the order survives changes. A small directory that is complete in the tree is
- * served from there. Any other takes a scan of the layers and the base.
+ * Lists directories (MSG readdir), and compares them with their store (MSG compare). A directory is listed a page at a
+ * time, sorted by name. A page begins after a given name, which need not exist any more, so the order survives changes.
+ * A small directory that is completely cached in memory is served from there. Any other needs a scan of the changed
+ * rows and the database.
  */
 #include <dirent.h>
 
@@ -27,8 +28,8 @@
 #define BYTES_PAGE   (256u << 10)
 #define EXTENTS_MAX  256u /* the most extents in the layout of a listed file */
 #define SCANS_MAX    128u /* one page scans the extents of at most this many files */
-/* An *early* page shows imported names before the listing is complete. The rest of the directory is a new call, which
- * would often need a second listing with a shorter max_staleness than this. */
+/* An *early* page shows imported names before the store's listing is complete. It needs at least this max_staleness.
+ * With less, the call for the rest of the directory would often need a second listing. */
 #define EARLY_STALENESS_NS 10000000000ull
 
 struct listing {
@@ -36,7 +37,7 @@ struct listing {
     bool attrs, tags, layouts, missing, full;
     const struct meta_inode *early; /* the directory, if this is an early page */
     bool doubtful;                  /* the early page has a name that only the whole listing can confirm */
-    const struct meta_inode *dir;   /* the directory; its texts are not valid */
+    const struct meta_inode *dir;   /* the directory; its strings are not valid */
     struct due_dates *due;
     uint32_t scans;
     uint32_t count, entries_max, bytes_max, used; /* `used` is the size of the entries so far */
@@ -72,8 +73,8 @@ static bool is_hidden(struct listing *l, uint64_t child, uint8_t type)
     return r == 0 && is_vacant(&i);
 }
 
-/* Add an entry to the page. After a missing row, later calls only collect their own missing rows. `name` is invalid
- * afterwards, since noting a need may move it. */
+/* Adds an entry to the page. After a missing row, later calls only request their own missing rows. `name` is invalid
+ * afterwards, since requesting a row may move it. */
 static int list_entry_add(struct listing *l, struct text name, uint64_t child, uint8_t type)
 {
     struct rec_dir_entry e = {.inode = child, .type = type, .name = name};
@@ -190,7 +191,8 @@ static bool may_list_early(const struct listing *l, const struct meta_inode *dir
            read_only(l->u, dir->attachment) && max_staleness_in(l->u, dir) >= EARLY_STALENESS_NS;
 }
 
-/* List an early page. Errors: -ENODATA the whole listing is needed; *l is unchanged. */
+/* Lists a first page before the store's listing is complete. Errors: -ENODATA the whole listing is needed; *l is
+ * unchanged. */
 static int list_early_page(struct listing *l, struct meta_inode *dir)
 {
     if (!may_list_early(l, dir))
@@ -201,7 +203,8 @@ static int list_early_page(struct listing *l, struct meta_inode *dir)
     const int r = list_page(&early, dir, TEXT(""));
     if (r == 0 && (early.doubtful || !early.count)) {
         l->u->q->data.n = 0;
-        return read_inode(l->u, dir->id, dir) ?: -ENODATA; /* the page has overwritten the directory's texts */
+        /* Read the directory again, since the page has overwritten its strings. */
+        return read_inode(l->u, dir->id, dir) ?: -ENODATA;
     }
     *l = early;
     l->full = true;
@@ -281,6 +284,6 @@ int op_compare(struct run *u)
     a->newest_ns = c->newest_ns;
     a->changes = wire_list_of(&c->list, c->named);
     if (msg->flags & (COMPARE_TAKE | COMPARE_FORGET) && a->added + a->changed + a->gone)
-        notice_repeated(u); /* the import has sent the notices, but has not waited for them */
+        notice_repeated(u); /* wait for the notices, which the import has sent but not waited for */
     return 0;
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Operations on file locks. Only locks_tell writes to the log. src/lock has the rules. */
+/*
+ * Handles the requests for file locks (fcntl and flock). Only MSG locks_tell writes to the log. src/lock has the rules.
+ */
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
@@ -68,7 +70,7 @@ int op_locks_tell(struct run *u)
     struct locker *k = locker_get(t, u->q->caller.session);
     if (!k)
         return -ENOMEM;
-    /* A retry may arrive after lock requests of the same round, and must not undo them. */
+    /* Ignore a repeated report. It may arrive after lock requests of the same round, and must not undo them. */
     bool repeated = k->round == msg->round;
     if (!repeated)
         locker_reset(t, k, msg->round);

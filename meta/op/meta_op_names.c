@@ -15,14 +15,15 @@
 #include "wire/objects.h"
 #include "wire/catalog.h"
 
-/* Returns the time until the listing's renewal margin begins (meta_fresh.c). */
+/* Returns the time until the listing is so old that it should be renewed (meta_fresh.c). */
 static uint32_t until_renewal_ms(struct fresh_verdict v)
 {
     return (uint32_t)min((v.left_ns - min(v.margin_ns, v.left_ns)) / 1000000, (uint64_t)LEASE_TERM_MS);
 }
 
-/* The lease of a name in a read-only attachment. Its holder gets a notice when a listing changes the name, so only
- * max_staleness limits it. The times of a dated directory also depend on its own listing. */
+/* Returns how long a client may cache a name of a read-only attachment. The client gets a notice when a listing changes
+ * the name, so only max_staleness limits the lease. For a directory whose times follow its names, the age of its own
+ * listing limits it too. */
 static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     const uint64_t allowed_ns = max_staleness_ns(u, i->attachment), now = u->q->as_of_ns;
@@ -33,8 +34,8 @@ static uint32_t read_only_name_ms(const struct run *u, const struct meta_inode *
     return is_dated(u, i) ? min(name_ms, until_renewal_ms(judge_names(u, i->id, 0, allowed_ns))) : name_ms;
 }
 
-/* How long the client may cache this step of a path. A key gets no lease on a directory above its subtree, but all its
- * paths pass through there. */
+/* Returns how long the client may cache a path component above its key's subtree. Such a directory gets no ordinary
+ * lease, but all the key's paths pass through it. */
 static uint32_t passable_ms(struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     if (!u->q->message.lookup.single || !u->q->rights.subtree || !u->q->barrier.refused || !S_ISDIR(i->mode) ||
@@ -81,7 +82,8 @@ int op_parent(struct run *u)
         return -ENOTDIR;
     if (dir.id == META_ROOT || !dir.nlink || dir.flags & INODE_ORPHAN)
         return -ESTALE;
-    u->q->barrier.refused |= dir.id == u->q->rights.subtree; /* notices would reveal names outside the subtree */
+    /* Grant no lease above the subtree, since its notices would reveal names there. */
+    u->q->barrier.refused |= dir.id == u->q->rights.subtree;
     r = read_target(u, dir.parent, &above);
     if (r == 0)
         attr_fill(u, &u->q->response.parent.attr, &above);
@@ -94,7 +96,7 @@ int op_walk(struct run *u)
     struct msg_walk_response *a = &u->q->response.walk;
     struct text path = msg->path, name;
     struct meta_inode i, next;
-    struct catalog_path passed; /* The struct is not cleared, since most walks need no steps. */
+    struct catalog_path passed; /* The struct is not cleared, to save time: most walks record no path. */
     passed.refused = !(msg->head.flags & OP_FOR_TICKET);
     passed.count = 0;
     if (path.n > 4096)
@@ -205,7 +207,7 @@ int op_mknod(struct run *u)
         int r = read_new_name(u, msg->parent, msg->name, &dir);
         return r < 0 ? r : -EPERM;
     }
-    if (whiteout) { /* with --rw, no flush would report that the store lacks the whiteout */
+    if (whiteout) { /* refuse a whiteout with --rw, where no flush would report that the store lacks it */
         int r = read_new_name(u, msg->parent, msg->name, &dir);
         if (r < 0 || writeback_goes_first(u, dir.attachment))
             return r < 0 ? r : -EOPNOTSUPP;
@@ -261,7 +263,8 @@ int op_link(struct run *u)
         return -EXDEV;
     if (i.nlink == 0 && (i.trashed_ns || !handle_may_link(&u->m->sessions, i.id, u->q->caller.session)))
         return -ENOENT;
-    if (i.nlink && writeback_is_on(u, i.attachment)) /* an object has one key: the client publishes a copy */
+    /* Refuse a hard link, since an object has one key. The client publishes a copy instead. */
+    if (i.nlink && writeback_is_on(u, i.attachment))
         return -EPERM;
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
@@ -272,7 +275,7 @@ int op_link(struct run *u)
     if ((r = writeback_first_admit_name(u, &dir, msg->name)) < 0 || writeback_has_intent(&i))
         return r < 0 ? r : -CV_STORE_FIRST;
     subtree_reached(u, dir.id, &i);
-    r = origin_pin(u, &i, key); /* the file's first name, and the directory of that name, may be removed */
+    r = origin_pin(u, &i, key); /* store the full key, since the file's first name and its directory may be removed */
     if (r == 0)
         r = vacant_clear_name(u, &dir, msg->name);
     if (r < 0 || u->dry)
@@ -282,7 +285,7 @@ int op_link(struct run *u)
         return r;
     if (i.nlink == 0)
         orphan_adopt(u, &i, &dir);
-    else if (u->m->quotas.walking) /* the quota's walk may have passed the new name */
+    else if (u->m->quotas.walking) /* set the quota now, since the background walk may have passed the new name */
         quota_follow(u, &i, &dir);
     i.nlink++;
     writeback_made(u, &i, msg->name);

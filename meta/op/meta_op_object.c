@@ -42,7 +42,8 @@ static void format_facts(struct run *u, const struct meta_inode *i, bool saved, 
                  !record.n || has_old_xattrs(record) || lacks_time(u, i), TEXT_ARG(i->ufs_etag));
 }
 
-/* Reads the tag and the facts that a gateway shows. A saved file without a record shows the ETag of its object. */
+/* Reads the ETag and the other properties that a gateway shows for a file. A saved file without a record shows the ETag
+ * of its object. */
 static int read_shown(struct run *u, const struct meta_inode *i, struct text *tag, char facts[FACTS_SIZE],
                       struct text *rest)
 {
@@ -120,7 +121,8 @@ int object_record_check(struct run *u, const struct meta_inode *i, struct text r
         return r;
     if (!old.n || (has_tag(old) && !has_tag(record)) || has_old_xattrs(old) != has_old_xattrs(record))
         return -CV_DIRTY;
-    /* Write-back forgets the names of the changes once the old record is saved. */
+    /* Refuse the new record if the old one is saved but outdated in its xattrs, since write-back then no longer knows
+     * which xattrs have changed. */
     r = has_old_xattrs(old) && !(i->writeback_flags & MARK_DESCRIBED) ? writeback_is_saved(u, i) : 0;
     return r > 0 ? -CV_DIRTY : r;
 }
@@ -157,8 +159,8 @@ static int query_bucket(struct run *u, const struct meta_inode *i)
     return -CV_NOT_LISTED;
 }
 
-/* Store the bucket's description. A gateway's own record has more detail, so it takes only the tags and extended
- * attributes. Gateways notice a change by the ctime. */
+/* Stores the bucket's description of the object as the file's record. An existing record from a gateway has more
+ * detail, so it takes only the tags and extended attributes. Gateways notice a change by the ctime. */
 static int take_description(struct run *u, struct meta_inode *i, struct text old, bool had)
 {
     const struct meta_described *d = &u->q->described;
@@ -250,7 +252,7 @@ static int read_page_directory(struct run *u, const struct attachment_owner *o, 
 {
     const struct text name = {d->path.p + d->name_at, d->path.n - d->name_at - 1};
     struct meta_dentry found;
-    /* The directory may be here under an escaped name. */
+    /* Give up on a name that needs escaping: the directory may be here under an escaped name. */
     if (check_name(name) < 0 || writeback_key_begins(name, TEXT("%~")))
         return -EOPNOTSUPP;
     int r = parent->inode ? read_name(u, parent->inode, name, &found) : -ENOENT;
@@ -266,8 +268,8 @@ static int read_page_directory(struct run *u, const struct attachment_owner *o, 
     return 0;
 }
 
-/* A caller gets a page only if it may read all directories in it. The loop continues after a missing row, so that all
- * are fetched at once. */
+/* Checks that the caller may read all directories in a page of keys. The loop continues after a missing row, so that
+ * all rows are fetched at once. */
 static int may_read_page(struct run *u, const struct meta_inode *top)
 {
     const struct meta_described *page = &u->q->described;
@@ -289,7 +291,8 @@ static int may_read_page(struct run *u, const struct meta_inode *top)
     }
     if (missing)
         return missing;
-    int r = writeback_first_fills(u, top); /* A directory that moves may get its own object after its files. */
+    /* Refuse while a directory moves here: it may get its own object after its files. */
+    int r = writeback_first_fills(u, top);
     return r > 0 ? -EOPNOTSUPP : r;
 }
 

@@ -78,7 +78,7 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
         *ret = u->result.handle = u->replayed->handle;
         return 0;
     }
-    do /* the numbers wrap after 2^32 handles under one leader, and some are still open */
+    do /* skip numbers in use: they wrap after 2^32 handles under one leader */
         number = (uint64_t)u->m->epoch << 32 | ++t->next_handle;
     while (handle_find(t, number));
     if (u->logged)
@@ -140,7 +140,8 @@ int op_open(struct run *u)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
     if (r == 0)
         r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
-    if (r == 0 && !msg->base.next_version) /* without a handle, uncommitted writes would be lost */
+    /* Never delay a reopen: without a handle, its uncommitted writes would be lost. */
+    if (r == 0 && !msg->base.next_version)
         r = writeback_delays_open(u, i.attachment, msg->flags);
     if (r == 0 && u->q->op_class == META_READ)
         return open_without_handle(u, &i);
@@ -279,8 +280,8 @@ int op_close(struct run *u)
 #define REASSERT_MAX 4096u /* the most handles in one message, since the apply thread's other work waits */
 
 /*
- * Handles a retry of a create or open. If an earlier leader or process executed it, the client never got the handle and
- * could not reassert it. So register it now.
+ * Handles a retry of a create or open by registering its handle. If an earlier leader or process executed the request,
+ * the client never got the handle, and so could not report it to this leader.
  */
 int open_again(struct run *u, uint32_t flags)
 {
@@ -300,8 +301,8 @@ static void close_unclaimed(struct run *u, struct session *s)
             close_handle(u, list_entry(e, struct handle, of_session));
 }
 
-/* The caller needs the permissions of the original open again. The owner passes, since an owner could change the
- * mode. */
+/* Checks that the caller may re-register a handle: it needs the permissions of the original open again. The owner
+ * always passes, since an owner could change the mode. */
 static int check_held(const struct run *u, const struct meta_inode *i, uint32_t flags)
 {
     const struct meta_caller *c = &u->q->caller;
@@ -331,7 +332,7 @@ static int reassert_one(struct run *u, const struct rec_held_handle *h)
         return 0;
     }
     bool numbered_by_client = i.delegation_session == u->q->caller.session && is_delegation_handle(h->handle, i.id);
-    /* The handle is closed, or from an earlier process of this term. */
+    /* Refuse an unknown handle of this term: it is closed, or from an earlier master process. */
     if (h->handle >> 32 >= u->m->epoch && !numbered_by_client) {
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
         s->opens_again = !s->reported;
@@ -361,7 +362,7 @@ int op_reassert(struct run *u)
         if ((r = buf_append(results, code, sizeof(code))) < 0)
             return r;
     }
-    if (msg->handles.count && !u->dry) /* the next daemon of a mount may be of another version */
+    if (msg->handles.count && !u->dry) /* update the flag, since the next daemon of a mount may be of another version */
         session_find(&u->m->sessions, u->q->caller.session)->finalizes = msg->head.flags & OP_FINALIZES;
     if (msg->done && !missing && !u->dry) {
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
@@ -373,7 +374,7 @@ int op_reassert(struct run *u)
     return missing;
 }
 
-/* The daemon decides what else the response waits for. */
+/* Handles the metadata part of fsync. The daemon decides which commits the response waits for. */
 int op_sync(struct run *u)
 {
     struct meta_inode i;

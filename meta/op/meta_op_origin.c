@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG origin and MSG object find the object that a file's content comes from, for workers and users. MSG blocks_check
- * reports to a worker which of its blocks are obsolete.
+ * Tells workers and users which object a file's content comes from (MSG origin and MSG object), and tells a worker
+ * which of its blocks are obsolete (MSG blocks_check).
  */
 #include "meta/op/meta_op.h"
 #include "meta/attachment/meta_freeze.h"
@@ -18,13 +18,14 @@
 #define CHECK_BLOCKS_MAX 2048u
 #define YOUNG_NS         (3600ll * 1000000000)
 
-/* Describes the object that an inode's content comes from. The response's texts lie in the request's data. */
+/* Describes the object that an inode's content comes from. The response's strings lie in the request's data. */
 static int find_origin(struct run *u, const struct meta_inode *inode, bool with_twins, struct msg_origin_response *a)
 {
     struct meta_inode i = *inode;
     struct text at;
     char key[META_ORIGIN_KEY_MAX];
-    if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version)) /* a directory gives its key prefix */
+    /* Only a file with an object has an origin, or a directory, which gives its key prefix. */
+    if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version))
         return -ENODATA;
     *a = (struct msg_origin_response){.attachment = i.attachment,
                                       .version = i.base_version,
@@ -63,7 +64,7 @@ int op_origin(struct run *u)
 {
     struct meta_inode i;
     int r = read_inode(u, u->q->message.origin.inode, &i);
-    if (r == 0 && !S_ISDIR(i.mode)) /* a worker is about to cache the file */
+    if (r == 0 && !S_ISDIR(i.mode)) /* count this as a use, since a worker is about to cache the file */
         forget_note_use(u, &i);
     return r < 0 ? r : find_origin(u, &i, true, &u->q->response.origin);
 }
@@ -98,19 +99,20 @@ int op_object(struct run *u)
 
 /* --- obsolete blocks ---------------------------------------------------------------------------------------------- */
 
-/* Does a version or epoch come from the part of the log that a restore has discarded? Then it is of an earlier
- * incarnation, and newer than the one that we know. */
-static bool given_up(const struct meta *m, uint64_t held, uint64_t known)
+/* Does a worker's version or epoch (`held`) come from the part of the log that a restore has discarded? It does if it
+ * is from before the restore, and newer than the one in our rows (`known`). */
+static bool is_discarded(const struct meta *m, uint64_t held, uint64_t known)
 {
     return held > known && held < incarnation_base(m->incarnation);
 }
 
-/* As given_up(), for a block with a row. A fence or truncation may have raised the row's epoch since the restore, so
- * the version, which is still that of the last grant, is compared too. A grant raises both, and therefore waits
- * (grant_unchecked()). */
-static bool is_given_up(const struct meta *m, const struct rec_held_block *h, const struct meta_extent *row)
+/* Does a block that has a row come from the part of the log that a restore has discarded? A revocation or truncation
+ * may have raised the row's epoch since the restore. So this also compares the version, which is still that of the last
+ * grant. A grant raises both, and therefore waits for the worker's check (grant_unchecked()). */
+static bool block_is_discarded(const struct meta *m, const struct rec_held_block *h, const struct meta_extent *row)
 {
-    return given_up(m, h->epoch, row->epoch) || (given_up(m, h->epoch, 0) && given_up(m, h->version, row->version));
+    return is_discarded(m, h->epoch, row->epoch) ||
+           (is_discarded(m, h->epoch, 0) && is_discarded(m, h->version, row->version));
 }
 
 /* Does the row name the worker? A stale replica is kept too, because its repair sends only the chunks that differ. */
@@ -119,11 +121,11 @@ static bool is_named(const struct meta_extent *row, uint64_t worker)
     return extent_held_by(row, worker) || workers_have(row->stale, row->stale_count, worker);
 }
 
-/* Has a truncation removed this block's row? A new leader does not repeat the former one's undelivered orders to drop
- * blocks. */
+/* Has a truncation removed this block's row? The worker may still have the block, since a new leader does not repeat
+ * the former one's undelivered orders to drop blocks. */
 static bool is_truncated_away(const struct meta *m, const struct rec_held_block *h, const struct meta_inode *i)
 {
-    return max(h->version, h->epoch) < i->epoch && !given_up(m, h->epoch, 0);
+    return max(h->version, h->epoch) < i->epoch && !is_discarded(m, h->epoch, 0);
 }
 
 static int decide_block_verdict(struct run *u, uint64_t worker, const struct buf *unreported,
@@ -148,23 +150,25 @@ static int decide_block_verdict(struct run *u, uint64_t worker, const struct buf
         return r;
     const bool may_lack_grants = delegation_may_exist(u, &i) || (m->sessions.replaying && is_newborn(u, &i));
     const bool young = i.ctime_ns + YOUNG_NS > (int64_t)(m->time_ns - m->clock.ahead_ns) || may_lack_grants;
-    if (h->epoch && h->version < i.base_version && !given_up(m, h->epoch, 0)) {
+    if (h->epoch && h->version < i.base_version && !is_discarded(m, h->epoch, 0)) {
         *ret = BLOCK_SAVED;
         return 0;
     }
     if (!h->epoch || h->version == i.base_version) {
         const bool is_beginning = h->version < i.base_version && object_grows(i.ufs_version);
         bool wanted = (h->version == i.base_version || is_beginning) && base_length_of(&i, h->index);
-        *ret = wanted || (young && !given_up(m, h->version, i.base_version)) ? BLOCK_KEEP : BLOCK_DROP;
+        *ret = wanted || (young && !is_discarded(m, h->version, i.base_version)) ? BLOCK_KEEP : BLOCK_DROP;
         return 0;
     }
-    if (may_lack_grants && !given_up(m, h->epoch, 0)) /* keep all blocks of this incarnation for now */
+    /* The leader may not know all grants yet, so keep every block that no restore has discarded. */
+    if (may_lack_grants && !is_discarded(m, h->epoch, 0))
         return 0;
-    bool drains = meta_worker_duty(m, worker) == WORKER_DRAINING; /* readers may still come for a moved block */
+    /* A draining worker keeps a moved block, since readers may still come for it. */
+    bool drains = meta_worker_duty(m, worker) == WORKER_DRAINING;
     r = i.flags & INODE_HAS_EXTENTS ? extent_read(u, h->inode, h->index, &row) : -ENOENT;
     if (r == -ENOENT)
-        *ret = young && !is_truncated_away(m, h, &i) && !given_up(m, h->epoch, i.epoch) ? BLOCK_KEEP : BLOCK_DROP;
-    else if (r == 0 && is_given_up(m, h, &row))
+        *ret = young && !is_truncated_away(m, h, &i) && !is_discarded(m, h->epoch, i.epoch) ? BLOCK_KEEP : BLOCK_DROP;
+    else if (r == 0 && block_is_discarded(m, h, &row))
         *ret = BLOCK_GIVEN_UP;
     else if (r == 0)
         *ret = may_lack_grants || h->epoch >= row.epoch || is_named(&row, worker) || drains ? BLOCK_KEEP : BLOCK_DROP;

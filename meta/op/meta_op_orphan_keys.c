@@ -15,8 +15,8 @@ static struct text staging_name(struct text key)
 }
 
 /*
- * Is this a staging key that no file owns? 1 or 0. A key with a name here is no orphan: a user may have created it, and
- * version 0.4 imported some.
+ * Is this a staging key that no file owns? Returns 1 or 0. A key that has a name in the namespace is no orphan: a user
+ * may have created it, and version 0.4 imported some.
  */
 static int is_orphan_key(struct run *u, uint64_t top, struct text key)
 {

@@ -31,7 +31,8 @@ struct publishing {
     struct meta_inode dir;                              /* the deepest existing directory of the path */
     struct text rest;                                   /* the rest of the path, below `dir` */
     uint32_t missing;                                   /* directories of `rest` to create */
-    /* In mode fs: the upload inherits the old object's headers, or must send the draft's. */
+    /* In mode fs. inherits_later: the upload inherits the old object's headers. owes_headers: it must send the new
+     * file's own headers. */
     bool inherits_later, owes_headers;
     char replaced_at[META_ORIGIN_KEY_MAX], key[META_UFS_AT_MAX];
 };
@@ -52,7 +53,8 @@ static bool take_prefix(struct text *t, struct text prefix)
     return true;
 }
 
-/* The key component for a name; "/": an empty one. No name becomes "." or "..", which a server might resolve. */
+/* Returns the key component for a name, and "/" for an empty component. No name is unescaped to "." or "..", which a
+ * server might resolve. */
 static struct text component_of(const struct publishing *p, struct text name)
 {
     struct text rest = name;
@@ -93,7 +95,9 @@ static int check_path(const struct publishing *p)
         return path.n >= META_UFS_AT_MAX ? -ENAMETOOLONG : path.n ? -EINVAL : -ENOENT;
     for (struct text rest = path; rest.n; depth++) {
         const struct text name = take_name(&rest);
-        /* Some servers take "a//b" for "a/b", which may have other permissions. */
+        /*
+         * Only root may use an empty component: some servers take "a//b" for "a/b", which may have other permissions.
+         */
         int r = text_equal(component_of(p, name), TEXT("/")) && !is_root(&p->u->q->caller) ? -EACCES : check_name(name);
         if (r < 0 || (rest.n ? text_equal(name, TEXT(STAGING_NAME)) : text_equal(component_of(p, name), TEXT("/"))))
             return r < 0 ? r : -EINVAL;
@@ -157,15 +161,16 @@ static int check_place(struct publishing *p)
         r = quota_check_move(u, i, &p->staging, &p->dir, replaced);
     else if ((r = quota_check_link(u, i, &p->dir)) == 0)
         r = quota_check_credit(u, i, replaced);
-    if (r == -EDQUOT && writeback_has_intent(&p->draft)) /* the bucket may have the file already */
+    /* Ignore the quota, since the bucket may have the file already. */
+    if (r == -EDQUOT && writeback_has_intent(&p->draft))
         r = 0;
     return r < 0 ? r : writeback_read_doomed(u, &p->dir);
 }
 
 /* --- attributes that the draft inherits --- */
 
-/* The file whose owner, mode and attributes the draft takes, or NULL. That is safe if the caller may write that file,
- * and so could have changed it in place. */
+/* Returns the file whose owner, mode and attributes the new file takes, or NULL. That is safe if the caller may write
+ * that file, and so could have changed it in place. */
 static const struct meta_inode *model_of(const struct publishing *p)
 {
     const struct meta_caller *c = &p->u->q->caller;
@@ -174,7 +179,8 @@ static const struct meta_inode *model_of(const struct publishing *p)
     return wanted && (c->uid == i->uid || may(c, i, MAY_WRITE) == 0) ? i : NULL;
 }
 
-/* Does the draft take the model's extended attributes? A draft with a record or attributes of its own does not. */
+/* Does the new file take the extended attributes of `model`? It does not if it has an object record or attributes of
+ * its own. */
 static bool takes_xattrs(const struct publishing *p, const struct meta_inode *model)
 {
     return model && model->xattr_count && !p->draft.xattr_count && p->msg->inode;
@@ -222,7 +228,8 @@ static void take_rights(struct publishing *p, const struct meta_inode *model)
 
 /* --- writing rows --- */
 
-/* Create the draft of a copy. It has no bytes until the store has made the copy, and nobody can open it before. */
+/* Creates the unnamed inode for a copy. It has no bytes until the store has made the copy, and nobody can open it
+ * before that. */
 static void put_copy(struct publishing *p)
 {
     struct meta_inode *i = &p->draft;
@@ -237,7 +244,7 @@ static void put_copy(struct publishing *p)
     put_op(p->u, REDO_create, i->id, p->dir.id, 0);
 }
 
-/* Give the draft its final attributes. */
+/* Gives the file that is being published its final attributes. */
 static void complete_draft(struct publishing *p)
 {
     const struct meta_inode *model = model_of(p);
@@ -349,8 +356,8 @@ static int check_source(struct publishing *p)
 }
 
 /*
- * Refuses a link that must keep its inode. A local git clone fails if its link turns out to be another inode. If the
- * link is refused, git copies the file.
+ * Refuses to emulate a hard link by a copy where programs check the inode. A local git clone fails if its link turns
+ * out to be another inode. If the link is refused, git copies the file.
  */
 static int check_link(struct publishing *p)
 {
@@ -382,7 +389,7 @@ static int read_all(struct publishing *p)
     return r < 0 || !p->replaced.id ? r : writeback_read_leaving(u, &p->replaced, p->replaced_at);
 }
 
-/* Publishes the draft in the bucket first. Returns 0 once the bucket has the file. */
+/* Publishes the file in the bucket first. Returns 0 once the bucket has the file. */
 static int query_bucket(struct publishing *p)
 {
     struct text rest = p->rest;
@@ -405,7 +412,8 @@ static int query_bucket(struct publishing *p)
     return r == -CV_BUSY ? -CV_STORE_FIRST : r;
 }
 
-/* A vacant directory on the path becomes the directory that put_directories() would create. */
+/* Clears a vacant directory out of the way. One with the file's name is dropped. One on the path is reused as the
+ * directory that put_directories() would create. */
 static int clear_place(struct publishing *p)
 {
     struct run *u = p->u;
@@ -458,7 +466,7 @@ int publish(struct run *u, const struct msg_publish *msg, struct rec_attr *ret, 
     int r = read_all(&p);
     if (r == 0 && (!p.draft.nlink || p.staging.id))
         r = name_draft(&p);
-    else if (r == 0) /* the draft has a name already, perhaps this one */
+    else if (r == 0) /* the file has a name already, perhaps this one */
         r = p.replaced.id != p.draft.id ? -EMLINK : key_condition_error(msg->condition) == -EEXIST ? -EEXIST : 0;
     writeback_xattr_change_fini(&p.xattr_changes);
     if (r < 0 || u->dry)

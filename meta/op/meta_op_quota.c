@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Operations on quotas, and the walk that gives names the quota of their directory (meta_quota.h). */
+/* Operations that set and read quotas, and the background walk that assigns each inode to the quota of its directory
+ * (meta_quota.h). */
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_quota.h"
@@ -34,7 +35,8 @@ static void set_limits(const struct msg_quota_set *msg, struct meta_quota_row *r
         row->files_limit = msg->files_limit;
 }
 
-/* A recount creates a new quota with the same limits. The old one's inodes count nowhere until the walk visits them. */
+/* Creates a quota for the directory. For a recount, the new quota takes the old one's limits, and the inodes count
+ * nowhere until the background walk visits them. */
 static void replace_quota(struct run *u, const struct msg_quota_set *msg, struct meta_inode *dir, struct quota *old)
 {
     struct meta_quota_row row = {.directory = dir->id,
@@ -70,7 +72,7 @@ int op_quota_set(struct run *u)
         return -CV_NO_QUOTA;
     if (msg->flags == QUOTA_REMOVE && eviction_limit(u->m, dir.attachment) &&
         registry_find(&u->m->attachments, dir.attachment)->attachment.inode == dir.id)
-        return -EBUSY; /* eviction needs this directory's quota */
+        return -EBUSY; /* refuse the removal, since eviction needs this directory's quota */
     if (!q && u->m->quotas.all.count >= subtree_share(u, bound(meta_quotas)))
         return -CV_TABLE_FULL;
     if (u->dry || (r = ids_left(u, 1)) < 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
@@ -105,7 +107,7 @@ static struct rec_quota describe_quota(struct run *u, const struct quota *q, con
                               .counting = row->pending > 0};
 }
 
-/* Does an attachment whose store is the truth lie above the directory, or below it? 1 or 0. */
+/* Does an attachment in mode cache lie above the directory, or below it? Returns 1 or 0. */
 static int meets_cache(struct run *u, const struct meta_inode *dir)
 {
     const struct registry *k = &u->m->attachments;
@@ -211,7 +213,7 @@ struct walk {
     uint64_t children[WALK_NAMES_MAX];
 };
 
-/* Read the next directory that the walk must visit. -ENODATA: there is none from walk_from on. */
+/* Reads the next directory whose children must be assigned to its quota. -ENODATA: there is none from walk_from on. */
 static int read_next(struct walk *w, uint64_t *ret)
 {
     uint8_t from[META_KEY_MAX];
@@ -232,7 +234,7 @@ static int read_next(struct walk *w, uint64_t *ret)
     return r;
 }
 
-/* Damaged names and inodes are left to cv fsck: the walk must end. */
+/* Does the error mean a damaged name or inode? The walk skips those, so that it ends, and leaves them to cv fsck. */
 static bool is_damage(int r)
 {
     return r == -ENOENT || r == -CV_BAD_FORMAT || r == -CV_FORMAT_TOO_NEW;
@@ -259,8 +261,8 @@ static int read_names(struct walk *w)
     return w->end ? 0 : r;
 }
 
-/* Read the inodes of the page, or with `put` give them the quota. Putting may evict some from the tree, and the page is
- * then repeated. */
+/* Reads the inodes of the page, or with `put` assigns them to the quota. Writing may evict some of them from memory,
+ * and the page is then repeated. */
 static int visit_inodes(struct walk *w, bool put)
 {
     struct run *u = w->u;
@@ -271,7 +273,7 @@ static int visit_inodes(struct walk *w, bool put)
         if (r == 0 && put && (r = put_reserve(u, 2, 2 * PUT_INODE_BYTES + PUT_NAME_BYTES)) == 0 &&
             quota_follow(u, &i, &w->dir)) {
             put_inode_without_notice(u, &i);
-            if (i.delegation_root == i.id) /* the delegation's mount has no budget in this quota */
+            if (i.delegation_root == i.id) /* recall the delegation, whose mount has no allowance in this quota */
                 notice_give_back(u, i.id, i.delegation_session);
         }
         if (r == -CV_NOT_PREPARED)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations on records (wire/record.h). A change is compared with the newest version, committed or not. Reads show
- * committed records only, which is enough because no change is acknowledged before its commit.
+ * Operations that put, get, list and delete the cluster's small key-value records, such as settings and access keys
+ * (wire/record.h). A change is compared with the newest version, committed or not. Reads show committed records only,
+ * which is enough because no change is acknowledged before its commit.
  */
 #include "base/bound.h"
 #include "meta/op/meta_op.h"
@@ -93,8 +94,8 @@ static int read_record(struct run *u, uint8_t kind, struct text key, uint64_t if
 }
 
 /*
- * Checks the limits on the number and size of records. Only committed records are counted. Near the bound a put
- * therefore waits for the changes that are uncommitted.
+ * Checks the limits on the number and size of records. Only committed records are counted exactly. So near a limit, a
+ * put waits until the other changes are committed.
  */
 static int check_limits(const struct run *u, const struct msg_record_put *msg, const struct target *t)
 {

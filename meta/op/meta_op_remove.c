@@ -40,7 +40,8 @@ static int put_removal(struct run *u, struct meta_inode *dir, struct text name, 
     if (!only_here)
         writeback_left(u, i, TEXT(""));
     else if (!text_equal(i->ufs_etag, TEXT(TAG_IMPLICIT)))
-        fresh_forget(&u->m->listed, dir->id); /* the bucket may have an object for the directory after all */
+        /* Have the parent listed again: the bucket may have an object for the directory after all. */
+        fresh_forget(&u->m->listed, dir->id);
     const bool is_implied = is_dir && u->q->message.head.flags & OP_IF_IMPLICIT;
     notify_removal(u, i, (struct meta_removal){is_implied ? META_IMPLIED : META_REMOVED, dir->id, .name = name});
     int left = trash_drop_link(u, i, dir->id, name);
@@ -70,7 +71,8 @@ static int check_implicit(struct run *u, const struct meta_inode *i)
     return r > 0 ? -ENOTEMPTY : r;
 }
 
-/* An automatic removal must spare open files and reserved directories. */
+/* Returns -CV_CONFLICT if an automatic removal must spare the inode: an open file, or a directory with a quota or a
+ * key's subtree at or below it. */
 static int check_tidying(struct run *u, const struct meta_inode *i)
 {
     int r = S_ISDIR(i->mode) ? reserved_check(u, i) : handle_any(&u->m->sessions, i->id);
@@ -108,7 +110,7 @@ static int remove_one_name(struct run *u, uint64_t parent, struct text name, boo
         r = check_tidying(u, &i);
     if (r == 0 && is_dir && u->q->message.head.flags & OP_IF_IMPLICIT)
         r = check_implicit(u, &i);
-    if (r == 0 && is_dir) /* the store may have names in the directory */
+    if (r == 0 && is_dir) /* list the directory first, since the store may have names in it */
         r = require_listing(u, &i, true) ?: vacant_drop_names(u, &i);
     if (r == 0)
         r = vacant_revive(u, &dir) ?: vacant_is_last(u, &dir, &i, &is_last);
@@ -161,12 +163,14 @@ int op_remove_check(struct run *u)
     int r = read_name_to_remove(u, msg->parent, msg->name, &dir, &i);
     if (r == 0)
         r = may_delete(&u->q->caller, &dir, &i, S_ISDIR(i.mode));
-    /* A full master lists the directory for this request, but not for a readdir. */
+    /*
+     * List the directory now if the master's disk is full, since the readdir that follows could not import its names.
+     */
     if (r == 0 && S_ISDIR(i.mode) && u->m->full)
         r = require_listing(u, &i, false);
     if (r == 0 && i.entries)
         r = may(&u->q->caller, &i, MAY_WRITE | MAY_EXEC);
-    if (r == 0 && i.entries && !i.attachment) /* removing a parent must not empty a bucket */
+    if (r == 0 && i.entries && !i.attachment) /* refuse a parent of an attachment, whose removal would empty a bucket */
         r = is_above_attachment(u, i.id);
     if (r == 0)
         attr_fill(u, &u->q->response.remove_check.attr, &i);
@@ -176,8 +180,8 @@ int op_remove_check(struct run *u)
 /* --- removing a tree --- */
 
 #define DEPTH_MAX        128
-#define STEP_BYTES       (256u << 10) /* a step ends when the open batch has more than this */
-#define STEP_NEEDS       2048 /* with more missing rows than this, a step fetches only those of its first name */
+#define STEP_BYTES       (256u << 10) /* a remove_below request ends when the open batch has more bytes than this */
+#define STEP_NEEDS       2048 /* with more missing rows than this, a request fetches only those of its first name */
 #define UNREAD_DIR_NAMES 8    /* the assumed number of names in a directory whose row is not fetched yet */
 #define STEP_FULL        (-EAGAIN)
 
@@ -185,7 +189,7 @@ int op_remove_check(struct run *u)
  * at once. Each removal is atomic. An error ends the step, and the removals so far stay. */
 struct step {
     struct run *u;
-    uint64_t names; /* The names removed. A dry run counts those that would be, and guesses for missing rows. */
+    uint64_t names; /* The names removed. A dry run counts those that would be, with an estimate for missing rows. */
     bool missing;
     struct bookmark at; /* the path of the current name, as far as it fits; each component ends with '/' */
 };
@@ -206,7 +210,8 @@ static bool is_full(const struct step *s)
            (s->names && !s->u->dry && meta_batch_now(s->u->m).bytes > STEP_BYTES);
 }
 
-/* The store has nothing to delete for a vacant directory, and the trash must not keep it. */
+/* Removes a vacant directory. It bypasses write-back and the trash: the store has nothing to delete, and the trash must
+ * not keep it. */
 static int put_vacant_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i)
 {
     const int r = put_reserve(u, 2 + DROP_LINK_ROWS, 2 * PUT_INODE_BYTES + 2 * PUT_NAME_BYTES);
@@ -238,7 +243,7 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
     if (r == 0)
         r = writeback_read_leaving(u, &i, key);
     if (r == 0 && !u->dry) {
-        u->now_ns++; /* write-back orders removals by their time */
+        u->now_ns++; /* give each removal its own time, since write-back orders them by time */
         r = is_vacant(&i) && !i.writeback_due_ns
                 ? put_vacant_removal(u, &dir, name, &i)
                 : put_removal(u, &dir, name, &i, false, dir.entries == 1 && !is_vacant(&dir));
@@ -247,7 +252,8 @@ static int remove_child(struct step *s, uint64_t parent, struct text name, uint6
     return r == -CV_NOT_PREPARED ? note_missing(s, 1) : r;
 }
 
-/* Returns how many names the directory has. resumed: an earlier step has listed it. */
+/* Checks that the caller may empty the directory, and returns how many names it has. With `resumed`, an earlier request
+ * has already listed it in the store. */
 static int64_t read_removable_names(struct run *u, uint64_t id, uint32_t attachment, bool resumed)
 {
     struct meta_inode dir;
@@ -275,8 +281,8 @@ static struct text first_name(struct text *path)
     return name;
 }
 
-/* Append a name to the bookmark, and return the old length. A name that does not fit is left out, so the next step
- * begins earlier. */
+/* Appends a name to the path at which the removal will continue, and returns the old length. A name that does not fit
+ * is left out, so the next request begins earlier. */
 static uint32_t bookmark_push(struct bookmark *at, struct text name)
 {
     const uint32_t before = at->n;
@@ -335,7 +341,7 @@ int op_remove_below(struct run *u)
         return s.missing ? -CV_NOT_PREPARED : s.names ? 0 : r;
     if (r == 0 && (r = read_inode(u, top.id, &top)) == 0 && top.entries)
         r = -ENOTEMPTY;
-    const bool passed_over = r == -ENOTEMPTY && from.n; /* new names have appeared before the bookmark */
+    const bool passed_over = r == -ENOTEMPTY && from.n; /* new names have appeared before the saved position */
     if (r == 0 || r == -ENOTEMPTY || s.names)
         bookmark_set(&u->m->bookmarks, top.id, (struct text){s.at.path, r == -ENOTEMPTY ? 0 : s.at.n});
     a->removed = (uint32_t)s.names;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rename(2) with RENAME_NOREPLACE, _EXCHANGE and _WHITEOUT. The checks come in the order of Linux (do_renameat2,
- * vfs_rename), so that a call with two faults gets the same error. Up to four inodes change: the moved one, the
- * replaced (or exchanged) one, and both directories; an inode with two of these roles is put once.
+ * Handles rename(2) in the namespace, with RENAME_NOREPLACE, RENAME_EXCHANGE and RENAME_WHITEOUT. The checks come in
+ * the order of Linux (do_renameat2, vfs_rename), so that a call with two faults gets the same error. Up to four inodes
+ * change: the moved one, the replaced (or exchanged) one, and both directories; an inode with two of these roles is put
+ * once.
  */
 #include <dirent.h>
 
@@ -27,7 +28,8 @@ struct rename {
     bool is_last; /* the old directory has no other visible name */
 };
 
-/* Has the rename gone to the bucket already? Then that decides NOREPLACE, since the target's object was there first. */
+/* Has the rename gone to the bucket already? Then the bucket decides RENAME_NOREPLACE, since the target's object was
+ * there first. */
 static bool bucket_decides(const struct rename *n)
 {
     return writeback_goes_first(n->u, n->parent.attachment) && writeback_has_intent(&n->moved) &&
@@ -63,7 +65,8 @@ static int read_names(struct rename *n)
     return !n->has_other && n->exchange ? -ENOENT : 0;
 }
 
-/* With --rw, RENAME_IF_SAME cannot work: the bucket has changed before the rename runs here. */
+/* Checks the condition RENAME_IF_SAME. With --rw it is not supported, because the bucket has changed before the rename
+ * runs here. */
 static int check_condition(const struct rename *n)
 {
     if (!(n->msg->flags & RENAME_IF_SAME))
@@ -108,8 +111,8 @@ static bool leaves_staging(const struct rename *n)
     return n->moved.flags & ~n->new_parent->flags & INODE_STAGED;
 }
 
-/* Only a plain file may leave the staging directory, and nothing may enter it. With --rw it may replace no file, since
- * it has no key yet. */
+/* Only a plain file may leave the hidden directory for unpublished files (STAGING_NAME), and nothing may enter it. With
+ * --rw that file may not replace another, since it has no key yet. */
 static int check_staging(const struct rename *n)
 {
     if (!leaves_staging(n))
@@ -180,7 +183,8 @@ static int clear_vacant(struct rename *n)
     return r == 0 && n->has_other && !n->exchange ? vacant_drop_names(n->u, &n->other) : r;
 }
 
-/* Gives the moving inodes their whole key: under another parent, ufs_at must hold that. */
+/* Stores the full key in the ufs_at of each inode that moves, since a key relative to the old parent would be wrong
+ * under the new one. */
 static int pin_origins(struct rename *n)
 {
     int r = writeback_read_leaving(n->u, &n->moved, n->moved_at);
@@ -202,13 +206,13 @@ static void move_to(struct run *u, struct meta_inode *i, const struct meta_inode
     quota_follow(u, i, to);
 }
 
-/* overlayfs hides a name of a lower layer with the character device 0, 0. */
+/* Creates a whiteout at the old name: the character device 0, 0, with which overlayfs hides a name of a lower layer. */
 static void put_whiteout(struct rename *n)
 {
     struct meta_inode i;
     put_new_node(n->u, &n->parent, &(struct new_node){.name = n->msg->name, .mode = S_IFCHR}, &i);
     put_op(n->u, REDO_mknod, i.id, n->parent.id, 0);
-    n->u->result.other = 0; /* a rename's result keeps the replaced inode in this field */
+    n->u->result.other = 0; /* reset the field, in which a rename's result names the replaced inode */
 }
 
 static int rename_put(struct rename *n)
@@ -224,7 +228,8 @@ static int rename_put(struct rename *n)
     if (n->exchange)
         notify_removal(u, &n->other,
                        (struct meta_removal){META_RENAMED, n->new_parent->id, n->parent.id, msg->new_name, msg->name});
-    /* The rename's own report omits the replaced inode, or was suppressed. */
+    /* Report the replaced inode separately if it is a directory, which the rename's own report omits, or if that report
+     * was suppressed for an unpublished file. */
     else if (replaced && (other_dir || leaves_staging(n)))
         notify_removal(
             u, &n->other,

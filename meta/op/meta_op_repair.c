@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * MSG fsck_repair: one repair is one operation. It first checks whether the damage is still there, or whether the inode
- * is still as cv counted it, so a stale or repeated request changes nothing. It writes ordinary rows under ordinary
- * redo kinds, and so works at every feature level. No repair changes an under file system.
+ * Repairs the damage that cv fsck has found, one finding for each MSG fsck_repair. A repair first checks whether the
+ * damage is still there, or whether the inode is still as cv counted it, so a stale or repeated request changes
+ * nothing. It writes ordinary rows under ordinary redo kinds, and so works at every feature level. No repair changes an
+ * under file system.
  */
 #include <dirent.h>
 #include <inttypes.h>
@@ -106,7 +107,8 @@ static void remove_name(struct repair *p)
     p->parent.entries -= p->parent.entries > 0;
     p->parent.nlink -= S_ISDIR(p->inode.mode) && p->parent.nlink > 2;
     if (is_copy(p->u, &p->parent))
-        p->parent.flags |= INODE_LISTING_PARTIAL; /* the store brings the name back */
+        /* Mark the listing as partial, so that the store brings the name back. */
+        p->parent.flags |= INODE_LISTING_PARTIAL;
     put_changed(p->u, &p->parent);
 }
 
@@ -151,7 +153,7 @@ static void list_orphan(struct repair *p)
     p->inode.trashed_ns = 0;
     put_row(p->u, META_TABLE_orphan, orphan_key(p->inode.id, key), key_of(value, meta_u64_encode(p->u->now_ns, value)));
     put_changed(p->u, &p->inode);
-    m->now.orphans = max(m->now.orphans, (uint64_t)1); /* the purge subtracts one */
+    m->now.orphans = max(m->now.orphans, (uint64_t)1); /* keep the count above zero, since the purge subtracts one */
     if (handle_any(&m->sessions, p->inode.id))
         handle_set_orphan(&m->sessions, p->inode.id);
     else
@@ -264,7 +266,8 @@ static int adopt(struct repair *p)
     } else {
         i->parent = p->parent.id;
         quota_follow(u, i, &p->parent);
-        i->mode &= home ? ~0u : ~(uint32_t)(S_IRWXG | S_IRWXO); /* the lost directory may have kept others out */
+        /* Make the file private, since its lost directory may have kept others out. */
+        i->mode &= home ? ~0u : ~(uint32_t)(S_IRWXG | S_IRWXO);
         put_changed(u, i);
         put_name(u, i->parent, name, i->id, (uint8_t)IFTODT(i->mode));
         put_op(u, REDO_link, i->id, i->parent, 0);

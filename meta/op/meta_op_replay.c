@@ -55,7 +55,8 @@ static struct meta_caller caller_of(const struct rec_op_head *h, uint64_t sessio
                                 .program = h->program};
 }
 
-/* Has c only the sender's user and groups? The daemon has authenticated those in the head of the message. */
+/* Does the change's caller c have only the sender's user and groups? The daemon has authenticated only the identity in
+ * the head of the replay message. */
 static bool speaks_for(const struct replay *t, const struct meta_caller *c)
 {
     const struct meta_caller sender = caller_of(&t->msg.head, 0);
@@ -94,8 +95,8 @@ static int check_same(const struct replay *t, struct run *u, uint16_t type)
     return same && (type != MSG_write_grant || has_workers(u->m, p->replicas)) ? 0 : -CV_CONFLICT;
 }
 
-/* Store the result in the slot. If a mount's daemon died before it responded to the kernel, its successor sends the
- * request again under that slot. */
+/* Stores a replayed change's result in its slot, so that it does not execute twice. If a mount's daemon died before it
+ * responded to the kernel, its successor sends the request again under that slot. */
 static void store_in_slot(struct run *u, struct slot *slot, uint16_t type)
 {
     const struct rec_op_head *h = &u->q->message.head;
@@ -180,7 +181,7 @@ static int run_change(struct replay *t, const struct rec_provisional *c)
     return 0;
 }
 
-/* A dry run checks only the first new change, since the others depend on it. */
+/* Replays the message's new changes in order. A dry run checks only the first, since the others depend on it. */
 static int run_changes(struct replay *t)
 {
     bool reports = false;
@@ -218,6 +219,6 @@ int op_replay(struct run *u)
     q->caller = sender;
     q->message.replay = t.msg;
     q->response.replay = (struct msg_replay_response){.done = t.state.sequence, .lost = t.state.inode};
-    q->barrier.deadline_ns = 0; /* lease holders got their notices the first time */
+    q->barrier.deadline_ns = 0; /* wait for no lease holder: they got their notices the first time */
     return r;
 }

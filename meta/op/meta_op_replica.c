@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations on failed replicas (meta_replica.h). Clients mark them stale, and workers report their own. Neither
- * changes an epoch, so no writer loses its grant, or bytes that it has not committed yet.
+ * Records which replicas of written blocks have failed (meta_replica.h). Clients mark replicas as stale, and workers
+ * report their own damage. Neither changes an epoch, so no writer loses its grant, or bytes that it has not committed
+ * yet.
  */
 #include "base/bound.h"
 #include "meta/lease/meta_delegation.h"
@@ -10,9 +11,9 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_step.h"
 
-/* Notify readers of changed replicas. They read an unsettled row from its first replica. If that one changes, the
- * content may too, so the version rises and an upload begins anew. */
-static void announce(struct run *u, struct meta_inode *i, bool first_has_changed)
+/* Notifies readers that a file's replicas have changed. While replicas may differ, readers use the first one. If
+ * another becomes the first, the content may change too, so the file's version rises and an upload begins anew. */
+static void notify_readers(struct run *u, struct meta_inode *i, bool first_has_changed)
 {
     i->change += first_has_changed;
     if (first_has_changed)
@@ -40,7 +41,7 @@ static bool has_failed(const struct marking *k, uint64_t worker)
 }
 
 /*
- * May the caller mark these replicas as stale? A read-only key may mark only the first replica of an unsettled row, so
+ * May the caller mark these replicas as stale? A read-only key may mark only the first of replicas that may differ, so
  * that it can read from the next one.
  */
 static bool has_reason(const struct marking *k, const struct meta_extent *row, uint32_t failed)
@@ -49,15 +50,15 @@ static bool has_reason(const struct marking *k, const struct meta_extent *row, u
                                           failed == 1 && has_failed(k, row->replicas[0]));
 }
 
-/* Mark the failed replicas of a row as stale, and return whether it has changed. named: the message's entry for the
- * row, or NULL. A settled row that the sender has not written stays as it is. Its bytes were appended, so a worker
- * notices by itself if it has lost some. */
+/* Marks the failed replicas of a row as stale, and returns whether the row has changed. `named` is the message's entry
+ * for the row, or NULL. A row with equal replicas that the sender has not written stays as it is. Its bytes were only
+ * appended, so a worker notices by itself if it has lost some. */
 static bool mark_row(struct marking *k, const struct rec_stale_block *named, struct meta_extent *row)
 {
     const struct meta *m = k->u->m;
     const struct meta_extent before = *row;
-    /* The sender knows that the other replicas work only for blocks that it has written. A worker that is down may
-     * never come back. */
+    /* Trust the other replicas only for a block that the sender has written to them. Otherwise their workers must be
+     * up, since a worker that is down may never come back. */
     const bool in_contact = named && !(k->msg->flags & STALE_READ);
     uint32_t failed = 0, left = 0;
     for (uint32_t w = 0; w < before.replica_count; w++) {
@@ -146,11 +147,11 @@ int op_replica_stale(struct run *u)
         if (r < 0)
             return r;
         (void)mark_rows(&k, MARK_PUT); /* cannot fail: the first pass has read these rows */
-        announce(u, &k.inode, k.first_has_changed);
+        notify_readers(u, &k.inode, k.first_has_changed);
         put_op(u, REDO_replicas, k.inode.id, k.changed, get_le64(k.msg->workers.p));
         note_repair_needed(u, k.inode.id);
     } else {
-        notice_repeated(u); /* the first execution may still wait for readers */
+        notice_repeated(u); /* wait for readers again, since the first execution may still be waiting */
     }
     (void)mark_rows(&k, MARK_NOTIFY);
     u->q->response.replica_stale =
@@ -168,9 +169,9 @@ static bool another_is_up(const struct meta *m, const struct meta_extent *row, u
     return false;
 }
 
-/* After a power cut, overwritten bytes may silently be the old ones again. That replica becomes stale, as does a
- * missing one, unless no other is up. Other damage gives read errors, and only makes the row suspect: the rest of the
- * replica may be needed to mend the others. */
+/* Applies a worker's report about one of its replicas. After a power cut, overwritten bytes may silently be the old
+ * ones again. Such a replica becomes stale, as does a missing one, unless no other replica is up. Other damage gives
+ * read errors, and only sets EXTENT_SUSPECT: the rest of the replica may be needed to mend the others. */
 static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
 {
     const struct msg_replica_report *msg = &u->q->message.replica_report;
@@ -191,7 +192,7 @@ static int take_report(struct run *u, const struct rec_lost_block *b, bool put)
     if (r < 0)
         return r;
     if (stale) {
-        announce(u, &i, extent_is_unsettled(u->m, &row) && row.replicas[0] == msg->worker);
+        notify_readers(u, &i, extent_is_unsettled(u->m, &row) && row.replicas[0] == msg->worker);
         extent_mark_stale(u->m, &row, msg->worker);
     } else {
         extent_flag(u->m, &row, EXTENT_SUSPECT);
@@ -216,7 +217,8 @@ static int take_reports(struct run *u, bool put)
     return missing;
 }
 
-/* A delegated file's row may be unreported yet. It is settled then, and the worker's audit finds what it lacks. */
+/* A reported block may have no row yet, if its file is delegated. Its replicas count as equal then, and the worker's
+ * periodic audit finds what it lacks. */
 int op_replica_report(struct run *u)
 {
     const struct msg_replica_report *msg = &u->q->message.replica_report;
@@ -234,8 +236,8 @@ int op_replica_report(struct run *u)
 /* --- after a restore ---------------------------------------------------------------------------------------------- */
 
 /*
- * Has the found replica the content of this version? An earlier restore has discarded the versions between
- * lineage.until and the replica's incarnation.
+ * Does a replica that was found after a restore have the content of this version? It does not if an earlier restore has
+ * discarded the version, as it did all between lineage.until and the replica's incarnation.
  */
 static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
 {
@@ -244,8 +246,8 @@ static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
     return f->lineage.since && f->lineage.since <= version && version <= f->version && !given_up;
 }
 
-/* Add a found replica to the row, and return whether that has changed. Version and epoch stay below those of this
- * incarnation, so the row counts as unsettled. */
+/* Adds a replica that was found after a restore to the row, and returns whether the row has changed. Version and epoch
+ * stay below those of this incarnation, so the replicas count as possibly different. */
 static bool adopt_replica(const struct meta *m, uint64_t worker, const struct rec_found_replica *f,
                           struct meta_extent *row)
 {
@@ -253,7 +255,8 @@ static bool adopt_replica(const struct meta *m, uint64_t worker, const struct re
     const bool named = extent_held_by(row, worker);
     if (f->epoch >= base || !row->valid_length || f->length < row->valid_length)
         return false;
-    /* The replica comes too late, and may lack a write. Keep it for cv fsck --accept-stale. */
+    /* The block has got a new version since the restore, so the replica may lack a write. Keep it as stale, for cv fsck
+     * --accept-stale. */
     if (row->version >= base) {
         if (named || workers_have(row->stale, row->stale_count, worker) || !has_content_of(f, row->min_epoch))
             return false;

@@ -11,8 +11,9 @@
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 
-/* Drop all grants. The next write then gets a new epoch, and workers refuse the predecessor's writes in flight. */
-static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
+/* Hands the session's handles to the mount's new daemon, without their grants and write leases. The next write then
+ * gets a new epoch, and workers refuse the predecessor's writes in flight. */
+static void take_over_handles(struct run *u, struct session *s, uint32_t shown_ms)
 {
     list_for_each (e, &s->handles) {
         struct handle *h = list_entry(e, struct handle, of_session);
@@ -23,7 +24,8 @@ static void take_over(struct run *u, struct session *s, uint32_t shown_ms)
     notice_missed(u, s->link.key, min(shown_ms, u->m->options.lease_ms));
 }
 
-/* Only the slot row of the delegation log records the user of a session. */
+/* May the caller resume the session? A caller that is limited to one user must be the session's user, which only the
+ * slot row of the delegation log records. */
 static bool may_resume(struct run *u, const struct session *s)
 {
     const struct meta_slot_row log = delegation_log_state(u, s);
@@ -46,6 +48,6 @@ int op_session_resume(struct run *u)
         return 0;
     s->restarts = msg->restarts;
     if (msg->takes_over)
-        take_over(u, s, msg->shown_ms);
+        take_over_handles(u, s, msg->shown_ms);
     return 0;
 }

@@ -78,7 +78,8 @@ int op_siblings(struct run *u)
     for (uint32_t seen = 1; r == 0 && seen <= PAGE_NAMES && (r = scan_next(&s, &k, &value)) == 0; seen++) {
         r = add_file(u, value);
         count += r == 1;
-        missing = r == -CV_NOT_PREPARED ? r : missing; /* all inodes are fetched together */
+        /* Go on after a missing row, so that all inodes are fetched together. */
+        missing = r == -CV_NOT_PREPARED ? r : missing;
         r = r == -CV_NOT_PREPARED ? 0 : min(r, 0);
         if (r == 0 && seen == PAGE_NAMES) {
             last_n = k.n - 8;

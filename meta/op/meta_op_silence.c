@@ -4,8 +4,8 @@
  * If a client has died, each further leader would wait for it again. So the leader records that a session is *silent*
  * when it misses its renewals.
  *
- * No leader responds to a renewal from the moment that it executes this record until the opposite one is committed. So
- * the session's leases end one lease after any master has seen the record, by that master's own clock.
+ * No leader responds to a renewal from the moment that it records the silence until the end of the silence is
+ * committed. So the session's leases end one lease after any master has seen the record, by that master's own clock.
  */
 #include "meta/op/meta_op.h"
 
@@ -19,8 +19,8 @@ struct search {
 };
 
 /*
- * Collects the session if its silence has begun or ended. A session has one uncommitted record at most. A second one
- * could hide the first from meta_session_is_silent().
+ * Collects the session if its silence has begun or ended. A session with an uncommitted change of that state is
+ * skipped, since a second change could hide the first from meta_session_is_silent().
  */
 static bool note_if_changed(void *search, struct session *s)
 {

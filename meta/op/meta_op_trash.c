@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Operations on the trash: listing, restoring, and the three ways out of it: a user's purge, age, and a full cache. */
+/* Operations that list the trash and restore files from it. They also release its entries for good: on a user's purge,
+ * when they expire, and when the cache is full. */
 #include <dirent.h>
 
 #include "meta/step/meta_quota.h"
@@ -216,8 +217,9 @@ static int release(struct run *u, const struct entry *e, struct meta_inode *i)
     return 0;
 }
 
-/* Release the page's entries in order, and move *from_ns past them. With `bytes`, release only entries with blocks or
- * open handles, until so many bytes are freed. A release may evict inodes or fill the batch, which ends the page early. */
+/* Releases the page's entries in order, and moves *from_ns past them. With `bytes`, it releases only entries with
+ * blocks or open handles, until that many bytes are freed. A release may evict inodes from memory or fill the batch,
+ * which ends the page early. */
 static int page_release(struct run *u, const struct page *p, uint64_t *bytes, uint64_t *from_ns)
 {
     struct meta_inode i;
@@ -229,7 +231,8 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
             i = (struct meta_inode){.attachment = p->attachment, .trashed_ns = e->removed_ns};
             r = 0;
         }
-        bool kept = r == 0 && bytes && is_kept_for_silent(u->m, e->row.inode); /* the file's blocks would stay anyway */
+        /* Skip the file: its blocks would stay anyway, for a silent session. */
+        bool kept = r == 0 && bytes && is_kept_for_silent(u->m, e->row.inode);
         u->m->trash.kept |= kept;
         if (r == 0 && !kept && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
             r = release(u, e, &i);
@@ -295,8 +298,8 @@ int op_trash_room(struct run *u)
     return 0;
 }
 
-/* An entry must have expired by both the leader's time and the date (struct meta_clock). If it is ahead of the date,
- * only the first counts. */
+/* Has a trash entry expired? It must have by both the namespace's time and the wall clock (struct meta_clock). If its
+ * time of removal is ahead of the wall clock, only the namespace's time counts. */
 static bool has_expired(const struct run *u, uint32_t attachment, uint64_t removed_ns)
 {
     const struct meta_clock *c = &u->m->clock;
@@ -306,7 +309,7 @@ static bool has_expired(const struct run *u, uint32_t attachment, uint64_t remov
            (due_ns <= date_ns || removed_ns > date_ns);
 }
 
-/* One step of a pass over all attachments that have entries. */
+/* Releases one page of expired entries, as part of a pass over the trash of all attachments. */
 static int expire(struct run *u)
 {
     struct trash_state *t = &u->m->trash;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Write leases. Sessions that write one file get its write lease one at a time, in the order of their requests (MSG
- * write_turn). The holder first commits its data, and then yields. So each writer knows the true end of the file, and
- * no grant truncates another writer's uncommitted bytes.
+ * Serializes the writers of a file with a write lease. Sessions that write one file get its write lease one at a time,
+ * in the order of their requests (MSG write_turn). The holder first commits its data, and then yields. So each writer
+ * knows the true end of the file, and no grant truncates another writer's uncommitted bytes.
  *
  * A write handle may have the lease from its open until its session yields. So a sole writer sends no request, and a
  * new leader needs no record (handle_returns). A session that stops renewing loses the lease, and the master refuses
@@ -36,8 +36,8 @@ static void note_other_writer(const struct run *u, struct handle *h, struct queu
         queue->first = h;
 }
 
-/* A client that keeps its grants may change any block once it has the write lease. Errors: -CV_STORE_WORKS it must wait
- * for an upload. */
+/* Delays the write lease of an older client while an upload runs. Such a client keeps its grants, so it may change any
+ * block once it has the lease. Errors: -CV_STORE_WORKS it must wait for the upload. */
 static int await_upload(struct run *u, uint64_t inode)
 {
     struct meta_inode i;
@@ -106,8 +106,8 @@ static uint64_t last_granted(const struct run *u, uint64_t inode)
     return epoch;
 }
 
-/* Make each writer's next grant take a new epoch, and make overwriting writers yield. A writer that only appends keeps
- * its write lease, so a restore keeps the part of a log file that the backup knows. */
+/* Makes each writer's next grant take a new epoch, and makes overwriting writers give up their write lease. A writer
+ * that only appends keeps its lease, so a restore keeps the part of a log file that the backup knows. */
 static bool renew_grants(void *arg, struct session *s)
 {
     struct run *u = arg;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages of write-back. All but the counts of cv sync status go to the planner of their attachment. */
+/* Handles the write-back requests of workers and users. Most go to the attachment's planner, which chooses the requests
+ * to the store. The counts of cv sync status are handled here. */
 #include "meta/access/meta_subtree.h"
 #include "meta/meta_handlers.h"
 #include "meta/writeback/ledger/ledger.h"
@@ -41,7 +42,8 @@ int op_writeback_take(struct run *u)
     const bool idle = paused == WRITEBACK_PAUSED || (paused && !counters.queued) || !has_work(&counters);
     u->q->awaits_counters = idle;
     u->q->hold_ms = idle ? idle_hold_ms(u->m) : META_HOLD_MS;
-    if (worker && !u->dry) /* A worker whose poll we delay stays active, and keeps its own large files. */
+    /* A worker whose poll is delayed still counts as active, so no other worker takes its large files. */
+    if (worker && !u->dry)
         worker->hint_ns = max(worker->hint_ns, u->now_ns + (u->q->hold_ms - META_HOLD_MS) * WRITEBACK_MS);
     u->q->response.writeback_take.time_ns = u->now_ns;
     u->q->to_list_count = 0;

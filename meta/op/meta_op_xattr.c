@@ -64,8 +64,8 @@ static int may_xattr(const struct meta_caller *c, const struct meta_inode *i, en
 }
 
 /*
- * Before a write, a truncation or a change of owner, the kernel removes a file's capabilities in the name of the
- * caller. Whoever may do one of these could remove them anyway.
+ * Is this the kernel's removal of security.capability before a write, a truncation or a change of owner? It needs no
+ * privilege, since whoever may do one of these could remove the capabilities anyway.
  */
 static bool drops_capability(const struct run *u, const struct meta_inode *i, struct text name)
 {
@@ -113,7 +113,8 @@ static int get_acl(struct run *u, uint64_t id, enum acl_kind kind)
     return r;
 }
 
-/* cp -a sets or removes both ACLs of every file, so a call that changes nothing puts no row. */
+/* Sets or removes an ACL. A call that changes nothing writes no row, because cp -a sets or removes both ACLs of every
+ * file. */
 static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text value)
 {
     struct meta_inode old;
@@ -213,7 +214,8 @@ static uint64_t change_bytes(const struct change *c)
 
 static void change_put(struct run *u, struct meta_inode *i, const struct change *c)
 {
-    const uint32_t storage_class = i->ufs_flags; /* the inode's storage class may be newer than the record's */
+    /* Keep the inode's storage class, which may be newer than the record's. */
+    const uint32_t storage_class = i->ufs_flags;
     writeback_xattr_change_put(u, i, &c->names);
     if (c->record.n)
         object_record_put(u, i, key_of(c->record.p, (uint32_t)c->record.n), true);
@@ -240,7 +242,7 @@ int op_setxattr(struct run *u)
     u->q->data.n = 0;
     if (object && msg->value.n > OBJECT_RECORD_MAX)
         return -E2BIG;
-    /* The directory's old tag may have begun a removal. */
+    /* Wait if the directory is being removed in the store, which its old tag may have allowed. */
     if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0)
         return r;
     if (shown && msg->flags & CREATE)
