@@ -76,7 +76,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
     };
     if (read_only(u, i->attachment))
         ret->flags |= LAYOUT_READ_ONLY;
-    /* A client may still have grants from an earlier open. It gives them up when it requests the write lease. */
+    /* If an upload is running, the writer must request the write lease. That makes it give up any grants that it still
+     * has from an earlier open. */
     bool meets_upload =
         (u->q->type == MSG_open || u->q->type == MSG_create) && writeback_is_busy(i) && i->flags & INODE_HAS_EXTENTS;
     if (writer && (meets_upload || handle_shared(&u->m->sessions, i->id, u->q->caller.session) ||
@@ -239,7 +240,8 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
     if (!S_ISREG(i->mode))
         return 0;
     int r = inline_read(u, i, &data);
-    if (r == 0 && data.n) /* blocks that are granted but uncommitted do not count yet */
+    /* Inline content has precedence, since blocks that are granted but uncommitted do not count yet. */
+    if (r == 0 && data.n)
         r = buf_append(&u->q->data, data.p, data.n);
     if (r < 0)
         return r;
@@ -320,7 +322,7 @@ static void truncate_inline(struct run *u, struct meta_inode *i, const struct tr
 
 /*
  * Does the truncation change only the file's times? Programs truncate an empty lock file at each try, which must not
- * cost an upload. A logged change never qualifies, since its mount has already counted a new version.
+ * cost an upload. A change from a delegation's log never qualifies, since its mount has already counted a new version.
  */
 static bool changes_only_times(const struct run *u, const struct meta_inode *i, const struct truncation *c)
 {
@@ -370,7 +372,7 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
     }
     if (!c->size)
         writeback_truncated(u, i, write_handle(u, handle, i->id));
-    writeback_failed(u, i, false); /* the caller has defined the content anew */
+    writeback_failed(u, i, false); /* clear a failed write, since the caller has defined the content anew */
     if (!handle)
         writeback_finalize(u, i, FINALIZER_PATH, 0);
     if (c->capability)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The content of files: layouts, extents and sizes. */
+/* Functions with which operations read and change where a file's content is: its layout, its extent rows, its inline
+ * data and its size. */
 #pragma once
 
 #include "meta/meta_core.h"
@@ -11,8 +12,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
 /* Read the layout from block `first` on, with at most `most` extents. Errors: -CV_NOT_PREPARED, as for any read. */
 int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint32_t most, bool writer,
                 struct rec_layout *ret);
-/* An unnamed file that will replace another may exceed its quotas by that file's bytes, its *credit*. The second
- * function returns how much it may still grow with that credit. */
+/* An unnamed file that will replace another may exceed its quotas by that file's bytes. content_credit() returns these
+ * bytes, and content_space_on_credit() how much the file may still grow with them. */
 uint64_t content_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_space_on_credit(const struct meta *m, const struct meta_inode *i);
 uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i); /* the value for layout.size_limit */
@@ -57,7 +58,8 @@ struct truncation {
     struct text inlined;
 };
 #define TRUNCATE_ROWS_MAX 65536u
-/* Errors: -EFBIG it would remove too many rows; those of writeback_admit_truncation(). */
+/* Reads the rows that a change of the size affects. Errors: -EFBIG it would remove too many rows; those of
+ * writeback_admit_truncation(). */
 int truncation_read(struct run *u, struct meta_inode *i, uint64_t size, struct truncation *ret);
 int truncation_reserve(struct run *u, const struct truncation *c, uint32_t rows, uint64_t bytes);
 void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, uint64_t handle); /* handle 0: by path */

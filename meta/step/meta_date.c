@@ -9,7 +9,7 @@
 
 #define DATE_FLAGS (UFS_FLAG_UNDATED | UFS_FLAG_DATED | UFS_FLAG_LARGE | UFS_FLAG_CROWDED)
 
-/* These query ids keep the queries for dates apart from those for names, in has_response(). */
+/* These ids keep the queries for directories' times apart from those for names, in has_response(). */
 #define QUESTION_THIS_DATE      0x6f776e2064617465ull
 #define QUESTION_CHILDREN_DATES 0x6368696c6472656eull
 
@@ -20,8 +20,8 @@ static const struct meta_attachment_row *attachment_of(const struct run *u, cons
 
 /*
  * Does the directory take its time from the bucket? Not after a local change of names, which makes mtime differ from
- * btime. A directory without a flag may have been created here, or may have its time from the metadata of its own
- * object. The ufs_etag of such a directory is "+".
+ * btime. A directory with neither UFS_FLAG_UNDATED nor UFS_FLAG_DATED may have been created here, or may have its time
+ * from the metadata of its own object. In the second case its ufs_etag is "+".
  */
 static bool follows_bucket(const struct run *u, const struct meta_inode *i)
 {
@@ -54,7 +54,8 @@ bool date_is_lacking(const struct run *u, const struct meta_inode *i)
 
 /* ---- requests that show times ---- */
 
-/* May this request fetch the directory's date? Jobs, the S3 gateway and the lookups before a write show no time of a directory. */
+/* May this request fetch the directory's time from the bucket? Jobs, the S3 gateway and the lookups before a write do
+ * not, since they show no time of a directory. */
 static bool may_request(const struct run *u, const struct meta_inode *i)
 {
     return is_undated(u, i) && u->q->as_of_ns &&
@@ -62,7 +63,7 @@ static bool may_request(const struct run *u, const struct meta_inode *i)
            !attachment_of(u, i)->freeze_state;
 }
 
-/* A listing above an attachment must not wait for its store. */
+/* The top directory of an attachment is never due here, because listing its parent must not wait for the store. */
 bool date_is_due(const struct run *u, const struct meta_inode *parent, const struct meta_inode *child)
 {
     return may_request(u, child) && parent->attachment == child->attachment && !has_many_siblings(parent, child);
@@ -80,8 +81,8 @@ int due_dates_add(struct run *u, struct due_dates *due, const struct meta_inode 
 }
 
 /*
- * Prepares the query for the dates. A renewal follows a known change, which older pages may lack. So it needs a query
- * from after the call began.
+ * Prepares the query for the directories' times. A time that is fetched again follows a known change, which older pages
+ * of a listing may lack. So it needs a query from after the call began.
  */
 static int request_dates(struct run *u, const struct meta_inode *dir, const struct due_dates *due, uint64_t question)
 {
@@ -148,8 +149,8 @@ bool date_take(const struct run *u, struct meta_inode *dir, const struct directo
            set_date(dir, directory_date_ns(date), flags_of(date));
 }
 
-/* After a change of unknown date, add a minimal step: programs must see a new time, but directories keep their
- * order. */
+/* Advances the directory's time by a minimal step, after a change whose time is not known. Programs then see a new
+ * time, and directories keep their order by time. */
 static bool advance_date(struct meta_inode *dir, uint32_t flags)
 {
     return set_date(dir, dir->mtime_ns + DATE_DIGEST_NS, flags & UFS_FLAG_DATED ? flags : flags | UFS_FLAG_UNDATED);
@@ -167,18 +168,19 @@ bool date_follow(const struct run *u, struct meta_inode *dir, const struct direc
     if (!listed || !listed->is_known || (flags & UFS_FLAG_LARGE && !changed) || (!is_dated && !date_is_lacking(u, dir)))
         return changed && advance_date(dir, flags);
     const int64_t time_ns = directory_date_ns(listed);
-    /* The directory has its time from its subdirectories, and only a request can renew that. */
+    /* A directory with only subdirectories takes its time from them, and only a request can fetch that again. So just
+     * advance the time if the names have changed. */
     if (listed->names == listed->directories) {
         const bool is_same = dir->mtime_ns % (int64_t)NS_PER_MS / DATE_DIGEST_NS == listed->digest;
         return (changed || (is_dated && !is_same)) && advance_date(dir, 0);
     }
     if (dir->flags & ATTR_INCOMPLETE && dir->mtime_ns / DATE_DIGEST_NS == time_ns / DATE_DIGEST_NS)
-        return false; /* the mark of date_forget() stays until the next listing */
+        return false; /* keep the offset that date_forget() has added, until the next listing */
     return set_date(dir, time_ns, flags_of(listed));
 }
 
-/* From now on we do not notice when the store changes the directory. So programs that remember its listing must see
- * another time. Half a microsecond is enough for a time in floating point. */
+/* Once names are forgotten, the leader no longer notices when the store changes the directory. So programs that cache
+ * its listing must see another time. Half a microsecond is enough, even for a time in floating point. */
 void date_forget(const struct run *u, struct meta_inode *dir)
 {
     const int64_t half_ns = DATE_DIGEST_NS / 2;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the bytes of scratch space that evicts, and makes writers wait for the deleter (meta_eviction.h). */
+/* Counts the bytes of scratch space that evicts, and makes writers wait for the worker that deletes old files
+ * (meta_eviction.h). */
 #include "meta/step/meta_eviction.h"
 
-/* Writers wait this long for an idle deleter: less than a client's timeout, so that they get the real error. */
+/* Writers wait this long for an eviction that makes no progress. That is less than a client's timeout, so that they get
+ * the real error. */
 #define PATIENCE_NS   5000000000ull
 #define ATIME_STEP_NS 60000000000ll /* an open stores a new atime if the old one is this old */
 #define ATIME_STEPS   16            /* an open also stores an atime older than the file's age divided by this */
@@ -64,7 +66,7 @@ uint64_t eviction_counted(const struct meta *m, uint32_t attachment, uint64_t us
     return handle_shared(&m->sessions, k->eviction.large, 0) ? used - size + min(size, limit / LARGE_PARTS) : used;
 }
 
-/* Note that a request is about to wait for the deleter. False if the deleter has made no progress for too long. */
+/* Records that a request is about to wait for eviction. Returns false if eviction has made no progress for too long. */
 static bool is_worth_waiting(const struct run *u, struct registry_row *k)
 {
     if (u->now_ns > k->eviction.waited_ns + PATIENCE_NS)
@@ -86,7 +88,7 @@ int eviction_check_new(struct run *u, const struct meta_inode *dir)
     return 0;
 }
 
-/* The new atime causes no notice. Otherwise all readers of a file would end each other's leases. */
+/* The new atime is not announced to lease holders. Otherwise all readers of a file would end each other's leases. */
 void eviction_opened(struct run *u, struct meta_inode *i)
 {
     if (u->logged || u->replayed || !S_ISREG(i->mode) || !i->nlink || !eviction_limit(u->m, i->attachment))

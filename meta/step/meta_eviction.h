@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The namespace's part in scratch space that evicts (the parameter evict). A worker deletes the files:
- * worker/job/worker_eviction.h.
+ * Keeps scratch space with the parameter evict within its limit: it counts the bytes, tracks each file's last use, and
+ * makes writers wait. One worker, the *deleter*, removes old files (worker/job/worker_eviction.h).
  *
  *      the bytes in use    a quota without a limit, made with the attachment
  *      the last use        atime, which each open moves
@@ -24,7 +24,8 @@
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment);
 
 bool eviction_is_used(const struct meta *m); /* Does any attachment evict? */
-/* As is_kept_for_silent(), but false for a file that may be evicted. Otherwise workers would hold twice the limit. */
+/* Must a removed file stay because a silent session may have it open? This is like is_kept_for_silent(), but false for
+ * a file that may be evicted. Otherwise workers would hold twice the limit. */
 bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i);
 
 /* Give a new attachment's directory the quota that counts its bytes. Reserve: one id and one row. */
@@ -34,13 +35,14 @@ void eviction_attach(struct run *u, uint64_t directory);
 int eviction_check_new(struct run *u, const struct meta_inode *dir);
 /* After a change of size: keep track of the attachment's largest file. */
 void eviction_resized(struct run *u, const struct meta_inode *i);
-/* Of the bytes in use, those that count against the limit: all but the surplus. */
+/* Returns how many of the `used` bytes count against the limit. The attachment's largest file counts only in part, or
+ * not at all, while it is open. */
 uint64_t eviction_counted(const struct meta *m, uint32_t attachment, uint64_t used);
 /* After an open: advance the file's atime and put its row, unless the atime is recent. */
 void eviction_opened(struct run *u, struct meta_inode *i);
-/* Note progress: the deleter has removed a name. */
+/* Records that eviction has removed a name, so that writers keep waiting for it. */
 void eviction_deleted(struct run *u, uint32_t attachment);
 /* A worker has refused a write for lack of space. Returns whether eviction may free some. */
 bool eviction_want_space(struct run *u, uint64_t bytes);
-/* The sum of the bytes that eviction_want_space() has got under this leader. */
+/* Returns the sum of the bytes that eviction_want_space() was called with under this leader. */
 uint64_t eviction_wanted(const struct meta *m, uint32_t attachment);

@@ -25,7 +25,7 @@ void forget_note_shown(const struct run *u, const struct meta_inode *i)
     if (!s || !s->is_mount)
         return;
     mounted_cancel(&u->m->forgetting.mounted, i->id);
-    /* A mount gets its top directory by a path, and depends on the directories above. */
+    /* Mark the directories above as shown, too: a mount finds its top directory by a path, and depends on them. */
     struct meta_inode above = *i;
     while (used_note(&u->m->forgetting.shown, above.id) && meta_path_inode(u->m, above.parent, &above))
         ;
@@ -37,7 +37,8 @@ bool forget_mount_may_have(const struct meta *m, uint64_t directory)
     return directory < f->shown_below || used_lately(&f->shown, directory);
 }
 
-/* Removing an inode without a version sends no order to workers. A file that may be open must keep its version. */
+/* This clears the inode's base_version, since removing an inode without one sends no order to workers. A file that may
+ * be open must keep its version. */
 void forget_without_drop(const struct run *u, struct meta_inode *file)
 {
     if (file->nlink == 1 && !handle_any(&u->m->sessions, file->id) && !may_be_open_unreported(u->m, file->id) &&

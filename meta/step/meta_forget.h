@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader *forgets* an imported file: it deletes the file's rows, and changes nothing in the store. The directory is
- * then no longer completely listed, so the next request for that name queries the store. The file then gets a new inode.
+ * Frees the master's memory and disk by *forgetting* imported files: the leader deletes a file's rows, and changes
+ * nothing in the store. The directory is then no longer completely listed, so the next request for that name queries
+ * the store. The file then gets a new inode.
  *
  * cv free --names forgets whole directories (a sweep of meta_op_import.c). Above the bound on names, a worker has the
- * leader forget the files that nobody uses or caches (op/meta_op_forget.c). Both take the last two steps here.
+ * leader forget the files that nobody uses or caches (op/meta_op_forget.c). Both call forget_without_drop() and
+ * forget_listing().
  */
 #pragma once
 
@@ -13,7 +15,8 @@
 /* Mark this inode and the directories above it as used. Any thread. */
 void forget_note_use(const struct run *u, const struct meta_inode *i);
 
-/* A response shows this inode, so a kernel may hold it, whatever its mount has said (meta_mounted.h). Any thread. */
+/* Records that a response shows this inode to a mount. Its kernel may then reference the inode, whatever the mount has
+ * reported before (meta_mounted.h). Any thread may call this. */
 void forget_note_shown(const struct run *u, const struct meta_inode *i);
 
 /*

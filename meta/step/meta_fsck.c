@@ -97,7 +97,8 @@ int fsck_judge_name(struct run *u, struct text value, struct rec_fsck_row *ret)
     int r = fsck_read_inode(u, d.child, ret);
     if (r < 0 || ret->damage)
         return r;
-    if (!ret->inode.mode) /* an id that was never given out cannot be restored: another inode will get it */
+    /* A directory whose id was never given out cannot be restored, since another inode will get that id. */
+    if (!ret->inode.mode)
         ret->damage = d.type == DT_DIR && d.child < u->m->next_id ? DAMAGE_DIRECTORY_MISSING : DAMAGE_NAME_DANGLING;
     else if (d.type != IFTODT(ret->inode.mode))
         ret->damage = DAMAGE_NAME_TYPE;

@@ -73,7 +73,8 @@ int move_request(struct run *u, const struct meta_inode *i, const struct msg_wri
     }
     if (!move || msg->requester != REQUESTER_MOVES)
         return OUTLOOK_MOVE;
-    /* A delayed request may find a newer grant. So only the next request proves that the writer is idle. */
+    /* End the writer's grants, and wait for its next request. A delayed request may find a newer grant, so only the
+     * next one proves that the writer is idle. */
     if (handle_granted(&m->sessions, i->id, session)) {
         handle_end_grants(&m->sessions, i->id, 0);
         return OUTLOOK_MOVE;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Moves a block that is being written off a full worker. The repair copies it, as if that worker drained. The writer
- * cannot yield its write lease, since its write has not ended. It commits and gives up its grants instead. Only the
- * leader's memory holds a move, so the writer repeats its request.
+ * Moves a block that is being written off a full worker. The repair copies the block, as if that worker were draining.
+ * The writer cannot yield its write lease, since its write has not ended. It commits and gives up its grants instead.
+ * Only the leader's memory holds a move, so the writer repeats its request.
  */
 #pragma once
 

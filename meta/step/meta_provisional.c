@@ -11,8 +11,11 @@
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
 
-#define READS_WAIT_MS 500u /* A read waits this long for replays. A running mount needs a few milliseconds. */
-/* The size of a session's first range of ids. Each is IDS_GROWTH times the one before, so short sessions use up few. */
+/* A read waits this long for other sessions to resend their provisional changes. A running mount needs a few
+ * milliseconds. */
+#define READS_WAIT_MS 500u
+/* The size of a session's first range of inode ids. Each later range is IDS_GROWTH times larger, so short sessions use
+ * up few ids. */
 #define FIRST_IDS  64u
 #define IDS_GROWTH 16u
 
@@ -123,8 +126,8 @@ int provisional_admit(struct run *u, const struct session *s)
 /* --- which changes may be provisional --- */
 
 /*
- * Changes are not acknowledged early where the store is the truth, where calls may wait for the store, or where the
- * attachment demands `quorum`.
+ * Changes are not acknowledged early in mode cache, where calls may wait for the store, or where the attachment demands
+ * the ack mode `quorum`.
  */
 bool attachment_allows_early(const struct run *u, uint32_t attachment)
 {
@@ -142,8 +145,8 @@ bool is_newborn(const struct run *u, const struct meta_inode *i)
 }
 
 /*
- * Has the caller just created this file (is_newborn())? A replay arrives before the handles are reasserted. So its
- * caller needs the rights that a reassert would check.
+ * Has the caller just created this file (is_newborn())? A resent change arrives before the client has reported its
+ * handles. So its caller needs the rights that such a report would check.
  */
 static bool is_our_newborn(const struct run *u, const struct meta_inode *i)
 {
@@ -162,7 +165,8 @@ static bool keeps_rights(const struct msg_setattr *m, const struct meta_inode *i
            (!(m->valid & SETATTR_UID) || m->uid == i->uid) && (!(m->valid & SETATTR_GID) || m->gid == i->gid);
 }
 
-/* Has nobody changed the inode since this change? A late replay must not undo what another host has done to the inode since. */
+/* Is this change at least as new as the inode's last one? A late replay must not undo what another host has done to the
+ * inode since. */
 static bool is_last_change(const struct run *u, const struct meta_inode *i)
 {
     return i->ctime_ns <= inode_time(u);
@@ -199,7 +203,9 @@ static int read_subject(struct run *u, uint16_t type, struct subject *ret)
     struct meta_inode i;
     if (!by_name && type != MSG_setattr && type != MSG_setxattr && type != MSG_write_grant && type != MSG_write_commit)
         return 0;
-    /* all these messages begin like a lookup or a getattr. */
+    /*
+     * All these messages begin with the same fields as a lookup or a getattr, so those members of the union read them.
+     */
     *ret = (struct subject){.name = by_name ? m->lookup.name : TEXT("")};
     int r = read_inode(u, m->getattr.inode, &ret->at);
     if (r < 0)
@@ -230,7 +236,8 @@ int provisional_fits(struct run *u, uint16_t type, uint64_t *ret_inode)
 
 /* --- dependencies of a change or a read --- */
 
-/* Is the last change under this key committed, or a provisional one of the caller? A replay restores no other. */
+/* Is the last change of this inode or name committed, or a provisional change of the caller? The caller's replay after
+ * a failover would restore no other. */
 static bool is_ours(const struct run *u, uint64_t key)
 {
     const struct last_change *c = &u->m->last_changes[key % LAST_CHANGES];
@@ -267,7 +274,8 @@ static bool waits_for_majority(const struct run *u, uint32_t attachment)
     return u->q->quorum && !(k && meta_attachment_ack(&k->attachment) != ATTACHMENT_ACK_CLUSTER);
 }
 
-/* The range of ids must be committed, because that makes the next leader wait for this session's replay. */
+/* Is the session's range of inode ids committed? It must be before a change is provisional, because that row makes the
+ * next leader wait for this session's replay. */
 static bool range_is_committed(const struct run *u, const struct slot *slot)
 {
     return has_ids(u->m, &slot->now) && slot->now.ids_to == slot->committed.ids_to;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Provisional changes, as the leader sees them (docs/reference/semantics.md). It executes such a change like any other,
- * and responds before the journal has it. If the change is undone, its client sends it again (meta_op_replay.c), and
- * other sessions wait for that.
+ * Lets the leader acknowledge changes before they commit (docs/reference/semantics.md). It executes such a provisional
+ * change like any other, and responds before the journal has it. If the change is undone, its client sends it again
+ * (meta_op_replay.c), and other sessions wait for that.
  *
  * An extra slot of the session has the state, which is committed and undone with the changes:
  *
@@ -16,7 +16,8 @@
 
 #include "meta/meta_core.h"
 
-/* The session's state, as executed. ids_to 0: the session has never requested a provisional response. */
+/* Returns the session's state of provisional changes, including uncommitted ones. ids_to is 0 if the session has never
+ * requested a provisional response. */
 struct meta_slot_row provisional_state(struct run *u, const struct session *s);
 void provisional_put_state(struct run *u, const struct session *s, const struct meta_slot_row *state);
 
@@ -38,6 +39,6 @@ int provisional_fits(struct run *u, uint16_t type, uint64_t *ret_inode);
 /* May a change in this attachment be acknowledged before a majority has it? */
 bool attachment_allows_early(const struct run *u, uint32_t attachment);
 
-/* A *newborn* file was created with its first epoch marked as used, and has had no commit or upload since. Its first
- * grant may keep that epoch, so no order to the workers may cover the epoch. */
+/* Is the file a *newborn*: created with its first epoch already marked as used, and without a commit or upload since?
+ * Its first grant may keep that epoch, so no order to the workers may cover the epoch. */
 bool is_newborn(const struct run *u, const struct meta_inode *i);

@@ -6,8 +6,8 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"
 
-/* A client with GRANT_QUOTAS checks before it acknowledges writes. So its grants are refused only this far beyond twice
- * the limit. */
+/* The grants of a client with GRANT_QUOTAS are refused only this far beyond twice the limit. Such a client checks the
+ * quota itself before it acknowledges writes. */
 #define GRANT_SLACK_BYTES (1ull << 30)
 
 /* --- headroom --- */
@@ -62,7 +62,7 @@ int quota_check_grant(struct run *u, const struct meta_inode *i, const struct ms
     return 0;
 }
 
-/* The quota that a directory will have when the walk has ended. */
+/* Finds the quota that a directory will count in once the background walk has ended. */
 static int read_final_quota(struct run *u, uint64_t id, uint64_t *ret)
 {
     struct meta_inode dir;

@@ -29,13 +29,15 @@ int quota_check_move(struct run *u, const struct meta_inode *i, const struct met
 /* Give i the quota of dir, where it has got a name. Call this before put_inode(). Returns whether *i has changed. */
 bool quota_follow(struct run *u, struct meta_inode *i, const struct meta_inode *dir);
 
-/* A file in the trash counts while it is open. Give it an orphan row, so that the next leader finds it too. Reserve:
- * one row. */
+/* Gives an open file in the trash an orphan row, so that the next leader finds it too. Such a file counts in its quota
+ * until it is closed. Reserve: one row. */
 void quota_await_close(struct run *u, const struct meta_inode *i);
 /* Remove the orphan row of quota_await_close(), because the file is restored or no longer counts. Reserve: one row. */
 void quota_await_no_more(struct run *u, const struct meta_inode *i);
 
-/* Stop counting an orphan that nobody has open, but that cannot be purged yet. Errors: of put_reserve(). */
+/*
+ * Removes an orphan from its quota's sums, if nobody has it open but it cannot be purged yet. Errors: of put_reserve().
+ */
 int quota_release(struct run *u, const struct meta_inode *i);
 
 /* Put the quota rows that the operation has changed. It reserves by itself. */
@@ -44,8 +46,8 @@ void quota_put_changed(struct run *u);
 /* Make statfs show the quota with the least headroom, in place of the whole cluster. Errors: of read_inode(). */
 int quota_statfs(struct run *u, uint64_t inode, struct msg_statfs_response *a);
 
-/* Before an unnamed file gets a name: -EDQUOT if it has used a credit (content_credit()) that removing `replaced` does
- * not pay back. `replaced` may be NULL. */
+/* Call this before an unnamed file gets a name. It returns -EDQUOT if the file has exceeded its quota on credit
+ * (content_credit()), and removing `replaced` does not free as much. `replaced` may be NULL. */
 int quota_check_credit(struct run *u, const struct meta_inode *i, const struct meta_inode *replaced);
 int quota_check_copy(struct run *u, const struct meta_inode *source, const struct meta_inode *dir,
                      const struct meta_inode *replaced);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Steps that operations share. They resolve and check the names in a message, in Linux's order, decide when a store
- * must be queried, and create and unlink inodes. They call lower layers only, never an operation.
+ * The building blocks that the namespace's operations share. They resolve and check the names in a message, in Linux's
+ * order, decide when a store must be queried, and create and unlink inodes. They call lower layers only, never an
+ * operation.
  */
 #include <dirent.h>
 
@@ -46,8 +47,9 @@ static void note_concerned(struct run *u, const struct meta_inode *i)
     u->q->acks |= (uint8_t)(1u << (k && k->now ? meta_attachment_ack(&k->attachment) : ATTACHMENT_ACK_CLUSTER));
 }
 
-/* Is this an orphan that the caller cannot have open? It has no handle, and the caller has reported all of its own. It
- * only waits for the purge, or for other sessions to report. A detached directory exists until it is empty. */
+/* Does this orphan count as gone for the caller? It does if nobody has a handle on it, and the caller has reported all
+ * its handles. It then only waits for the purge, or for other sessions to report. A detached directory exists until it
+ * is empty. */
 static bool is_gone(const struct run *u, const struct meta_inode *i)
 {
     if (!(i->flags & INODE_ORPHAN) || i->entries || handle_any(&u->m->sessions, i->id))
@@ -79,8 +81,9 @@ int read_directory(struct run *u, uint64_t id, struct meta_inode *ret)
 
 /* --- names that are missing or stale, and queries to the store ---------------------------------------------------- */
 
-/* The id of a query about this directory. It changes when names are forgotten there, so that the request queries again.
- * The bound on names then spares them for this period, because the request has noted its use. */
+/* Returns the id of a query to the store about this directory. The id changes when names are forgotten there, so that
+ * the request queries again. That cannot repeat for ever: the request has marked the directory as used, so its names
+ * stay for this period. */
 static uint64_t question_of(const struct run *u, uint64_t directory)
 {
     const struct meta *m = u->m;
@@ -100,7 +103,8 @@ bool has_response(const struct meta_request *q, uint64_t question, struct text n
     return false;
 }
 
-/* The complement of a query's id stands for the same query without a LIST. */
+/* Has this request already queried the store for the name? A query without a LIST counts too: its id is the bitwise
+ * complement. */
 static bool was_requested(const struct run *u, uint64_t directory, struct text name)
 {
     const uint64_t question = question_of(u, directory);
@@ -113,7 +117,7 @@ static bool accepts_stale(const struct run *u)
     return u->q->op->has_head && u->q->message.head.flags & OP_KNOWN;
 }
 
-/* A job wants names that are not older than the job. Returns its age, or 0 for other callers. */
+/* Returns the age of the calling job, or 0 for other callers. A job wants names that were fetched after it began. */
 static uint64_t job_age_ns(const struct run *u)
 {
     const uint32_t n = u->q->op->has_head ? (u->q->message.head.flags & OP_AGE_MASK) >> OP_AGE_SHIFT : 0;
@@ -161,7 +165,8 @@ static bool is_stale(struct run *u, const struct meta_inode *dir, uint64_t child
     if (!u->q->as_of_ns || allowed == UINT64_MAX || accepts_stale(u))
         return false;
     struct fresh_verdict v = judge_names(u, dir->id, 0, allowed);
-    /* A slow listing is not renewed together with others. */
+    /* Report a listing that is about to expire, so that the daemon renews it. A slow listing is not renewed together
+     * with others. */
     if (v.expiring && !job_age_ns(u) && !only_passes_through(u, dir, child))
         u->q->expiring = (struct meta_expiring){dir->id, fresh_at(&u->m->listed, dir->id), allowed, dir->entries,
                                                 is_in_tree(u, dir) && !fresh_at(&u->m->took, dir->id)};
@@ -197,7 +202,8 @@ static enum meta_sought sought_of(const struct run *u, struct text name)
     return flags & OP_AS_OBJECT ? SOUGHT_OBJECT : SOUGHT_FILE;
 }
 
-/* Narrow the query that request_from_store() has prepared, unless it is for a whole listing. */
+/* Limits the query that request_from_store() has prepared to what is sought, which may save a LIST. A query for a whole
+ * listing stays as it is. */
 static void narrow_query(struct meta_unlisted *unlisted, enum meta_sought sought)
 {
     if (!unlisted->name.n || sought == SOUGHT_ANY)
@@ -208,8 +214,9 @@ static void narrow_query(struct meta_unlisted *unlisted, enum meta_sought sought
 
 /*
  * May the store be queried for one name, and not for the whole listing? A removed name stays in the store for a while,
- * and writeback_hides() is sure of it only in a directory that was listed before. So read_old_name() lists a writable
- * directory before its first change. Leaders of level 12 do not. One page renews a small directory.
+ * and writeback_hides() recognizes it reliably only in a directory that was listed before. So read_old_name() lists a
+ * writable directory before its first change, which leaders of feature level 12 did not. A small, listed directory is
+ * listed whole again, which takes one page.
  */
 static bool may_request_one_name(const struct run *u, const struct meta_inode *dir)
 {
@@ -218,8 +225,8 @@ static bool may_request_one_name(const struct run *u, const struct meta_inode *d
     return is_lookup_or_walk(u) && (!is_listed(u, dir) || dir->entries >= META_IMPORT_NAMES);
 }
 
-/* In a large, listed, writable directory, a change renews the whole listing, which serves the next changes. But it need
- * not wait for the end of that listing. */
+/* Is this a large, listed, writable directory? There, a change starts a new listing, which serves the next changes, but
+ * does not wait for its end. */
 static bool is_large_and_known(const struct run *u, const struct meta_inode *dir)
 {
     return writeback_is_on(u, dir->attachment) && is_listed(u, dir) && dir->entries >= META_IMPORT_NAMES;
@@ -253,14 +260,14 @@ static int request_from_store(struct run *u, const struct meta_inode *dir, struc
     return -CV_NOT_LISTED;
 }
 
-/* Was the last listing speculative? That confirms names, but denies none: our guess must not hide an object that was
- * put after it. In mode fs any listing is final. */
-static bool is_guessed(const struct run *u, const struct meta_inode *dir)
+/* Was the directory's last listing speculative? Such a listing proves that names exist, but not that they are absent: a
+ * prefetch must not hide an object that was put after it. In mode fs any listing is final. */
+static bool is_speculative(const struct run *u, const struct meta_inode *dir)
 {
     return u->q->as_of_ns && !accepts_stale(u) && fresh_at(&u->m->guessed, dir->id) && !writes_back(u, dir->attachment);
 }
 
-/* A name is not among our rows: -ENOENT, or -CV_NOT_LISTED if the under file system may have it. */
+/* Handles a name that the namespace lacks. Returns -ENOENT, or -CV_NOT_LISTED if the store may have the name. */
 static int confirm_absent(struct run *u, const struct meta_inode *dir, struct text name)
 {
     uint64_t oldest = 0;
@@ -268,14 +275,15 @@ static int confirm_absent(struct run *u, const struct meta_inode *dir, struct te
         return -ENOENT;
     const bool is_fresh = !is_stale(u, dir, 0, &oldest) && is_listed(u, dir);
     if (is_fresh) {
-        if (!is_guessed(u, dir))
+        if (!is_speculative(u, dir))
             return -ENOENT;
         oldest = began_ns(u);
         u->lease_reduction_ms = u->m->options.lease_ms;
     }
     const enum meta_sought sought = origin_is_bucket(u, dir->attachment) ? sought_of(u, name) : SOUGHT_ANY;
     if (was_requested(u, dir->id, name)) {
-        u->q->barrier.refused |= sought == SOUGHT_OBJECT; /* a directory may have the name */
+        /* Grant no lease after a mere HEAD, since a directory may have the name. */
+        u->q->barrier.refused |= sought == SOUGHT_OBJECT;
         return -ENOENT;
     }
     const int r = request_from_store(u, dir, name, oldest, is_listed(u, dir));
@@ -293,8 +301,8 @@ bool is_dated(const struct run *u, const struct meta_inode *i)
            !(fresh_at(&u->m->guessed, i->id) == UINT64_MAX && origin_is_plain(u, i->attachment));
 }
 
-/* Query the store for a name, or return -ENOENT if the request has done so. The directory is read again, because a walk
- * has released its texts, and reading a child has overwritten them. */
+/* Queries the store for a name, or returns -ENOENT if the request has already done so. The directory is read again,
+ * because a walk has freed its strings, and reading a child has overwritten them. */
 static int request_again(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_inode dir;
@@ -304,7 +312,7 @@ static int request_again(struct run *u, uint64_t directory, struct text name, ui
 static int request_object(struct run *u, uint64_t directory, struct text name, uint64_t oldest)
 {
     struct meta_request *q = u->q;
-    char copy[META_NAME_MAX]; /* a name below the directory lies in the tree, which a read may change */
+    char copy[META_NAME_MAX]; /* a copy, since the name may point into the name cache, which a read may change */
     name.p = memcpy(copy, name.p, name.n);
     const int r = request_again(u, directory, name, oldest);
     if (r != -CV_NOT_LISTED)
@@ -317,8 +325,8 @@ static int request_object(struct run *u, uint64_t directory, struct text name, u
     return r;
 }
 
-/* Confirm a stale name cheaply: a LIST costs as much as 12 HEADs. A HEAD confirms a file. A HEAD of any file below a
- * directory, its *witness*, confirms the directory. Errors: -ENOENT it takes a full lookup. */
+/* Confirms a stale name with a HEAD if it can, since a LIST costs as much as 12 HEADs. A HEAD confirms a file. A HEAD
+ * of any file below a directory, its *witness*, confirms the directory. Errors: -ENOENT a full lookup is needed. */
 static int request_head_or_list(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child,
                                 uint64_t oldest)
 {
@@ -334,14 +342,16 @@ static int request_head_or_list(struct run *u, const struct meta_inode *dir, str
     if (job_age_ns(u))
         return -ENOENT;
     for (bool on_way = u->q->type == MSG_lookup; on_way; on_way = meta_path_only_directory(u->m, &i))
-        if (is_dated(u, &i)) /* all known paths lead to the directory, so it is listed next anyway */
+        /* List this directory instead: all known paths lead to it, so it would be listed next anyway. */
+        if (is_dated(u, &i))
             return request_again(u, i.id, TEXT(""), oldest);
     const struct text witness =
         u->q->requested.n < WITNESSES_MAX * sizeof(uint64_t) ? meta_path_any_file(u->m, &i) : TEXT("");
     return witness.n ? request_object(u, i.id, witness, oldest) : -ENOENT;
 }
 
-/* A name is among our rows: 0, or -CV_NOT_LISTED if it is stale, so that its object may be gone or replaced. */
+/* Handles a name that the namespace has. Returns 0, or -CV_NOT_LISTED if the name is stale, so that its object may be
+ * gone or replaced. */
 static int confirm_present(struct run *u, const struct meta_inode *dir, struct text name, uint64_t child)
 {
     uint64_t oldest;
@@ -374,7 +384,7 @@ static int require_all_names(struct run *u, const struct meta_inode *dir, bool f
     uint64_t oldest = 0;
     if (!dir->nlink || !has_ufs(u, dir->attachment))
         return 0;
-    const bool doubtful = is_stale(u, dir, 0, &oldest) || (!guess_will_do && is_guessed(u, dir));
+    const bool doubtful = is_stale(u, dir, 0, &oldest) || (!guess_will_do && is_speculative(u, dir));
     if ((!(doubtful && first) && is_listed(u, dir)) || was_requested(u, dir->id, (struct text){NULL, 0}))
         return 0;
     int r = request_from_store(u, dir, (struct text){NULL, 0}, oldest, is_listed(u, dir));
@@ -391,7 +401,8 @@ int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text nam
     if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_requested(u, dir->id, name))
         return 0;
     int r = request_from_store(u, dir, name, began_ns(u), is_listed(u, dir));
-    if (r == -CV_NOT_LISTED && is_listed(u, dir)) { /* writeback_hides() filters names being removed */
+    /* One name is enough here, since writeback_hides() filters names being removed. */
+    if (r == -CV_NOT_LISTED && is_listed(u, dir)) {
         u->q->unlisted.name = name;
         u->q->unlisted.wants_listing = false;
     }
@@ -446,7 +457,7 @@ int read_old_name(struct run *u, const struct meta_inode *parent, struct text na
         r = read_inode(u, d.child, ret);
     if (r == 0 && ret->flags & INODE_UNCHECKED)
         r = check_file(u, parent->id, name, d.child) ?: read_inode(u, d.child, ret);
-    if (r == 0 && is_vacant(ret)) /* reading the child may have overwritten the parent's texts */
+    if (r == 0 && is_vacant(ret)) /* read the parent again, since reading the child may have overwritten its strings */
         return read_inode(u, parent->id, ret) ?: confirm_absent(u, ret, name);
     if (r == 0)
         note_concerned(u, ret);
@@ -510,7 +521,8 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
 
 _Static_assert(INODE_STAGED == ATTR_STAGED && INODE_UNCHECKED == ATTR_UNCHECKED, "clients see the flags of the row");
 
-/* A logged mkdir of STAGING_NAME is not staged, since its mount has already shown the inode without the flag. */
+/* A mkdir of STAGING_NAME from a delegation's log does not get INODE_STAGED, since its mount has already shown the
+ * inode without that flag. */
 bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n)
 {
     return parent->flags & INODE_STAGED || (S_ISDIR(n->mode) && text_equal(n->name, TEXT(STAGING_NAME)) && !u->logged);
@@ -556,12 +568,12 @@ int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node
     ret->id = id_take(u);
     if (u->logged)
         delegation_inherit(u, parent, ret);
-    if (u->may_provide) /* a grant may be lost after workers acted on it, so the next one needs a later epoch */
+    if (u->may_provide) /* mark the first epoch as used: a provisional grant may be lost after workers acted on it */
         ret->epoch = next_epoch(u, ret);
     if (!n->prefix.n)
         writeback_made(u, ret, n->name);
     else if (fresh_at(&u->m->listed, parent->id) && !fresh_at(&u->m->guessed, parent->id))
-        /* No key lay below the new directory when its parent was listed. */
+        /* The new directory counts as listed with its parent, since no key lay below it then. */
         fresh_note(&u->m->listed, ret->id, fresh_at(&u->m->listed, parent->id));
     if (S_ISREG(ret->mode) && !n->opened)
         writeback_finalize(u, ret, FINALIZER_PATH, 0);
@@ -644,7 +656,7 @@ void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *
 
 /* --- responses ---------------------------------------------------------------------------------------------------- */
 
-/* Notices carry names, so only a caller who may read a directory gets its lease. */
+/* Only a caller who may read a directory gets its lease, because the notices carry names. */
 void lease_cover(const struct run *u, const struct meta_inode *i)
 {
     struct lease_barrier *barrier = &u->q->barrier;

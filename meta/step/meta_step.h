@@ -6,12 +6,14 @@
 #include "meta/meta_staleness.h"
 #include "attachment/attachment_commit.h"
 
-/* In the ufs_flags of a directory. No storage class has such a number. */
+/* These flags are in the ufs_flags of a directory. A file keeps its storage class there, and no class has such a
+ * number. */
 #define UFS_FLAG_FINAL   (1u << 30) /* the directory's names never change */
 #define UFS_FLAG_UNDATED (1u << 29) /* the directory's time is to come from the bucket (meta_date.h) */
 #define UFS_FLAG_DATED   (1u << 28) /* the directory's time has come from the bucket */
-#define UFS_FLAG_LARGE   (1u << 27) /* when dated, the directory had more than a page of names */
-#define UFS_FLAG_CROWDED (1u << 26) /* when dated, the directory had more than DATE_SIBLINGS_MAX subdirectories */
+#define UFS_FLAG_LARGE   (1u << 27) /* the directory had more than a page of names when its time was fetched */
+/* The directory had more than DATE_SIBLINGS_MAX subdirectories when its time was fetched. */
+#define UFS_FLAG_CROWDED (1u << 26)
 /* The store has lost the directory. Its ufs_mtime_ns says when we noticed that. */
 #define UFS_FLAG_VACANT     (1u << 25)
 #define UFS_FLAG_HAD_VACANT (1u << 24) /* a subdirectory has been vacant, and may still be */
@@ -22,7 +24,7 @@ static inline bool is_vacant(const struct meta_inode *i)
     return i->ufs_flags & UFS_FLAG_VACANT;
 }
 
-/* The most staleness of a vacant directory, since cv refresh does not reach a hidden one. */
+/* The upper limit of max_staleness for a vacant directory, since cv refresh does not reach a hidden directory. */
 #define VACANT_STALENESS_NS 30000000000ull
 
 /* As max_staleness_ns(), for the names of one directory. */
@@ -61,12 +63,12 @@ int read_vacant(struct run *u, const struct meta_inode *dir, struct text name, s
 int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_inode *ret);
 /* Look up a name, and read its inode. It checks only the right to search the directory. Errors: -ENOENT. */
 int read_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret);
-/* Returns -CV_NOT_LISTED if the directory must be listed in its store first. first: the request begins a listing. Only
- * then does a stale listing count as missing. */
+/* Returns -CV_NOT_LISTED if the directory must be listed in its store first. `first` says that the request begins a
+ * listing. Only then does a stale listing count as missing. */
 int require_listing(struct run *u, const struct meta_inode *dir, bool first);
 /* With --rw: -CV_NOT_LISTED until the store has been queried for this name since the call began. */
 int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text name);
-/* Has this request had the store's response to this query (struct meta_unlisted)? */
+/* Has the store already answered this query (struct meta_unlisted) for this request? */
 bool has_response(const struct meta_request *q, uint64_t question, struct text name);
 /*
  * Call this before showing an inode's times. A directory's times follow its names, so a stale listing of one page is
@@ -74,7 +76,8 @@ bool has_response(const struct meta_request *q, uint64_t question, struct text n
  */
 int require_times(struct run *u, const struct meta_inode *i);
 bool is_dated(const struct run *u, const struct meta_inode *i); /* Does require_times() apply to the inode? */
-/* How long the name of child in dir stays fresh; child 0: all its names. It sets q->expiring, as a lookup does. */
+/* Returns how long the name of `child` in dir stays within max_staleness; with child 0, all names of dir. It sets
+ * q->expiring, as a lookup does. */
 uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child);
 /* For MSG compare: -CV_NOT_LISTED until the request has listed the whole directory. -ENODATA: it has no under file
  * system. -ENOENT: it has no key there, or, with known_only, was never listed. */
@@ -96,7 +99,7 @@ struct new_node {
 int put_new_node(struct run *u, struct meta_inode *parent, const struct new_node *n, struct meta_inode *ret);
 /* Returns the attributes that the new inode would have. It has no id yet. */
 struct meta_inode new_node_inode(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
-/* Will the new inode be INODE_STAGED? */
+/* Will the new inode lie in the hidden directory for unpublished files (INODE_STAGED)? */
 bool new_node_is_staged(const struct run *u, const struct meta_inode *parent, const struct new_node *n);
 
 /* Drop one link of the inode, and put or delete its row. Returns LINK_*, the `extra` of REDO_unlink. Reserve:

@@ -8,7 +8,7 @@
 #include "wire/meta_flags.h"
 
 #define MS_NS        1000000ull
-#define SLACK_SHARE  16              /* entries expire in groups, late by up to their time divided by this */
+#define SLACK_SHARE  16              /* entries expire in groups, late by up to their retention time divided by this */
 #define SLACK_MAX_NS (60000 * MS_NS) /* an entry expires at most this late */
 
 struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES])
@@ -30,8 +30,8 @@ void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns)
     u->m->trash.next_ns = min(u->m->trash.next_ns, removed_ns + keep_ns + slack_ns);
 }
 
-/* Does the file bypass a trash that keeps only cached data? Its object would need a staging key, which readers of the
- * prefix would take for data. */
+/* Must the file bypass the trash, because it has an object and this trash keeps only cached data? The object would need
+ * a staging key, which readers of the prefix would take for data. */
 static bool is_only_in_store(const struct run *u, const struct meta_inode *i)
 {
     return i->base_bytes &&
@@ -93,7 +93,8 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
 {
     struct trash_state *t = &m->trash;
     t->now_ns = max(wall_ns, m->time_ns);
-    if (t->now_ns > t->space_until_ns) /* before that time, the workers' figures do not show the freed space */
+    /* Accept a new demand only after this time, since the workers' figures lag behind the freed space. */
+    if (t->now_ns > t->space_until_ns)
         t->wanted_bytes = wanted_bytes;
     if (t->attachment || (t->now_ns < t->next_ns && t->attachments_version == m->attachments.version && !m->full))
         return;
@@ -103,7 +104,8 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
     t->attachments_version = m->attachments.version;
 }
 
-/* Readers of a bucket must never miss the key. So an object is overwritten in place, and the trash cannot keep it. */
+/* A replaced file that has an object bypasses the trash. Its object is overwritten in place, because readers of a
+ * bucket must never find the key missing. */
 int trash_drop_replaced(struct run *u, struct meta_inode *i, uint64_t parent, struct text name)
 {
     return i->base_bytes && writeback_is_on(u, i->attachment) ? drop_link(u, i) : trash_drop_link(u, i, parent, name);

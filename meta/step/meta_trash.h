@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The trash of an attachment (docs/guides/checkpoints.md). An inode that loses its last name there becomes an orphan
- * that is not purged: it has trashed_ns, and a row in the table trash instead of one in the table orphan. For clients
- * it is gone, like any orphan.
+ * Keeps the removed files of an attachment in its trash for a while, so that users can restore them
+ * (docs/guides/checkpoints.md). An inode that loses its last name there becomes an orphan that is not purged: it has
+ * trashed_ns, and a row in the table trash instead of one in the table orphan. For clients it is gone, like any orphan.
  *
  * The table is sorted by attachment and time. An entry that may have blocks stands there a second time, under
  * attachment 0, so that a full cache finds the oldest of all attachments without reading past small files.

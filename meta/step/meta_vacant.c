@@ -12,7 +12,8 @@ static bool has_files(const struct meta_inode *dir)
     return dir->entries != dir->nlink - 2ull;
 }
 
-/* May the vacant directory be dropped? Not if it has a file, which a program wrote before the sweep came. */
+/* May the vacant directory be dropped? Not if it has a file, which a program has written before the directory's names
+ * were removed. */
 static bool is_droppable(const struct meta_inode *i)
 {
     return is_vacant(i) && !has_files(i) && !i->writeback_due_ns;
@@ -66,11 +67,12 @@ static int revive_highest(struct run *u, uint64_t id, uint64_t seen_ns, bool is_
     dir.ufs_flags &= ~UFS_FLAG_VACANT;
     dir.ufs_mtime_ns = 0;
     if (is_in_store)
-        forget_listing(u, &dir); /* mode fs takes further names only until a listing is complete */
+        /* Mark the listing as partial, since mode fs imports names only until a listing is complete. */
+        forget_listing(u, &dir);
     else if (!has_files(&dir) && !dir.writeback_due_ns)
         put_missing(u, &dir, name, has_key);
     put_inode(u, &dir);
-    /* An older listing of the parent must not hide the directory again. */
+    /* Mark the directory as confirmed, so that an older listing of the parent does not hide it again. */
     fresh_note(&u->m->looked_up, dir.id, seen_ns);
     date_follow(u, &parent, NULL, true);
     parent.change++;
@@ -88,7 +90,8 @@ static int revive_path(struct run *u, uint64_t id, uint64_t seen_ns, bool is_in_
     return r;
 }
 
-/* A change that was acknowledged cannot be retried. The next listing of the parent revives its directory. */
+/* An acknowledged change revives nothing, because it cannot be retried. The next listing of the parent revives its
+ * directory. */
 int vacant_revive(struct run *u, const struct meta_inode *i)
 {
     if (!is_vacant(i) || !i->nlink || read_only(u, i->attachment) || was_acknowledged(u))
@@ -137,7 +140,7 @@ int vacant_clear_name(struct run *u, const struct meta_inode *dir, struct text n
     return r < 0 || !holder.id ? r : drop_holder(u, dir->id, name, &holder);
 }
 
-/* A new directory must not have the extended attributes of an old one. */
+/* A vacant directory with extended attributes is dropped and not reused, since a new directory must not have them. */
 int vacant_read_reusable(struct run *u, const struct meta_inode *dir, struct text name, struct meta_inode *ret)
 {
     const int r = read_holder(u, dir, name, ret);
@@ -145,8 +148,8 @@ int vacant_read_reusable(struct run *u, const struct meta_inode *dir, struct tex
 }
 
 /*
- * Queues an object for a reused directory. The directory keeps its key if it can, so that the vacant directories below
- * it can stay implicit.
+ * Queues the upload of a directory object for a reused directory. The directory keeps its key if it can, so that the
+ * vacant directories below it need no objects.
  */
 static void queue_marker(struct run *u, struct meta_inode *dir, struct text name)
 {
@@ -201,7 +204,8 @@ int vacant_reuse_first(struct run *u, struct meta_inode *dir, const struct new_n
 
 /* --- a directory with only vacant names --- */
 
-/* Check the first page of names, or drop it. The check continues after a missing row, so that all are fetched at once. */
+/* Checks that the first page of names has only vacant directories, or with `drops` removes them. The check continues
+ * after a missing row, so that all rows are fetched at once. */
 static int visit_page(struct run *u, struct meta_inode *dir, uint64_t except, bool drops)
 {
     struct scan s;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Vacant directories (meta_op_import.c) in writable attachments.
+ * Handles the changes that meet a vacant directory in a writable attachment. That is a directory which its store has
+ * lost, and which stays for the mounts that may have it (meta_op_import.c).
  *
  * A vacant directory is hidden, but it has a name and counts in its parent's entries. So changes can meet it:
  *
@@ -20,7 +21,7 @@
 
 #include "meta/step/meta_step.h"
 
-/* Revive i, if it is vacant. */
+/* Makes i and the vacant directories above it visible again, if i is vacant. */
 int vacant_revive(struct run *u, const struct meta_inode *i);
 /* Like vacant_revive(), for an import that has found names in dir. It returns 0, and reads *dir again. */
 int vacant_revive_listed(struct run *u, struct meta_inode *dir, uint64_t requested_ns);
