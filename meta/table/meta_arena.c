@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The slab allocator of the tree (meta_arena.h). */
+/* A slab allocator with 32-bit handles, for the master's cache of inodes and names (meta_arena.h). */
 #include "meta/table/meta_arena.h"
 
 #include <assert.h>

@@ -26,7 +26,7 @@
 struct arena_object {
     uint32_t next; /* the owner may use this field; in a free object, the slab's next free one */
     uint8_t kind;  /* 0: free; the owner chooses other values */
-    uint8_t used;  /* the owner's clock bit. Any thread, atomic */
+    uint8_t used;  /* the owner's reference bit for clock eviction. Any thread may set it atomically */
     union {        /* the allocator leaves these fields to the owner */
         uint16_t size;
         struct {
@@ -38,7 +38,8 @@ struct arena_object {
 struct arena_slab {
     uint8_t *memory;
     uint32_t free; /* handle of a free object, 0: none */
-    /* links (slab + 1) in the list of the class's slabs with free objects, or of empty slabs. */
+    /* The neighbours (slab + 1) in a list: that of the size class's slabs with free objects, or that of the empty
+     * slabs. */
     uint32_t next, previous;
     uint16_t object_units; /* the size of the slab's objects; 0: the slab is empty */
     uint16_t live;         /* the number of allocated objects */
@@ -61,7 +62,7 @@ static inline void *arena_at(const struct arena *a, uint32_t handle)
     return a->slabs[handle / ARENA_SLAB_UNITS].memory + handle % ARENA_SLAB_UNITS * ARENA_UNIT;
 }
 
-/* Bytes an object of n bytes really takes: n may grow to that in place. */
+/* Returns the bytes that an object of n bytes really takes. The object may grow to that size in place. */
 uint32_t arena_capacity(uint32_t n);
 
 /* Allocate at least n bytes, with at most slab_limit slabs. The caller must set `kind` at once. Returns the handle, or

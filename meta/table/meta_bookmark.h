@@ -26,5 +26,5 @@ struct bookmarks {
 
 /* Returns the bookmarked path below the directory; empty if there is none. It is valid until the next bookmark_set(). */
 struct text bookmark_get(const struct bookmarks *b, uint64_t directory);
-/* An empty path removes the bookmark. */
+/* Sets the directory's bookmark. An empty path removes it. */
 void bookmark_set(struct bookmarks *b, uint64_t directory, struct text path);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The times of the last queries to stores, and the rules of freshness (meta_fresh.h). The table holds about one
- * directory for each 4 KiB of master.memory_bytes, up to two million.
+ * Remembers when the leader last queried a store about each inode, and decides whether that result is within
+ * max_staleness (meta_fresh.h). The table holds about one directory for each 4 KiB of master.memory_bytes, up to two
+ * million.
  *
  * A listing is renewed during a *margin* at the end of max_staleness. The margin is a fifth of that time. If the
  * listing takes less than half of max_staleness, the margin is at least 1.5 times its duration, and at most that half.
@@ -13,8 +14,8 @@
  * - In a read-only bucket without attributes=metadata, a fresh name also proves that the directories above it exist.
  *
  * A lookup of one of a listing's names is a *use*. If the directory is small and a program has listed it, a lookup of
- * the directory itself is a use too. These uses earn the credit for the renewal. The renewal is a guess, and no call
- * waits for it.
+ * the directory itself is a use too. These uses earn the credit for the renewal. The renewal is speculative, and no
+ * call waits for it.
  *
  * The leader remembers when it last *queried* the store for each name and each whole listing. These times are only in
  * memory, so a new leader queries again. fresh_judge() applies these rules:
@@ -100,7 +101,7 @@ static void grow(struct fresh *f)
     *f = larger;
 }
 
-/* In a table that is five eighths full, an inode hardly ever finds both sets full. */
+/* The table grows when it is five eighths full. Below that, an inode hardly ever finds both of its sets full. */
 void fresh_note(struct fresh *f, uint64_t inode, uint64_t requested_ns)
 {
     if (f->sets < f->sets_max && f->count >= f->sets * FRESH_WAYS / 8 * 5)
@@ -129,8 +130,8 @@ void fresh_clear(struct fresh *f)
     memset(f->slots, 0, (size_t)f->sets * FRESH_WAYS * sizeof(*f->slots));
 }
 
-/* Two listings in a row leave a directory up to twice their duration old. So an early start helps only below half of
- * allowed_ns. */
+/* The renewal margin grows with the listing's duration only if that is below half of allowed_ns. Two listings in a row
+ * leave a directory up to twice their duration old, so an earlier start would not help a slower one. */
 struct fresh_verdict fresh_judge(struct fresh_facts f)
 {
     const uint64_t began_ns = f.now_ns - min(f.age_ns, f.now_ns), half_ns = f.allowed_ns / 2;

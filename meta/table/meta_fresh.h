@@ -25,11 +25,11 @@ struct fresh {
     uint32_t count;
 };
 
-/* slots: the limit, rounded up to a power of two. Errors: -ENOMEM. */
+/* Creates an empty table for up to `slots` entries, rounded up to a power of two. Errors: -ENOMEM. */
 int fresh_init(struct fresh *f, uint32_t slots);
 void fresh_fini(struct fresh *f);
 
-/* Record that the inode agrees with a query to its store from requested_ns. */
+/* Records that a query to the store, sent at requested_ns, has confirmed the inode. */
 void fresh_note(struct fresh *f, uint64_t inode, uint64_t requested_ns);
 /* The time of the inode's last query; 0: unknown. */
 uint64_t fresh_at(const struct fresh *f, uint64_t inode);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Grants leases, queues notices, and decides when a change may respond (meta_leases.h). A notice may overtake a
- * response. Both carry the leader's stamp, so the holder keeps no response that is older than a notice.
+ * response. Both carry the leader's sequence number of changes, its *stamp*, so the holder keeps no response that is
+ * older than a notice.
  *
  * Leases are not replicated: under a new leader, changes wait until every holder has reconnected or its lease has run
  * out.
@@ -20,7 +21,7 @@
 #include "meta/table/meta_leases.h"
 
 #define DRIFT     10 /* a holder's clock may be slower by a tenth */
-#define SWEEP     4  /* each new lease frees up to this many ended ones */
+#define SWEEP     4  /* each new lease frees up to this many leases that have ended */
 #define ALL_NAMES 1  /* this hash stands for all names of a directory */
 
 struct grant {
@@ -32,10 +33,11 @@ struct lease {
     struct link link; /* the key is the lease's key, xor `name` */
     struct list of_age;
     uint64_t name; /* the hash of a name lease; otherwise 0 */
-    /* The stamp at which the lease's name was created, or 0. For ALL_NAMES: the stamp of the last grant. */
+    /* The sequence number at which the lease's name was created, or 0. For ALL_NAMES: that of the last grant. */
     uint64_t since;
-    uint64_t until_ns; /* when the last grant ends, or the lease stops being shared-hot */
-    /* If the lease is shared-hot, so that nobody gets it: the stamp of the NOTICE_ALL that ended its grants. */
+    uint64_t until_ns; /* when the last grant ends, or when the lease is granted again after being shared-hot */
+    /* If nobody gets the lease because too many clients shared it (shared-hot): the sequence number of the NOTICE_ALL
+     * that ended its grants. */
     uint64_t hot_stamp;
     struct grant *grants; /* sorted by session */
     uint32_t count, capacity;
@@ -97,7 +99,8 @@ uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, 
     if (!h)
         return 0;
     if (h->line != line || now_ns >= h->until_ns) {
-        /* A mount's kernel still has pages of open files. The mount checks them, then acknowledges its new number. */
+        /* Begin a new stream of notices. A mount's kernel still has pages of open files, so the mount checks them
+         * first, and then acknowledges the stream's number. */
         bool checks =
             listens == LISTENS_LEASES && now_ns >= h->shown_until_ns && (h->inherited || now_ns < h->until_ns);
         h->lost = h->awaited;
@@ -121,7 +124,8 @@ void leases_end(struct leases *t, uint64_t session)
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns)
 {
     const uint64_t until_ns = now_ns + min(with_drift(untracked_ms), t->session_ns);
-    if (h->seen < h->lost || h->catalogs) /* otherwise we still know the names that we have shown the holder */
+    /* Wait only if the holder has lost notices or had catalogs: otherwise we know its names. */
+    if (h->seen < h->lost || h->catalogs)
         h->untracked_until_ns = max(h->untracked_until_ns, until_ns);
     if (!h->inherited)
         return;
@@ -142,7 +146,7 @@ void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns)
 {
     struct lease_holder *h = holder_get(t, session);
     struct lease_absent *absent = silent_ns ? &t->silent : &t->inherited;
-    absent->count++; /* without a holder, changes just wait for the whole lease */
+    absent->count++; /* count the session even if no holder was allocated: changes then wait for the whole lease */
     absent->until_ns = max(absent->until_ns, silent_ns + t->session_ns);
     if (h)
         h->inherited = absent;
@@ -170,7 +174,8 @@ bool leases_inheriting(const struct leases *t, uint64_t now_ns)
     return (t->inherited.count && now_ns < t->inherited.until_ns) || (t->silent.count && now_ns < t->silent.until_ns);
 }
 
-/* A client renews three times in a lease, and at once when it finds a new leader. */
+/* A client renews three times per lease, and at once when it finds a new leader. So it is silent if it has missed one
+ * renewal. */
 bool leases_is_silent(const struct leases *t, uint64_t session, uint64_t now_ns)
 {
     const struct lease_holder *h = leases_holder(t, session);
@@ -387,8 +392,8 @@ static void notify_grants(struct leases *t, struct lease_change *c, const struct
 }
 
 /*
- * Makes a lease shared-hot (meta_leases.h). Each change would notify too many holders, so this notifies them one last
- * time. Their kernels keep the names for a while.
+ * Stops granting a lease that too many clients share (shared-hot: meta_leases.h), since each change would notify all of
+ * them. This notifies them one last time. Their kernels keep the names for a while.
  */
 static void make_hot(struct leases *t, const struct lease_change *cause, struct lease *l)
 {
@@ -440,7 +445,8 @@ static void wait_until(struct leases *t, struct lease_barrier *barrier, uint64_t
     barrier->deadline_ns = max(barrier->deadline_ns, until_ns);
 }
 
-/* If thousands of former holders each remove a name, waiting once is cheaper than notifying all of each removal. */
+/* Notifies the former holders of a shared-hot directory of a removal. Once that has cost too many notices, removals
+ * wait for the lease to end instead. That is cheaper if thousands of holders each remove a name. */
 static void notify_former_holders(struct leases *t, struct lease_change *c, struct lease *all)
 {
     all->notices += all->count;
@@ -494,7 +500,8 @@ void leases_acknowledge(struct leases *t, struct lease_holder *h, uint64_t stamp
     end_inheritance(h);
 }
 
-/* A holder without leases caches nothing once its connection is lost, so it counts as having responded. */
+/* Has the holder acknowledged the notice, or need it not? A holder without leases caches nothing once its connection is
+ * lost, so it counts as having responded. */
 static bool has_responded(const struct leases *t, const struct lease_call *call, bool removes, uint64_t now_ns)
 {
     const struct lease_holder *h = living_holder(t, call->session, now_ns);

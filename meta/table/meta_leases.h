@@ -36,8 +36,8 @@
 #include "wire/lease.h"
 #include "wire/message.h"
 
-/* Each directory has two lease keys. One covers its names and its own attributes. The other covers the attributes of
- * the files whose row names it as their parent. */
+/* Each directory has two lease keys. lease_on_names() covers its names and its own attributes. lease_on_files() covers
+ * the attributes of the files whose row names it as their parent. */
 static inline uint64_t lease_on_names(uint64_t directory)
 {
     return directory * 2;
@@ -62,7 +62,7 @@ struct lease_barrier {
     bool blind;             /* not all holders were notified or noted, so the response waits until deadline_ns */
 };
 
-/* Sessions that may hold leases of an earlier leader, and have not come back. */
+/* The sessions that may hold leases of an earlier leader, and have not reconnected. */
 struct lease_absent {
     uint32_t count;
     uint64_t until_ns;
@@ -72,26 +72,28 @@ struct lease_absent {
 struct lease_holder {
     struct link link; /* key: the session */
     struct list of_all;
-    uint64_t number;   /* the stamp at which the holder's stream of notices began; 0: no stream */
+    uint64_t number;   /* the value of leases.stamp when the holder's stream of notices began; 0: no stream */
     uint64_t until_ns; /* the holder's leases end at this time, unless it renews them */
-    /* Until this time, the holder's kernel may show data that notices before `number` have outdated. */
+    /* Until this time, the holder's kernel may show data that notices of an earlier stream have outdated. */
     uint64_t shown_until_ns;
-    uint64_t untracked_until_ns;      /* until this time, the holder's kernel may have names that no notice reaches */
-    uint64_t notified, awaited, seen; /* stamps of the last notice queued, waited for, and acknowledged */
-    uint64_t lost;                    /* notices up to this stamp may never arrive */
+    /* Until this time, the holder's kernel may cache names that the leader no longer tracks. */
+    uint64_t untracked_until_ns;
+    /* The sequence numbers (stamps) of the last notice queued, waited for, and acknowledged. */
+    uint64_t notified, awaited, seen;
+    uint64_t lost; /* notices up to this sequence number may never arrive */
     /* A bit for each attachment of which the holder got catalog pages, or paths (meta_catalog.h). */
     uint64_t catalogs, paths;
     /* A bit for each attachment of which the holder got single entries, which give its kernel no names. */
     uint64_t singles;
     uint8_t listens;                /* enum listens */
     struct lease_absent *inherited; /* the set that counts this holder, if it may hold an earlier leader's leases */
-    bool came_back;                 /* an inherited holder has reported its open files */
+    bool came_back;                 /* a holder of an earlier leader's leases has reported its open files */
     struct buf queue;               /* struct rec_notice: the notices to send */
     uint32_t queued;
     void *line; /* the holder's connection, opaque to the table; NULL: lost */
 };
 
-/* The inodes of one group and attachment that catalogs have got (meta_catalog.h). */
+/* Which inodes of one attachment's group of 64 ids the catalogs have got (meta_catalog.h). */
 struct catalog_group {
     struct link link;               /* key: inode / CATALOG_GROUP_INODES */
     uint64_t given;                 /* a bit for each inode that was in a page */
@@ -113,7 +115,7 @@ struct leases {
     /* Called when a holder has notices to be sent. Unless they are urgent, they may leave with its next response. */
     void (*due)(struct lease_holder *h, bool urgent);
 
-    uint64_t stamp; /* counts changes */
+    uint64_t stamp; /* counts changes, and gives each notice its sequence number */
     struct link_table holders, keys;
     struct list all_holders;
     struct lease_pool {
@@ -123,13 +125,14 @@ struct leases {
     uint64_t blind_until_ns;    /* a removal waits until this time instead of notifying holders */
     uint64_t unleased_until_ns; /* until this time, kernels may have read-only names whose leases did not fit */
     uint64_t writable_until_ns; /* like unleased_until_ns, for names whose attachment may have become writable */
-    /* Sessions with an earlier leader's leases. Those of the silent ones end sooner. */
+    /* The sessions with an earlier leader's leases. The leases of those that were already silent end sooner. */
     struct lease_absent inherited, silent;
     uint64_t untracked_until_ns; /* until this time, kernels may have names that an earlier leader has shown */
     uint64_t untracked_session;  /* the only session whose kernel has such names; 0: there are several */
     struct link_table groups;    /* struct catalog_group */
     struct list recalls;         /* struct catalog_recall, ordered by their last change */
-    struct catalog_states {      /* the catalog states of wire/catalog.h, by id; 0: the next path gets a new one */
+    /* The numbers that validate tickets (wire/catalog.h), by id; 0: the next path gets a new one. */
+    struct catalog_states {
         uint64_t attachments[64], directories[4093];
     } states;
     struct readable readable;
@@ -139,9 +142,11 @@ struct leases {
 int leases_init(struct leases *t, uint32_t lease_ms, void (*due)(struct lease_holder *h, bool urgent));
 void leases_fini(struct leases *t);
 
-/* Forget everything when we begin to lead. Changes then wait for each inherited session, for one lease at most. */
+/* Clears the table when this master begins to lead. Changes then wait for each session with an earlier leader's leases,
+ * for one lease at most. */
 void leases_reset(struct leases *t, uint64_t now_ns);
-/* Wait for a session that may hold an earlier leader's leases. silent_ns: it was not renewed since; 0: unknown. */
+/* Makes changes wait for a session that may hold an earlier leader's leases. silent_ns is the time since which the
+ * session's leases were not renewed, or 0 if that is unknown. */
 void leases_inherit(struct leases *t, uint64_t session, uint64_t silent_ns);
 void leases_came_back(struct leases *t, uint64_t session);
 bool leases_inheriting(const struct leases *t, uint64_t now_ns);
@@ -152,14 +157,15 @@ void leases_group_free(struct leases *t, struct catalog_group *g);
 
 /* Returns the session's holder, or NULL if the session never listened for notices. */
 struct lease_holder *leases_holder(const struct leases *t, uint64_t session);
-/* Renew a session's leases. Returns the holder's number: a new one if it was late or has reconnected. 0: no memory. */
+/* Renews a session's leases. Returns the number of the holder's stream of notices, which is new if the holder was late
+ * or has reconnected. Returns 0 without memory. */
 uint64_t leases_renew(struct leases *t, uint64_t session, enum listens listens, void *line, uint64_t now_ns);
 void leases_end(struct leases *t, uint64_t session);
 /* The session's daemon was replaced. Changes whose notices were lost wait until its kernel's cache has expired. */
 void leases_missed(struct leases *t, uint64_t session, uint32_t shown_ms, uint64_t now_ns);
 /*
- * Call this before leases_acknowledge(). The holder's kernel has names that no notice reaches, so removals that concern
- * it wait for untracked_ms.
+ * Records that the holder's kernel caches names that the leader does not track. Removals that concern this holder then
+ * wait for untracked_ms. Call this before leases_acknowledge().
  */
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns);
 
@@ -168,7 +174,8 @@ void leases_grant(struct leases *t, struct lease_barrier *barrier, uint64_t sess
 
 /* Why a kernel gets a name. */
 enum name_use {
-    NAME_IN_BULK, /* Such names may use only half of the table, so that the components of paths still fit. */
+    /* Names that come in bulk may use only half of the table, so that the components of paths still fit. */
+    NAME_IN_BULK,
     NAME_FOUND,
     NAME_MOVED, /* A renamed name always fits, because the kernel moves its entry whatever we respond. */
     NAME_CREATED,
@@ -185,9 +192,11 @@ struct lease_change {
     struct lease_barrier *barrier;
     uint64_t session, now_ns;
 };
-/* Stamp the change, and notify the holders of the key. Key 0: notify nobody yet. NOTICE_ALL goes to every holder. */
+/* Gives the change its sequence number, and notifies the holders of the key. With key 0, nobody is notified yet.
+ * NOTICE_ALL goes to every holder. */
 void leases_changed(struct leases *t, struct lease_change *c, uint64_t key);
-/* After leases_changed(), if the name of this NOTICE_NAME has left its inode: notify the holders of name leases. */
+/* Notifies the holders of leases on a single name that was removed or replaced. Call this after leases_changed() with
+ * that NOTICE_NAME. */
 void leases_name_removed(struct leases *t, struct lease_change *c);
 /* Notify one more session, unless it has this notice already. */
 void leases_notify(struct leases *t, struct lease_change *c, uint64_t session);
@@ -195,5 +204,5 @@ void leases_notify(struct leases *t, struct lease_change *c, uint64_t session);
 void leases_wait_for_all(struct leases *t, struct lease_change *c);
 
 void leases_acknowledge(struct leases *t, struct lease_holder *h, uint64_t stamp);
-/* May the response leave? */
+/* May the response be sent? It may once every notified holder has acknowledged the change, or its lease has ended. */
 bool leases_settled(const struct leases *t, struct lease_barrier *barrier, uint64_t now_ns);

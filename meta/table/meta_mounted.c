@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of open queries about directories that mounts may hold (meta_mounted.h). */
+/* Tracks the leader's open queries about which directories the mounts' kernels still reference (meta_mounted.h). */
 #include "meta/table/meta_mounted.h"
 
 #include <stdlib.h>
@@ -7,7 +7,8 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 
-#define RESPONSES_MAX (1u << 22) /* open queries times mounts, so that more mounts do not cost the leader more */
+/* The limit on open queries times mounts, so that more mounts do not cost the leader more. */
+#define RESPONSES_MAX (1u << 22)
 
 void mounted_fini(struct mounted *t)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's queries to mounts about the directories that their kernels hold. A kernel may keep a directory as a
- * root, a working directory or a descriptor, and does not say so. So before the leader forgets a directory, it queries all mounts
- * whether their kernels have it (MSG held_directories).
+ * Tracks the leader's queries to mounts about whether their kernels still reference a directory. A kernel may keep a
+ * directory as a root, a working directory or a descriptor, and does not say so. So before the leader forgets a
+ * directory, it queries all mounts whether their kernels have it (MSG held_directories).
  *
- * Each query gets the next *stamp*, and a mount responds to all queries up to a stamp at once. A query is cancelled if
- * a mount has the directory, or gets it from the leader. The directory may go when all mounts have responded to a query
- * that still stands.
+ * Each query gets the next sequence number, its *stamp*, and a mount responds to all queries up to a stamp at once. A
+ * query is cancelled if a mount has the directory, or gets it from the leader. The directory may go when all mounts
+ * have responded to a query that still stands.
  *
  * The table is only in the leader's memory. Owner: the apply thread. Readers cancel and list queries under the shared
  * lock.
@@ -26,16 +26,17 @@ struct mounted {
         _Atomic uint64_t directory; /* 0: the slot is free */
         uint64_t stamp;
     } * queries;        /* MOUNTED_QUERIES, by a hash of the directory; NULL: none yet */
-    uint64_t stamp;     /* the stamp of the last query. Those of a later leader are higher */
-    uint64_t responded; /* all mounts have responded up to this stamp */
+    uint64_t stamp;     /* the number of the last query. Those of a later leader are higher */
+    uint64_t responded; /* all mounts have answered the queries up to this number */
     uint32_t mounts;    /* the number of connected mounts */
 };
 
 void mounted_fini(struct mounted *t);
 
-/* Returns true if no mount has the directory. Otherwise it queries the mounts, unless too many queries are open. */
+/* Returns true if all mounts have confirmed that they do not reference the directory. Otherwise it starts a query,
+ * unless too many are open. */
 bool mounted_query(struct mounted *t, uint64_t directory);
 /* Cancel the query about the directory. Returns whether there was one. */
 bool mounted_cancel(const struct mounted *t, uint64_t directory);
-/* Append the directories of the queries after this stamp, as le64. Errors: -ENOMEM. */
+/* Appends the directories of the queries whose number is above `after`, as le64. Errors: -ENOMEM. */
 int mounted_list(const struct mounted *t, uint64_t after, struct buf *to);

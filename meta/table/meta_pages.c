@@ -35,7 +35,8 @@ void *pages_take(struct pages *p, size_t n)
     size_t count;
     assert(CHUNK_BYTES % n == 0 && p->left % n == 0);
     if (!p->left) {
-        const bool is_first = !p->chunks.n; /* a small tree touches little of the first chunk */
+        /* The first chunk gets no huge page, since a small tree touches little of it. */
+        const bool is_first = !p->chunks.n;
         uint8_t *chunk = chunk_map();
         if (!chunk)
             return NULL;

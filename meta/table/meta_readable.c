@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The bitmaps of readable files (meta_readable.h). If a worker requests the rights for a file that a catalog or a ticket may have,
- * the leader checks its whole page. The response has the bits of 65,536 ids, and is valid for 10 s. A change of a file
- * clears its bits. Moving a directory between such a file and the top of a subtree clears all. The bits take up to 1/64
- * of master.memory_bytes. A file without a bit costs one request.
+ * Caches which files each reader may read, so that workers need few permission checks (meta_readable.h). If a worker
+ * requests the rights for a file that a catalog or a ticket may have, the leader checks its whole page. The response
+ * has the bits of 65,536 ids, and is valid for 10 s. A change of a file clears its bits. Moving a directory between
+ * such a file and the top of a subtree clears all. The bits take up to 1/64 of master.memory_bytes. A file without a
+ * bit costs one request.
  */
 #include "meta/table/meta_readable.h"
 
@@ -54,7 +55,8 @@ bool readable_add(struct readable *t, struct text reader, uint64_t inode, uint64
         s->reader_n = reader.n;
         memcpy(s->reader, reader.p, reader.n);
     } else {
-        link_table_remove(&t->spans, &s->link); /* move the span to the front: the rest of a page follows */
+        /* Move the span to the front of its bucket, since the rest of a page follows. */
+        link_table_remove(&t->spans, &s->link);
     }
     link_table_add(&t->spans, &s->link, inode / CAPABILITY_SPAN);
     *byte_of(s, inode) |= (uint8_t)(1u << inode % 8);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A bitmap of the files that each *reader* may read. The leader checks a file of a data set once, and then gives
- * workers the bits of a whole span of ids. A reader is a text that encodes all inputs of that check, so equal keys
- * share bits. A missing bit refuses nothing. The bitmap is part of the table of leases, and shares its lock.
+ * Caches the results of permission checks for workers, as a bitmap of the files that each *reader* may read. The leader
+ * checks a file of a data set once, and then gives workers the bits of a whole span of ids. A reader is a text that
+ * encodes all inputs of that check, so callers with equal rights share bits. A missing bit refuses nothing. The bitmap
+ * is part of the table of leases, and shares its lock.
  */
 #pragma once
 
@@ -31,5 +32,6 @@ const uint8_t *readable_span(const struct readable *t, struct text reader, uint6
 bool readable_add(struct readable *t, struct text reader, uint64_t inode, uint64_t spans_max);
 /* Clear the file's bit for all readers. */
 void readable_forget(struct readable *t, uint64_t file);
-/* Clear a full table, since readers come and go. If it is soon full again, it stays so and logs a warning. */
+/* Clears a full table, since readers come and go. If the table fills up again soon, it stays full, and this logs a
+ * warning. */
 void readable_make_space(struct readable *t, uint64_t spans_max, uint64_t now_ns);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A sorted array of resident rows, each as executed and as committed (meta_registry.h). */
+/* Keeps the rows of attachments, counters and workers in sorted arrays, each with and without uncommitted changes
+ * (meta_registry.h). */
 #include "meta/table/meta_registry.h"
 
 #include <assert.h>

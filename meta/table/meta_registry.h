@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows of small tables that are always in memory: attachments, their counter rows, workers. Each row is kept twice, as
- * executed (now) and as committed, so that undoing a batch need not read the base. Owner: the apply thread; readers
- * hold the shared lock.
+ * Keeps the rows of small tables in the master's memory: attachments, their counter rows, and workers. Each row is kept
+ * twice, with uncommitted changes (`now`) and as committed, so that undoing a batch need not read the database. Owner:
+ * the apply thread; readers hold the shared lock.
  */
 #pragma once
 
@@ -17,7 +17,7 @@
 
 struct registry_row {
     uint64_t id;
-    uint8_t *now, *committed; /* the row's value as executed and as committed; NULL: no such row */
+    uint8_t *now, *committed; /* the row's value with and without uncommitted changes; NULL: no such row */
     uint32_t now_n, committed_n;
     uint32_t batch;                        /* low bits of the batch that wrote `now` */
     struct meta_attachment_row attachment; /* for an attachment: `now`, decoded */
@@ -49,11 +49,11 @@ struct registry {
 };
 
 void registry_fini(struct registry *k);
-/* Also finds a row that is only committed or only executed, so check `now` and `committed`. NULL: there is none. */
+/* Finds a row, or returns NULL. The row's creation or removal may be uncommitted, so check `now` and `committed`. */
 struct registry_row *registry_find(const struct registry *k, uint64_t id);
-/* Set the executed value; value.p NULL: the row is removed. Errors: -ENOMEM. */
+/* Sets the row's current, uncommitted value. If value.p is NULL, the row is removed. Errors: -ENOMEM. */
 int registry_now(struct registry *k, uint64_t id, struct text value, uint32_t batch);
-/* Reset the executed value to the committed one. */
+/* Resets the row's current value to the committed one, after its batch was undone. */
 int registry_undone(struct registry *k, uint64_t id);
 int registry_committed(struct registry *k, uint64_t id, struct text value);
 void registry_forget_hints(struct registry *k);

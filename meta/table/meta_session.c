@@ -193,7 +193,8 @@ bool handle_of(const struct session_table *t, uint64_t inode, uint64_t session, 
     return false;
 }
 
-/* Grants belong to the session and the inode, so they last until the session's last handle for writing is closed. */
+/* Passes a closing handle's write grants to another writing handle of its session. Grants belong to the session and the
+ * inode, so they last until the session's last writing handle is closed. */
 static void pass_grants_on(const struct session_table *t, const struct handle *h)
 {
     for (struct link *l = link_table_find(&t->inodes, h->by_inode.key); l; l = link_table_next(l)) {

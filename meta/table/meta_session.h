@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sessions, their slots, and open handles: always in memory.
+ * Keeps the clients' sessions and open handles in the master's memory. A session's *slots* store the results of its
+ * last requests, so that a retry executes only once.
  *
- * Sessions and slots are rows too. Each is kept as executed (now) and as committed, so that undoing a batch need not
- * read the base. Handles are not rows: the leader holds them, and clients report them to a new leader. Owner: the apply
- * thread; readers hold the shared lock.
+ * Sessions and slots are rows too. Each is kept with uncommitted changes (`now`) and as committed, so that undoing a
+ * batch need not read the database. Handles are not rows: the leader holds them, and clients report them to a new
+ * leader. Owner: the apply thread; readers hold the shared lock.
  */
 #pragma once
 
@@ -18,7 +19,7 @@
 
 /* The result of a slot's last request. Results without a row (errors, opens) last only as long as this leader. */
 struct slot {
-    struct meta_slot_row now, committed; /* the result as executed and as committed; sequence 0: nothing yet */
+    struct meta_slot_row now, committed; /* the last result and the last committed one; sequence 0: nothing yet */
     int error;                           /* the error of the request in `now`, which then has no row */
     uint32_t batch;                      /* the low bits of the batch that wrote `now`, if that has a row */
     uint64_t paused;                     /* the file whose writers the request's last try has paused (run.paused) */
@@ -36,7 +37,8 @@ struct session {
     bool reported;     /* this leader knows all handles of the session */
     bool finalizes;    /* the client sent OP_FINALIZES with its last open or reassert */
     bool keeps_grants; /* an older client, which uses its grants again after it has yielded */
-    /* Until the session has reported, its opens replace the handles of an earlier process of this term. */
+    /* The session's handles came from an earlier master process of this term. Until it has reported, its opens replace
+     * those handles. */
     bool opens_again;
     uint32_t batch; /* the low bits of the batch that last opened or closed the session */
     uint32_t slot_count, handle_count;
@@ -48,9 +50,10 @@ struct session {
     struct list handles;   /* struct handle.of_session */
     uint8_t *row;          /* the encoded row, as this master first got it: session_row() */
     uint32_t row_n;
-    /* The session's mount has responded to the queries of meta_mounted.h up to this stamp. */
+    /* The session's mount has answered the queries about directories (meta_mounted.h) up to this number. */
     _Atomic uint64_t held_stamp;
-    /* The row's holder. If the row has none, the first key that has used the session with this master. */
+    /* The access key that owns the session, from its row. If the row has none, the first key that has used the session
+     * with this master. */
     _Atomic uint64_t holder;
 };
 
@@ -87,7 +90,7 @@ struct handle {
     bool yielded;           /* the handle must not write before it gets the write lease */
     bool lost_write_lease;  /* the write lease was revoked, and the session has not requested or yielded it since */
     bool overwrites;        /* the session may change existing bytes unannounced (meta_overwrite.h) */
-    bool made;              /* this leader opened the handle when it created a newborn file (meta_provisional.h) */
+    bool made;              /* this leader opened the handle when it created the file, perhaps provisionally */
     bool orphan;            /* the inode lost its last name while the handle was open */
     bool unclaimed;         /* a former daemon of the mount had the handle, and the present one has not reasserted it */
 };
@@ -100,7 +103,7 @@ struct session_table {
     uint32_t next_handle;
     uint64_t open_sessions;
     uint32_t unreported; /* sessions that may have handles the leader does not know */
-    uint32_t replaying;  /* sessions with `replays` */
+    uint32_t replaying;  /* the sessions that have yet to resend their provisional changes */
 };
 
 int session_table_init(struct session_table *t); /* Errors: -ENOMEM */
@@ -116,13 +119,13 @@ void session_forget_reported(struct session_table *t);
 void session_mark_reported(struct session_table *t, struct session *s);
 void session_set_replays(struct session_table *t, struct session *s, bool replays);
 
-/* Free the session if it is closed, both as executed and as committed. Its handles must be gone by then. */
+/* Frees the session if it is closed, and that is committed. Its handles must be gone by then. */
 void session_settle(struct session_table *t, struct session *s);
 
 /* Call each() for all sessions, until it returns false. It must not remove any. */
 void session_each(const struct session_table *t, bool (*each)(void *arg, struct session *s), void *arg);
 
-/* The slot, made if need be. Errors: -CV_SLOT_BAD out of range; -ENOMEM. */
+/* Gets a slot of the session, and allocates it at its first use. Errors: -CV_SLOT_BAD out of range; -ENOMEM. */
 int session_slot(struct session *s, uint32_t slot, struct slot **ret);
 /* The slot if it was ever used, else NULL. */
 const struct slot *session_slot_peek(const struct session *s, uint32_t slot);
@@ -131,7 +134,7 @@ static inline struct handle *handle_of_inode_link(struct link *l)
 {
     return l ? container_of(l, struct handle, by_inode) : NULL;
 }
-/* All handles of an inode. The body may not remove any. */
+/* Loops over all handles of an inode. The body must not remove any. */
 #define handle_for_each(h, table, inode)                                                                               \
     for (struct handle *h = handle_of_inode_link(link_table_find(&(table)->inodes, inode)); h;                         \
          h = handle_of_inode_link(link_table_next(&h->by_inode)))
@@ -156,7 +159,8 @@ bool handle_writes(const struct handle *h);
 bool handle_shared(const struct session_table *t, uint64_t inode, uint64_t session);
 /* A write handle of another session than this one; NULL: none. */
 const struct handle *handle_writer(const struct session_table *t, uint64_t inode, uint64_t session);
-/* The epoch from which on the inode's extent rows are granted to the session; 0: no grant is known. */
+/* Returns the lowest epoch of the session's write grants on the inode: extent rows from that epoch on are its own. 0:
+ * no grant is known. */
 uint64_t handle_granted(const struct session_table *t, uint64_t inode, uint64_t session);
 /* May another session commit blocks that it was granted? */
 bool handle_others_granted(const struct session_table *t, uint64_t inode, uint64_t session);

@@ -124,7 +124,8 @@ int tree_init(struct tree *t, uint64_t budget)
         tree_fini(t);
         return -ENOMEM;
     }
-    t->nodes.buckets = t->names.buckets = 1024; /* the first segment is taken into use step by step too */
+    /* Start with part of the first segment, and grow into the rest bucket by bucket. */
+    t->nodes.buckets = t->names.buckets = 1024;
     return 0;
 }
 
@@ -266,7 +267,7 @@ static bool evict_one(struct tree *t, uint32_t handle, struct arena_object *o)
     if (o->kind == TREE_NAME) {
         const struct name *n = (const struct name *)o;
         if (n->object.type == DT_DIR && directory_of(t, name_child(n)))
-            return false; /* the name leads to a cached directory */
+            return false; /* keep a name that leads to a cached directory */
         if (name_child(n))
             directory_of(t, name_parent(n))->node.flags &= (uint8_t)~NODE_COMPLETE;
         name_free(t, handle);
@@ -368,7 +369,7 @@ static void node_move(struct tree *t, uint32_t handle, struct text row, uint32_t
     bool directory = old->object.kind == TREE_DIRECTORY;
     uint64_t id = node_id(old);
     uint32_t fresh = tree_alloc(t, node_size(directory, row.n), old->object.kind);
-    handle = node_find(t, id); /* eviction may have taken the old node */
+    handle = node_find(t, id); /* look the node up again, since the allocation may have evicted it */
     if (!fresh) {
         if (handle)
             tree_forget_node(t, id);
@@ -486,7 +487,7 @@ void tree_put_name(struct tree *t, uint64_t parent, struct text name, uint32_t h
     if (!d || (child == 0 && d->node.flags & NODE_COMPLETE))
         return;
     handle = tree_alloc(t, (uint32_t)offsetof(struct name, text) + name.n, TREE_NAME);
-    d = directory_of(t, parent); /* eviction may have taken the directory */
+    d = directory_of(t, parent); /* look the directory up again, since the allocation may have evicted it */
     if (!handle || !d) {
         if (d && child)
             d->node.flags &= (uint8_t)~NODE_COMPLETE;

@@ -34,7 +34,7 @@ enum tree_flag {
 
 /* A cached inode: 19 bytes, then its row. A directory has `first` and `names` before the row. */
 struct node {
-    struct arena_object object; /* `next` links the hash bucket, and `size` is the row's */
+    struct arena_object object; /* object.next links the hash bucket, and object.size is the size of the row */
     uint32_t batch;             /* low bits of the batch of the last change */
     uint32_t id_low;
     uint16_t id_high;
@@ -54,7 +54,8 @@ struct directory {
  * changes its directory's row, which every reader of the name has read before.
  */
 struct name {
-    struct arena_object object; /* `next` links the hash bucket, `length` is the name's, `type` is DT_* */
+    /* object.next links the hash bucket, object.length is the name's length, object.type is DT_*. */
+    struct arena_object object;
     uint32_t sibling_next, sibling_previous;
     uint32_t parent_low, child_low;
     uint16_t parent_high, child_high;
@@ -73,7 +74,7 @@ struct tree {
     struct arena arena;
     struct tree_index nodes, names;
     uint64_t budget;
-    uint32_t hand; /* the slab that the clock visits next */
+    uint32_t hand; /* the slab that clock eviction visits next */
     uint64_t file_count, directory_count, name_count, evicted;
 };
 
@@ -110,7 +111,7 @@ void tree_fini(struct tree *t);
 /* --- reading (shared lock) */
 const struct node *tree_node(const struct tree *t, uint64_t id);
 const struct name *tree_name(const struct tree *t, uint64_t parent, struct text name, uint32_t hash);
-/* Names of a directory: first, then next until NULL. */
+/* Iterate over a directory's cached names: call tree_first(), then tree_next() until it returns NULL. */
 const struct name *tree_first(const struct tree *t, const struct node *directory);
 const struct name *tree_next(const struct tree *t, const struct name *n);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two bitmaps of recently used inodes (meta_used.h). */
+/* Tracks which inodes were used lately, in two bitmaps, so that the leader forgets only unused files (meta_used.h). */
 #include "meta/table/meta_used.h"
 
 #include <errno.h>
@@ -7,7 +7,7 @@
 
 #include "base/hash.h"
 
-/* A listing gives its names consecutive ids. This many consecutive ids shares one cache line. */
+/* This many consecutive ids share one cache line of the bitmap, since a listing gives its names consecutive ids. */
 #define RUN_BITS UINT64_C(512)
 
 int used_next_period(struct used *t, uint64_t bits)

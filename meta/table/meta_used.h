@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A table that is all zero notes nothing. */
+/* The two bitmaps. A struct that is all zero records no uses. */
 struct used {
     _Atomic uint64_t *current, *previous;
     uint64_t bits;   /* the size of each bitmap; a power of two */
