@@ -78,7 +78,7 @@ struct meta_options {
     uint32_t block_shift; /* new files have blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     /* The replicas of a written block, unless meta_on_replicas() decides. 0: 1; at most META_REPLICAS_MAX. */
     uint32_t replicas;
-    bool notes_birth; /* a new namespace gets the record DEFAULT_KEY, if its level allows replicas */
+    bool notes_birth; /* a new namespace gets the record DEFAULT_KEY, if its feature level allows replicas */
     /* The number of inodes whose last comparison with their store is remembered. 0: memory_bytes decides. */
     uint32_t fresh_slots;
     /* Handle numbers begin above this one. Each process needs a different one, since two may lead in one term. */
@@ -92,10 +92,10 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
 struct meta *meta_free(struct meta *m); /* No batch may be uncommitted, and no delta being written. NULL is fine. */
 
 uint32_t meta_incarnation(const struct meta *m); /* includes uncommitted batches. [R] */
-uint32_t meta_level(const struct meta *m);       /* the feature level, as executed. [R] */
-uint32_t meta_acks(const struct meta *m);        /* bit 1 << enum attachment_ack of each attachment, as executed. [R] */
-bool meta_is_formatted(const struct meta *m);    /* Has the namespace a root? [R] */
-uint64_t meta_applied(const struct meta *m);     /* highest log index applied, in memory. [R] */
+uint32_t meta_level(const struct meta *m);       /* the feature level, with uncommitted changes. [R] */
+uint32_t meta_acks(const struct meta *m);     /* a bit 1 << enum attachment_ack for each attachment's ack mode. [R] */
+bool meta_is_formatted(const struct meta *m); /* Has the namespace a root? [R] */
+uint64_t meta_applied(const struct meta *m);  /* highest log index applied, in memory. [R] */
 
 /* --- requests -------------------------------------------------------------------------------------------------- */
 
@@ -112,7 +112,7 @@ enum meta_class {
     INNER(incarnation) /* arg: the cluster's new incarnation. Ids and epochs jump above all earlier ones */            \
     INNER(migrate)     /* take one step of the migration: meta_needs_migration() */                                    \
     INNER(convert)     /* arg: attachment. Move a page of its old queue of write-back into its ledger */               \
-    INNER(grant)       /* reserve more ids. Other requests do so too, once half a grant is left */                     \
+    INNER(grant)       /* reserve more ids. Other requests do so too, once half a range is left */                     \
     INNER(trash)       /* release trash entries that have expired, or to free space: meta_trash_tick() */              \
     INNER(quota_walk)  /* give some names the quota of their directory: meta_quota.h */                                \
     INNER(end_session) /* arg: session. Close a session that did not renew in time */                                  \
@@ -152,12 +152,14 @@ struct meta_rights {
     enum auth_squash squash;
     uint32_t uid, gid;  /* the ids that squashed users get */
     struct text id_map; /* the id map for SQUASH_UNMAPPED (wire/id_map.h); borrowed */
-    /* A cache of subtree_reached(): META_REACHED_SLOTS words that all requests share. May be NULL. */
+    /* Remembers which hard-linked files were reached by a name inside a subtree (subtree_reached()). All requests share
+     * these META_REACHED_SLOTS words. May be NULL. */
     _Atomic uint64_t *reached;
 };
 
 void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights);
-/* Squash the caller of a freshly decoded message, and map the ids in it. Errors: -EINVAL the id map lacks one. */
+/* Applies root squash and the id map to the caller of a freshly decoded message, and to the ids in it. Errors: -EINVAL
+ * the id map lacks an id. */
 struct meta_request;
 int meta_request_squash(struct meta_request *q, uint16_t type);
 
@@ -255,7 +257,9 @@ union meta_response {
     struct msg_sync_response sync;                           /* the daemon fills in generation and early */
     struct msg_reassert_response reassert;
     struct msg_upgrade_response upgrade;
-    /* The list has secrets: the daemon masks them, and adds failures. */
+    /*
+     * The attachments' parameters contain secrets, which the daemon masks. The daemon also adds the stores' failures.
+     */
     struct msg_attachment_list_response attachment_list;
     struct msg_session_open_response session_open; /* the daemon fills in timeout_ms and incarnation */
 };
@@ -278,21 +282,23 @@ struct meta_unlisted {
     bool known;         /* we have stale metadata, which may be shown if the store does not respond */
     uint64_t serves_ns; /* the attachment's max_staleness, for which the result serves later requests; 0: not set */
     enum meta_sought sought;
-    bool in_tree;          /* a flat listing of a tree around the directory could renew its listing */
+    bool in_tree;          /* a recursive listing from a directory above could renew this listing */
     struct text version;   /* the version of the object at `key`, as in MSG origin; valid as long as `key` */
     bool wants_listing;    /* list all names, or only look up `name` if that is too slow */
     bool guess_lacks_name; /* a fresh speculative listing did not have the name */
-    struct text undated;   /* not empty: query only the dates of these directories (undated_next()) */
+    struct text undated;   /* if not empty: query only the modification times of these directories (undated_next()) */
     uint64_t question;     /* private: identifies the query for meta_unlisted_requested() */
 };
 
-/* The store's response about the object at unlisted.key (object_describe, object_tag). The daemon owns the texts. */
+/* The store's response about the object at unlisted.key (object_describe, object_tag). The daemon owns the strings. */
 struct meta_described {
     struct text etag, record; /* empty record: the store was not queried yet */
     uint64_t mtime_ns;
     uint32_t storage_class;
     const struct msg_object_list_response *page; /* the store's page for MSG object_list; NULL: not queried yet */
-    /* The store's staging keys for MSG writeback_strays, with the owned ones. NULL: not queried yet. */
+    /*
+     * The store's staging keys for MSG writeback_strays, including those that files still use. NULL: not queried yet.
+     */
     const struct msg_writeback_strays_response *staged;
     /* Unless the caller is root: the directories that the page mentions, parents first. */
     const struct meta_page_directory {
@@ -303,12 +309,13 @@ struct meta_described {
     uint32_t directory_count;
 };
 
-/* A listing that a request has relied on, and that is in the last fifth of its max_staleness. */
+/* A cached listing of a store that a request has used, and that is in the last fifth of its max_staleness. The daemon
+ * may renew it ahead of time. */
 struct meta_expiring {
     uint64_t directory; /* 0: no listing is expiring */
     uint64_t listed_ns, staleness_ns;
     uint64_t entries;
-    bool in_tree; /* The directory mostly has files, and a flat listing of a tree around it could renew it. */
+    bool in_tree; /* The directory mostly has files, and a recursive listing from a directory above could renew it. */
 };
 
 /* An expiring listing, and how often a client's catalog has used it. */
@@ -317,20 +324,22 @@ struct meta_catalog_use {
     uint32_t count;
 };
 
-/* A row, or a range of rows, that was not in memory. Private to the core. */
+/* A *need*: a row, or a range of rows, that a request lacks in memory and that meta_fetch() has to read. Private to the
+ * core. */
 struct meta_need {
     uint8_t table;
-    bool done, absent;         /* done: fetched from the base. absent: the row does not exist */
+    bool done, absent;         /* done: fetched from the database. absent: the row does not exist */
     bool scan, keys_only, end; /* scan: a range of rows. keys_only: without values. end: no row follows those fetched */
-    uint16_t hash, next;       /* the key's hash, and the index + 1 of the previous need in its bucket */
-    uint16_t bucket;           /* the newest need whose hash leads to this index, + 1: see need_bucket() */
+    uint16_t hash, next;       /* the key's hash, and the index + 1 of the previous need in its hash bucket */
+    uint16_t bucket;           /* the head of a hash bucket: the index + 1 of its newest need (need_bucket()) */
     uint16_t key_n, prefix_n;  /* the length of the key or of a scan's first key, and of a scan's prefix */
     uint32_t limit, rows;      /* the rows that a scan requests, and the rows that it got */
     /* Offsets and length in the request's `store`. A scan's rows follow one another. */
     uint32_t key_at, value_at, value_n;
 };
 
-/* The extent rows of an inode with epochs from .. to, whose session has ended. Private to the core. */
+/* The write grants of an ended session that must be revoked: the inode's extent rows with epochs from .. to. Private to
+ * the core. */
 struct meta_fence {
     uint64_t inode, from, to;
 };
@@ -350,7 +359,8 @@ struct meta_request {
     struct meta_rights rights; /* set by the daemon, from the request's key */
     bool one_user;             /* set by the daemon: the sender may act only as the caller */
     uint64_t opened_session;   /* set by the daemon: the session that the connection has opened */
-    uint32_t restarts;         /* set by the daemon: the connection's number in MSG session_resume */
+    /* Set by the daemon: how often the client had restarted when this connection sent MSG session_resume. */
+    uint32_t restarts;
     bool quorum; /* Set by the daemon if the ack mode waits for a majority. Provisional changes need that. */
     union meta_message message;
     int error;           /* the outcome: 0 or a negative code */
@@ -363,21 +373,24 @@ struct meta_request {
     uint64_t to_list[8]; /* directories that write-back needs listed. The response does not wait for that */
     uint32_t to_list_count;
     uint64_t being_listed; /* the daemon sets bit `inode % 64` for each directory of to_list that is being listed */
-    /* Set by the daemon for MSG forget and forget_scan: the running listings by directory % META_LISTING_COUNTS, or NULL. */
+    /* For MSG forget and forget_scan, the daemon sets this to the counts of running listings, indexed by directory %
+     * META_LISTING_COUNTS. May be NULL. */
     const _Atomic uint16_t *listings;
     uint32_t hold_ms; /* A long poll has found nothing: delay the response this long, or until META_EFFECT_WRITEBACK. */
     bool awaits_counters; /* for MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends hold_ms early */
     uint32_t prepares;    /* how often the request went back to be prepared; for metrics */
     uint32_t rows_read;   /* the rows that all runs of the request have read; for metrics */
-    bool skips_install;   /* meta_read() found the fetched rows not worth meta_install() */
+    bool skips_install;   /* meta_read() found the fetched rows not worth caching with meta_install() */
     struct meta_unlisted unlisted; /* the query that the request needs, after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses;            /* struct meta_catalog_use */
     const struct meta_changes *changes; /* set by the daemon for MSG compare: the differences found */
     union meta_response response;
-    /* If this has a number, the change is provisional: respond before `depends` commits. `done` holds after the commit. */
+    /* If provision has a number, the change is provisional: the daemon responds before the batch `depends` commits.
+     * provision.done is valid only after that commit. */
     struct rec_provision provision;
-    struct lease_barrier barrier; /* the response waits until leases_settled() holds for this barrier */
+    /* The response waits until lease holders have acknowledged the change (leases_settled()). */
+    struct lease_barrier barrier;
 
     /* --- Private to the core. */
     const struct meta_op *op;
@@ -391,7 +404,7 @@ struct meta_request {
     uint32_t need_count, need_capacity;
     struct buf store; /* keys and values of needs */
     struct buf data;  /* bytes the response points to */
-    uint8_t *texts;   /* copies of the texts of decoded inodes */
+    uint8_t *texts;   /* copies of the strings of decoded inodes */
     uint32_t texts_used;
 };
 
@@ -407,7 +420,7 @@ void meta_request_inner(struct meta_request *q, enum meta_inner what, uint64_t a
 bool meta_request_is_purge(const struct meta_request *q);
 
 /* Make the inner request that puts a worker's row. The row stays in place as long as the request runs. Errors in
- * q->error: -EINVAL a text is too long; -ENOSPC. [-] */
+ * q->error: -EINVAL a string is too long; -ENOSPC. [-] */
 void meta_request_worker(struct meta_request *q, const struct meta_worker_row *row);
 
 /* --- names of under file systems
@@ -444,7 +457,7 @@ struct meta_import_name {
     uint32_t storage_class; /* object_class_number() */
 };
 
-/* A part of a listing. It must stay valid while the request runs. */
+/* A part of a store's listing, to be imported into the namespace. It must stay valid while the request runs. */
 struct meta_import {
     uint64_t directory;
     uint64_t requested_ns; /* when the store was queried; with `complete`, for the first page */
@@ -453,12 +466,15 @@ struct meta_import {
     uint32_t count;                       /* at most META_IMPORT_NAMES; names that cannot be stored are skipped */
     bool complete;                        /* this is the last part of a listing with `total` names */
     uint64_t total;
-    uint64_t took_ns;                  /* with complete: how long the listing took; 0: not known */
-    const struct directory_date *date; /* the listing's date, for its last part and its sweep; may be NULL */
-    struct text dated; /* If not empty, an array of struct dated_directory. Only these dates are imported then. */
+    uint64_t took_ns; /* with complete: how long the listing took; 0: not known */
+    /* The directory's modification time, for the listing's last part and its sweep; may be NULL. */
+    const struct directory_date *date;
+    /* If not empty, an array of struct dated_directory. Then only these modification times are imported. */
+    struct text dated;
 
-    /* A sweep covers the names after `after` (after_n 0: from the start). listed() returns whether the listing had a
-     * name. It must be quick: any thread may call it under the lock, more than once for a name. */
+    /* A *sweep* removes the names that a listing lacks. It covers the names after `after` (after_n 0: from the start).
+     * listed() returns whether the listing had a name. It must be quick: any thread may call it under the lock, more
+     * than once for a name. */
     uint8_t after_n, after[META_NAME_MAX];
     bool (*listed)(void *arg, struct text name);
     void *arg;
@@ -472,8 +488,8 @@ struct meta_import {
     struct buf *vacated; /* collects directories that became vacant, for the caller to sweep. NULL: remove them */
 
     uint32_t created, replaced, removed; /* results: how many names were created, replaced and removed */
-    bool more_here;                      /* with `complete`: we have names that the listing lacks, so sweep */
-    uint32_t unsaved, skipped;           /* results: names kept because they were changed here, and invalid names */
+    bool more_here; /* with `complete`: the namespace has names that the listing lacks, so a sweep must follow */
+    uint32_t unsaved, skipped; /* results: names kept because they were changed here, and invalid names */
     bool end; /* A sweep's result: no names follow `next`. Otherwise copy `next` to `after`, and continue. */
     uint8_t next_n, next[META_NAME_MAX];
 };
@@ -511,9 +527,9 @@ int meta_prepare(const struct meta *m, struct meta_request *q);
 /* Only check that the request stays within its subtree. [R] Errors: -CV_NOT_PREPARED; -CV_OUTSIDE_SUBTREE. */
 int meta_check_subtree(const struct meta *m, struct meta_request *q);
 
-/* Fetch the missing rows from the base into the request. [-] Returns 0: call meta_read() or meta_prepare() again. With
- * `memory`, it reads only the base's cache, and -CV_NOT_PREPARED means that the rest needs a thread that may block.
- * Other errors come from the base, and end the request. */
+/* Fetch the missing rows from the database into the request. [-] Returns 0: call meta_read() or meta_prepare() again.
+ * With `memory`, it reads only the database's cache, and -CV_NOT_PREPARED means that the rest needs a thread that may
+ * block. Other errors come from the database, and end the request. */
 int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory);
 
 /* Add the request's fetched rows to the tree, for later requests. [W] Call it after a read that had to fetch, even
@@ -542,29 +558,32 @@ void meta_lead(struct meta *m, uint32_t epoch);
 void meta_set_full(struct meta *m, bool full);
 
 /*
- * The time of meta_execute() and of the ticks never goes back, so it may differ from the real date. This struct says by
- * how much. All zero: that time is the date.
+ * The difference between the namespace's time and the wall clock. The time of meta_execute() and of the ticks never
+ * goes back, so the two can differ. All zero: they are equal.
  */
 struct meta_clock {
-    /* The time is this far ahead of the date, since a leader's clock once was. Inodes get the date. */
+    /* The namespace's time is this far ahead of the wall clock, because a leader's clock once was. Inodes get the wall
+     * clock's time. */
     uint64_t ahead_ns;
-    /* Up to this much of the time before before_ns may be a jump of the clock. The trash waits that much longer. */
+    /* The clock may have jumped forward by up to this much before before_ns. The trash keeps files that much longer. */
     uint64_t doubt_ns;
     uint64_t before_ns;
 };
 void meta_set_clock(struct meta *m, struct meta_clock clock); /* [W] */
 uint64_t meta_time_ns(const struct meta *m);                  /* the time of the last change. [R] */
 
-/* The capacity of all workers: writers wait before unsaved data fills it. [-] */
+/* Sets the total capacity of all workers. Writers are delayed before unsaved data fills it. [-] */
 void meta_set_cache_bytes(struct meta *m, uint64_t bytes);
 
-/* The time for sessions to reassert their handles is over. Orphans that nobody has open may now be purged. [W] */
+/* Call this when the sessions' time to report their open files to a new leader is over. Orphans that nobody has open
+ * may then be purged. [W] */
 void meta_allow_purge(struct meta *m);
 
 /* Have all inherited sessions reported their handles (MSG reassert)? Then meta_allow_purge() need not wait. [R] */
 bool meta_all_reported(const struct meta *m);
-/* All living sessions have had time to report their open files. If the cache is short of space, purge removed files
- * without waiting for the silent sessions. Those get ESTALE for such a file if they come back. [W] */
+/* Call this when all living sessions have had time to report their open files. If the cache is short of space, removed
+ * files are then purged without waiting for the silent sessions. Such a session gets ESTALE for a purged file if it
+ * comes back. [W] */
 void meta_trash_stop_waiting(struct meta *m);
 /* Has this session reported its handles? Also true once the leader has stopped waiting. [R] */
 bool meta_session_has_reported(const struct meta *m, uint64_t session);
@@ -577,7 +596,7 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
 void meta_on_lock_wake(struct meta *m, void (*wake)(void *arg, uint64_t session, uint64_t waiter_id), void *arg);
 /* Append the ids of the session's woken waiters, and advance *seen (MSG locks_wait). [R] Errors: -ENOMEM. */
 int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, struct buf *waiter_ids);
-/* The last query about locks to the session, or 0. */
+/* Returns the number of the leader's last query about file locks to this session, or 0. */
 uint64_t meta_locks_question(const struct meta *m, uint64_t session);
 
 /* Call this every second while leading. meta_next_inner() then expires the trash, and frees wanted_bytes from it. [W] */
@@ -587,8 +606,8 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);
 void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 
 /*
- * Call this every second while leading. Above names_max, the leader forgets imported files unused for period_ns.
- * now_ns: as as_of_ns. [W]
+ * Call this every second while leading. With more than names_max names, the leader forgets imported files that were
+ * unused for period_ns. now_ns is the daemon's clock_ns(). [W]
  */
 void meta_forget_tick(struct meta *m, uint64_t now_ns, uint64_t names_max, uint64_t period_ns);
 /* Should a worker send MSG forget_scan? [R] */
@@ -600,7 +619,7 @@ uint64_t meta_forget_held_stamp(const struct meta *m);
 void meta_follow(struct meta *m);
 
 /* A leader may serve only at META_LEVEL_MIN or above, and with a ledger for each attachment in mode fs. It runs
- * META_OP_migrate while the first function holds, and serves once the second one does. [W] */
+ * META_OP_migrate while meta_needs_migration() holds, and serves once meta_is_migrated() does. [W] */
 bool meta_needs_migration(struct meta *m);
 bool meta_is_migrated(struct meta *m);
 
@@ -631,7 +650,8 @@ struct meta_open_batch meta_batch_now(const struct meta *m);
 
 /*
  * Call this when provisional changes may be lost: after meta_lead(), and after undoing batches that had some. Their
- * sessions must replay them, and other sessions wait for that, for one lease at most. now_ns: as as_of_ns. [W]
+ * sessions must replay them, and other sessions wait for that, for one lease at most. now_ns is the daemon's
+ * clock_ns(). [W]
  */
 void meta_await_replays(struct meta *m, uint64_t now_ns);
 /* Would meta_batch_undo(m, from) undo a provisional change? */
@@ -640,8 +660,9 @@ bool meta_undoes_provisional(const struct meta *m, uint64_t from);
 /* Close the open batch, and return its payload with a reference for the caller. NULL: the batch is empty. [W] */
 struct meta_payload *meta_batch_close(struct meta *m);
 
-/* Our batches up to and including `upto` are committed, that one at log index `index`. Moves their rows to the delta,
- * and reports their effects. Call it also for batches that commit after we have stopped leading. [W] */
+/* Tells the core that its batches up to and including `upto` are committed, the last at log index `index`. This moves
+ * their rows to the delta, and reports their effects. Call it also for batches that commit after this master has
+ * stopped leading. [W] */
 void meta_batch_committed(struct meta *m, uint64_t upto, uint64_t index);
 
 /* Undo the batches from `from` on, including the open one. They will never commit: the log was truncated, or the
@@ -691,9 +712,9 @@ void meta_on_place(struct meta *m,
                    uint32_t (*place)(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max,
                                      uint64_t *ret),
                    void *arg);
-/* After a restore, checked() returns whether a worker has sent blocks_check for all its blocks. Until then, a grant of
- * an older block fails with -CV_NO_SPACE. Worker 0 stands for all that are up. It is called like place(), and with the
- * same arg. [W] */
+/* Sets the callback checked(), which returns whether a worker has compared all its blocks with the rows since a restore
+ * (MSG blocks_check). Until then, a grant of an older block fails with -CV_NO_SPACE. Worker 0 stands for all workers
+ * that are up. It is called like place(), and with the same arg. [W] */
 void meta_on_checked(struct meta *m, bool (*checked)(void *arg, uint64_t worker));
 
 /* The daemon's view of workers, for placing and repairing replicas (meta_replica.h). The callbacks run on any thread,
@@ -741,7 +762,7 @@ void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock);
  * effects. [W] Errors: -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW: nothing was applied, stop the node; -ENOMEM. */
 int meta_apply(struct meta *m, struct text payload, uint64_t index);
 
-/* The log has an entry at index that is not a batch (a leader's no-op, a configuration). [W] */
+/* Advances the applied index past a log entry that is not a batch, such as a leader's no-op or a configuration. [W] */
 void meta_skip(struct meta *m, uint64_t index);
 
 /* --- writing the delta to the base ------------------------------------------------------------------------------- */
@@ -751,7 +772,7 @@ struct meta_delta;
 /* The size of the delta. By default the daemon rotates it at 64 MiB, 200,000 operations or 10 s. [R] */
 struct meta_delta_load {
     uint64_t rows, operations, bytes; /* `bytes` is the memory that rows and payloads hold */
-    uint64_t from_applied;            /* log index at which the base, or the immutable delta, ends */
+    uint64_t from_applied;            /* the log index at which the database, or the immutable delta, ends */
     bool has_immutable;               /* a delta is being written, so this one cannot rotate */
 };
 struct meta_delta_load meta_delta_load(const struct meta *m);
@@ -767,16 +788,17 @@ void meta_delta_rewind(struct meta_delta *d);
 bool meta_delta_next(struct meta_delta *d, struct redo_row *ret);
 uint64_t meta_delta_applied(const struct meta_delta *d); /* log index the rows lead to */
 
-/* The base has the rows, flushed or not, so readers find them there from now on. [W], then meta_delta_free [-]. */
+/* Call this once the base has the delta's rows, flushed or not. Readers find the rows there from now on. [W] Then call
+ * meta_delta_free(). [-] */
 void meta_delta_written(struct meta *m, struct meta_delta *d);
 struct meta_delta *meta_delta_free(struct meta_delta *d);
 
 /* --- attachments and workers -------------------------------------------------------------------------------------- */
 
-/* Every node has the committed attachments and workers in memory. A row's texts are valid while the lock is held. The
+/* Every node has the committed attachments and workers in memory. A row's strings are valid while the lock is held. The
  * versions count committed changes since this node started. [R] */
 bool meta_attachment_find(const struct meta *m, uint32_t attachment, struct meta_attachment_row *ret);
-/* The attachment's freeze, as listings show it. The digest borrows from the row. */
+/* Returns the attachment's freeze state, as MSG attachment_list shows it. The digest points into the row. */
 struct rec_freeze meta_freeze_of(const struct meta_attachment_row *row);
 
 /* Merge changes into an attachment's parameters (attachment_update in messages_meta.def). Touches no state. `texts`
@@ -787,7 +809,7 @@ void meta_attachments(const struct meta *m, bool (*each)(void *arg, const struct
 uint64_t meta_attachments_version(const struct meta *m);
 void meta_workers(const struct meta *m, bool (*each)(void *arg, const struct meta_worker_row *row), void *arg);
 uint64_t meta_workers_version(const struct meta *m);
-/* The worker's enum worker_duty, as executed; WORKER_SERVING if it is unknown. [R] */
+/* Returns the worker's enum worker_duty, including uncommitted changes; WORKER_SERVING if the worker is unknown. [R] */
 uint8_t meta_worker_duty(const struct meta *m, uint64_t worker);
 
 /* --- state and figures -------------------------------------------------------------------------------------------- */
@@ -804,7 +826,8 @@ struct meta_stats {
 };
 void meta_stats(const struct meta *m, struct meta_stats *ret); /* [R] */
 
-/* The digest of the row stream up to the applied index: equal on every node with the same applied. [R] */
+/* Returns a hash of all row changes up to the applied index. Masters with the same applied index have the same hash.
+ * [R] */
 uint64_t meta_digest(const struct meta *m);
 
 /* Call each() for the open sessions, until it returns false. [R] */

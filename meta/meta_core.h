@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The inside header of the namespace core: its state, and the functions that its files share. Others use meta.h.
+ * The state of the master's namespace, and the functions with which operations read and write its rows. Only the files
+ * of meta/ include this header. Others use meta.h.
  *
- * From the top down; "make circles" checks that no files call each other:
+ * The files, callers first ("make circles" checks that no files call each other):
  *
  *      run/              the life of the namespace; requests are made, decoded, fetched and run
  *      op/meta_op.c      the table of operations           op/meta_op_*.c  what they do
@@ -53,7 +54,8 @@
 #include "wire/delegation.h"
 #include "wire/id_map.h"
 
-/* Each restore begins a new incarnation. Its ids and epochs lie above this base. */
+/* Returns the number above which an incarnation's ids and epochs lie. Each restore from a backup begins a new
+ * incarnation. */
 static inline uint64_t incarnation_base(uint32_t incarnation)
 {
     return incarnation > 1 ? (incarnation - 1ull) * INCARNATION_STEP : 0;
@@ -101,7 +103,7 @@ static inline struct row *open_batch_row(const struct open_batch *o, uint32_t i)
 
 /* The leader's progress in emptying the trash (meta_trash.h). */
 struct trash_state {
-    bool kept;       /* freeing space has skipped files that a silent session may have open */
+    bool kept;       /* a pass to free space has skipped files that a silent session may have open */
     uint64_t now_ns; /* the time of the last tick */
     /* The next pass over the trash begins at next_ns, or when the attachments change. */
     uint64_t next_ns, attachments_version;
@@ -115,11 +117,12 @@ struct trash_state {
 /* The state of keeping the number of names within its bound (op/meta_op_forget.c). */
 struct forgetting {
     struct used used;
-    struct used shown; /* The directories that this leader has shown to a mount. Unlike `used`, this set never ages. */
+    /* The directories that this leader has returned to a mount. Unlike `used`, this set never ages. */
+    struct used shown;
     uint64_t shown_below; /* a mount may have got the ids below this one from an earlier leader */
     struct mounted mounted;
-    uint64_t responded_ns; /* when all mounts last responded, or had no query */
-    bool mounts_respond;   /* All mounts have responded a moment ago. An older mount never responds. */
+    uint64_t responded_ns; /* when all mounts had last answered the query which inodes they use, or had no query */
+    bool mounts_respond;   /* All mounts have answered that query a moment ago. An older mount never answers. */
     uint64_t names_max, period_began_ns;
     bool is_due;            /* the names have exceeded the bound, and are not yet well below it */
     uint64_t files;         /* the files forgotten since the start */
@@ -130,7 +133,7 @@ struct block_range {
     uint64_t first, end;
 };
 
-/* Changes of one file that wait for its upload: writeback/writeback_hold.c. */
+/* The changes of one file that wait until its upload has copied their blocks aside (writeback/writeback_hold.c). */
 struct hold_wait {
     uint64_t inode, task_id; /* task_id 0: the upload has not begun */
     struct block_range wanted, copied;
@@ -144,7 +147,8 @@ struct hold_wait {
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
 
-/* The last change of each inode and name, by hash. A collision only makes a provisional change wait needlessly. */
+/* The size of the table that has the last change of each inode and name, by hash. A collision only makes a provisional
+ * change wait needlessly. */
 #define LAST_CHANGES 4096u
 struct last_change {
     uint64_t batch;
@@ -156,7 +160,7 @@ static inline uint64_t key_of_inode(uint64_t inode)
     return hash_u64(inode);
 }
 
-/* Stands for a directory's attributes, except those that change with its names. */
+/* Returns the key in meta.last_changes for a directory's attributes, except those that change with its names. */
 static inline uint64_t key_of_rights(uint64_t directory)
 {
     return hash_u64(~directory);
@@ -173,20 +177,21 @@ struct meta {
     struct row_table overlay;
     uint32_t overlay_rows_of[META_TABLE_COUNT]; /* uncommitted rows by table, so that most scans can skip the overlay */
     struct meta_delta *delta, *immutable;
-    uint64_t generation;  /* counts deltas written to the base. Rows fetched under an older one are stale */
+    uint64_t generation;  /* counts the deltas written to the database. Rows fetched under an older count are stale */
     struct list inflight; /* struct batch: the closed, uncommitted batches */
     struct open_batch open;
     uint64_t batch_committed;
     struct totals now; /* the totals, including uncommitted batches */
     uint64_t time_ns;  /* the time of the last executed change */
     struct meta_clock clock;
-    uint64_t inherited_ns;   /* time_ns when we began to lead */
+    uint64_t inherited_ns;   /* time_ns when this master became the leader */
     struct meta_state state; /* the committed state */
     bool has_root, root_committed;
-    uint32_t incarnation, level; /* `level` is the feature level, as executed */
+    uint32_t incarnation, level; /* `level` is the feature level, with uncommitted changes */
 
     uint64_t next_id, id_limit,
-        id_requested; /* we may use ids in [next_id, id_limit); up to id_requested is uncommitted */
+        /* Ids in [next_id, id_limit) are free to use; the reservation up to id_requested is uncommitted. */
+        id_requested;
     struct session_table sessions;
     struct locks locks;
     struct registry attachments, workers, counter_rows;
@@ -196,10 +201,11 @@ struct meta {
     uint64_t writeback_contact_ns, writeback_changed_ns[WRITEBACK_CHANGED_SLOTS];
     struct record_set records[RECORD_KINDS_MAX];
     struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
-    struct fresh guessed;           /* directories whose listing was speculative; UINT64_MAX: all earlier ones too */
-    struct fresh took;              /* directories whose listing takes long, with its duration in place of a time */
-    uint16_t forgettings[1024];     /* how often cv free --names has forgotten names, by directory */
-    uint32_t attachment_next, attachment_limit; /* the next attachment's id: as executed, as committed */
+    /* The directories whose listing was speculative; UINT64_MAX: their earlier listings were too. */
+    struct fresh guessed;
+    struct fresh took;          /* directories whose listing takes long, with its duration in place of a time */
+    uint16_t forgettings[1024]; /* how often cv free --names has forgotten names, by directory */
+    uint32_t attachment_next, attachment_limit; /* the next attachment's id: with uncommitted changes, and committed */
 
     bool leading, purge_allowed;
     bool space_first;       /* the cache has run short, so removed files no longer wait for silent sessions */
@@ -237,7 +243,7 @@ struct meta {
         uint64_t inode, worker, session, requested_ns;
         uint64_t idle_epoch; /* the writer is idle while the file has this epoch */
         uint32_t block;
-    } moves[MOVES_MAX]; /* blocks that leave a full worker: meta_move.h */
+    } moves[MOVES_MAX]; /* blocks that are being moved off a full worker: meta_move.h */
     struct hold_wait hold_waits[HOLD_WAITS_MAX];
     struct meta_lease_lock leases;
     uint64_t write_queue_positions; /* the last queue position that a waiting writer got */
@@ -263,7 +269,7 @@ static inline bool is_kept_for_silent(const struct meta *m, uint64_t inode)
     return may_be_open_unreported(m, inode) && !m->space_first;
 }
 
-/* One run of a request, dry or real. */
+/* One execution of a request's function: the dry run that finds missing rows, or the real run on the apply thread. */
 struct run {
     struct meta *m; /* only a real run on the apply thread may change the namespace */
     struct meta_request *q;
@@ -272,34 +278,36 @@ struct run {
     uint64_t first_id;           /* inodes from this id on were created by this run */
     uint64_t made;               /* how many ids this run has taken */
     uint32_t lease_reduction_ms; /* shortens the response's lease, since its metadata goes stale sooner */
-    struct meta_slot_row result; /* stored in the slot, to respond to a retry */
+    struct meta_slot_row result; /* the result that is stored in the session's slot, to respond to a retry */
     uint64_t called_root;        /* the last delegated directory that the run has recalled */
     uint64_t paused;             /* the file whose writers the run has paused, to truncate it; 0: none */
     /* The run has met a vacant directory, so it may change rows although it fails (meta_vacant.h). */
     bool has_met_vacant;
     const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
 
-    /* The next four fields serve provisional changes (meta_provisional.h). */
-    bool may_provide;                     /* the change's kind may be provisional; a new file is then is_newborn() */
-    bool provisional;                     /* the change is provisional */
-    uint64_t new_id;                      /* the id for the file that the run creates; 0: the next free id */
-    const struct rec_provision *replayed; /* a replay: the choices of the first execution; else NULL */
+    /* The next four fields are for provisional changes (meta_provisional.h). */
+    bool may_provide; /* this kind of change may be provisional; a new file then counts as is_newborn() */
+    bool provisional; /* the change is provisional */
+    uint64_t new_id;  /* the id for the file that the run creates; 0: the next free id */
+    /* For a change that is resent after a failover: the id, time and workers of its first execution; else NULL. */
+    const struct rec_provision *replayed;
 };
 
-/* The program already has the result of this change, so temporary conditions must not refuse it. The leader may not
- * know its handle yet. */
+/* Does the program already have the result of this change, as for a delegated or resent one? Then temporary conditions
+ * must not refuse the change, and the leader may not know its handle yet. */
 static inline bool was_acknowledged(const struct run *u)
 {
     return u->logged || u->replayed;
 }
 
-/* The date of this operation. Waits and orders use now_ns, which may be ahead of it. */
+/* Returns the wall-clock time of this operation. Timeouts and ordering use now_ns, which may be ahead of it. */
 static inline uint64_t date_of(const struct run *u)
 {
     return u->now_ns - min(u->now_ns, u->m->clock.ahead_ns);
 }
 
-/* Report a removal to the daemon, except that of a staged file, whose name users never knew. */
+/* Reports a removal to the daemon. The removal of a file in the hidden staging directory is not reported, since users
+ * never knew its name. */
 static inline void notify_removal(const struct run *u, const struct meta_inode *i, struct meta_removal r)
 {
     r.directory = S_ISDIR(i->mode) ? i->id : 0;
@@ -308,7 +316,8 @@ static inline void notify_removal(const struct run *u, const struct meta_inode *
         u->m->removed(u->m->removed_arg, u->q, &r);
 }
 
-/* The age of an inode's timestamp. One in the future came from a clock that was ahead, so now_ns measures it. */
+/* Returns the age of an inode's timestamp. A timestamp in the future came from a clock that was ahead, so it is
+ * measured against now_ns. */
 static inline uint64_t age_of(const struct run *u, int64_t date_ns)
 {
     const uint64_t then_ns = (uint64_t)max(date_ns, (int64_t)0);
@@ -316,7 +325,7 @@ static inline uint64_t age_of(const struct run *u, int64_t date_ns)
     return now_ns - min(now_ns, then_ns);
 }
 
-/* The time that inodes get. */
+/* Returns the timestamp that this operation gives to inodes. */
 static inline int64_t inode_time(const struct run *u)
 {
     return (int64_t)(u->logged ? u->logged->time_ns : u->replayed ? u->replayed->time_ns : date_of(u));
@@ -332,13 +341,15 @@ static inline struct inode_times times_of(const struct meta_inode *i)
  * Each read raises q->depends to the batch of the row, or of its removal. */
 
 int read_inode(struct run *u, uint64_t id, struct meta_inode *ret);
-/* Read the directory's inode first. Names store no batch, so the directory's batch stands for theirs. */
+/* Looks up a name in a directory. Read the directory's inode first: names store no batch number, so the response
+ * depends on the directory's batch instead. */
 int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret);
 /* Read a row of any table. The value is valid until the request runs again. */
 int read_row(struct run *u, enum meta_table table, struct text key, struct text *ret);
 void depend_on_batch(struct run *u, uint32_t batch);
 
-/* read_inode() copies texts into the request. A loop over many inodes releases them back to a mark. */
+/* read_inode() copies the inode's strings into the request. A loop over many inodes takes a mark, and frees the strings
+ * back to it. */
 static inline uint32_t texts_mark(const struct run *u)
 {
     return u->q->texts_used;
@@ -354,25 +365,26 @@ int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t p
               bool keys_only);
 struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table table, struct text key,
                             uint32_t prefix_n);
-/* Drop the fetched rows if the base has changed since. */
+/* Drops the request's fetched rows if a delta was written to the database since they were fetched. */
 void need_check(const struct meta *m, struct meta_request *q);
 
-/* Find a row in the overlay or the deltas. NULL: only the base can have the row. */
+/* Finds a row among the changes in memory: the overlay and the deltas. NULL: only the database can have the row. */
 const struct row *layers_find(const struct meta *m, enum meta_table table, struct text key, uint32_t hash);
 
 /* Iterates in key order over the rows of a table with a given prefix, from a key on. It merges all layers, and skips
- * tombstones. page: rows to fetch from the base at a time. Stop after -CV_NOT_PREPARED. Always call scan_fini(). */
+ * tombstones. page: rows to fetch from the database at a time. Stop after -CV_NOT_PREPARED. Always call scan_fini(). */
 struct scan {
     struct run *u;
     enum meta_table table;
     bool keys_only;
     uint32_t prefix_n, page;
-    uint8_t from[META_KEY_MAX + 1]; /* where the current page of the base begins */
+    uint8_t from[META_KEY_MAX + 1]; /* where the current page from the database begins */
     uint32_t from_n;
     const struct row **overlay;
     uint32_t overlay_count, overlay_at;
     struct order_cursor delta, immutable;
-    uint32_t need; /* the index + 1 of the need with the base's current page; needs move when one is added */
+    /* The index + 1 of the meta_need with the base's current page. A pointer would dangle when the array grows. */
+    uint32_t need;
     uint32_t need_row, need_at; /* the number and offset of that page's next row */
 };
 int scan_init(struct scan *s, struct run *u, enum meta_table table, struct text from, uint32_t prefix_n, uint32_t page,
@@ -403,7 +415,7 @@ static inline uint32_t inode_text_bytes(const struct meta_inode *i)
            i->default_acl.n;
 }
 void put_inode(struct run *u, const struct meta_inode *i);
-/* Like put_inode(), for a change of nothing that clients cache. */
+/* Like put_inode(), but notifies no lease holder. Use it if the change affects nothing that clients cache. */
 void put_inode_without_notice(struct run *u, const struct meta_inode *i);
 void put_session(struct run *u, uint64_t id, const struct meta_session_row *row);
 void put_no_inode(struct run *u, const struct meta_inode *i);
@@ -423,8 +435,8 @@ void put_grant(struct run *u);
 void open_reset(struct meta *m, uint64_t number);
 void open_fini(struct open_batch *o);
 
-/* put_reserve() adds this for the hooks of writeback/writeback.h: two inodes with their rows in the queue, the inbox
- * and the claims, their directory, and the counter row. The rest is a margin. */
+/* put_reserve() adds this many rows for the hooks of writeback/writeback.h. They may write two inodes with their rows
+ * in the queue, the inbox and KEYSPACE_CLAIM, their directory, and the counter row. The rest is a margin. */
 #define WRITEBACK_HOOK_ROWS  44u
 #define WRITEBACK_HOOK_BYTES (6656u + 18 * PUT_NAME_BYTES)
 
@@ -433,9 +445,10 @@ void open_fini(struct open_batch *o);
 /* Update the resident tables for the key of r. top: the key's newest row in the layers, or NULL if they have none. */
 void row_now(struct meta *m, const struct row *r, const struct row *top);
 void row_committed(struct meta *m, const struct row *r);
-/* Updates the resident tables from a row of the base, when the node starts. */
+/* Updates the tables that are always in memory from a row of the database, when the master starts. */
 void row_loaded(struct meta *m, const struct row *r);
-/* Drop the results that slots hold without a row, such as errors. They are valid only under one leader. */
+/* Drops the responses that sessions' slots keep for retries without a row, such as errors. They are valid only under
+ * one leader. */
 void slots_forget_all(struct meta *m);
 /* End the grants of h's session on h's inode. Each worker refuses writes under them after its next heartbeat. */
 void grants_fence(struct meta *m, const struct handle *h);
@@ -449,17 +462,18 @@ void batch_fini(struct meta *m);
 
 void notice_shown(const struct run *u, const struct meta_inode *i); /* Grants a lease on the inode, or on its names. */
 /*
- * These notify the holders of leases, and put_*() call them. Call notice_inode() yourself before a file gets another
- * parent, which keys its lease.
+ * These functions notify the holders of leases, and the put_*() functions call them. Call notice_inode() yourself
+ * before a file gets another parent, because a file's lease is looked up by its parent.
  */
 void notice_inode(const struct run *u, const struct meta_inode *i);
 void notice_name(const struct run *u, uint64_t directory, struct text name);
-/* After put_name(): the name led to this inode before. */
+/* Notifies the clients that cache a removed name, which led to `inode`. Call this after put_name(). */
 void notice_name_removed(const struct run *u, uint64_t directory, struct text name, uint64_t inode);
-/* After a successful request whose response has no directory lease: grant name leases, or set lease_ms to 0. */
+/* Grants leases on the single names in a successful response that has no lease on the whole directory. If that fails,
+ * it sets the response's lease_ms to 0. */
 void notice_names_shown(const struct run *u);
 void notice_all(const struct run *u);
-/* A retry waits for all holders that an earlier change waits for, such as its first execution. */
+/* Makes a retry wait for all lease holders that any earlier change, such as its first execution, still waits for. */
 void notice_repeated(const struct run *u);
 void notice_write_lease(const struct run *u, uint64_t inode, uint64_t session, bool for_copy);
 void notice_give_back(const struct run *u, uint64_t root, uint64_t session);
@@ -470,7 +484,7 @@ bool notice_others_know(const struct run *u, uint64_t directory);
 /* Calls leases_missed() for the session. */
 void notice_missed(const struct run *u, uint64_t session, uint32_t shown_ms);
 void notice_came_back(const struct run *u); /* the caller has reported its handles to this leader */
-/* Has some holder of an earlier leader's leases yet to report to this leader? */
+/* Is this a new leader that still waits for a client with an earlier leader's leases to report its open files? */
 bool notice_inheriting(const struct run *u);
 
 enum reachability { REACHABLE_NEVER, REACHABLE_NOW, REACHABLE_NO_MORE };
@@ -488,7 +502,7 @@ struct meta_op {
 };
 
 int end_session(struct run *u, uint64_t id);
-/* The attachment whose old queue of write-back the leader converts next; 0: there is none now. */
+/* Returns the next attachment whose old write-back queue has to be converted to a ledger, or 0 if there is none now. */
 uint32_t migration_next_attachment(struct meta *m);
 
 const struct meta_op *meta_op_find(uint16_t type);
@@ -554,11 +568,14 @@ static inline uint32_t lease_ms(const struct run *u)
 int origin_key(struct run *u, const struct meta_inode *i, char key[META_ORIGIN_KEY_MAX], struct text *ret);
 /* Is the attachment's store a bucket, whose objects have headers? */
 bool origin_is_bucket(const struct run *u, uint32_t attachment);
-/* Is the attachment a read-only bucket whose directories have no attributes? There, any key below a directory confirms it. */
+/* Is the attachment a read-only bucket whose directories have no attributes? There, any key below a directory proves
+ * that the directory exists. */
 bool origin_is_plain(const struct run *u, uint32_t attachment);
-/* The stored record of a file or directory (attachment/object_record.h); empty if it has no current one. */
+/* Reads the object record (headers and tags: attachment/object_record.h) of a file or directory. *ret is empty if there
+ * is none for the current content. */
 int origin_record_read(struct run *u, const struct meta_inode *i, struct text *ret);
-/* Before an inode moves or gets a second name: set ufs_at to its whole key, which borrows from `key`. */
+/* Makes the inode's ufs_at a full key instead of one relative to its parent. Call this before an inode moves or gets a
+ * second name. ufs_at then points into `key`. */
 int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX]);
 
 /* Is `ancestor` on the way from `below` (included) up to the root? 1 or 0. */
@@ -581,11 +598,11 @@ static inline bool has_ufs(const struct run *u, uint32_t attachment)
     return r && r->now && r->attachment.mode != ATTACHMENT_SCRATCH;
 }
 
-/* Is the attachment in mode cache, where the store is the truth? */
+/* Is the attachment in mode cache, where the store is authoritative? */
 bool is_cached(const struct run *u, uint32_t attachment);
 bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may content be fetched speculatively? */
 uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: metadata never goes stale */
-/* Is the attachment in mode fs, where the namespace is the truth? */
+/* Is the attachment in mode fs, where the namespace is authoritative? */
 bool writes_back(const struct run *u, uint32_t attachment);
 /* Is the attachment writable, so that meta_step.c lists whole directories? */
 bool listed_whole(const struct run *u, uint32_t attachment);
@@ -608,7 +625,8 @@ enum {
 
 /* The mode after a change of content. A caller other than root clears the set-id bits of a file. */
 uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *i);
-/* Remove the xattr security.capability: read it first (0, -ENOENT, ...), and put its removal if it exists. */
+/* These two remove the xattr security.capability. Call read_capability() first, which returns 0 if it exists, or
+ * -ENOENT. Then call put_no_capability() if it exists. */
 int read_capability(struct run *u, const struct meta_inode *i);
 void put_no_capability(struct run *u, struct meta_inode *i);
 
@@ -622,7 +640,8 @@ static inline uint32_t block_shift_of(const struct meta_inode *i)
 {
     return i->block_shift ? i->block_shift : META_BLOCK_SHIFT;
 }
-/* The epoch of the next grant or truncation. It becomes a version, so it exceeds base_version and all epochs. */
+/* Returns the epoch for the file's next grant or truncation. Blocks get it as their version, so it exceeds base_version
+ * and all earlier epochs. */
 static inline uint64_t next_epoch(const struct run *u, const struct meta_inode *i)
 {
     uint64_t newest = max(i->epoch, i->base_version);

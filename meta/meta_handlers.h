@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The functions behind META_OPS_ and META_INNER_OPS_ (meta_ops.h), each described at its definition in op/ or writeback/. */
+/* Declares the function that handles each request of the namespace (META_OPS_ and META_INNER_OPS_). Each is described
+ * at its definition in op/ or writeback/. */
 #pragma once
 
 #include "meta/meta_core.h"

@@ -10,7 +10,8 @@
 #include "base/hash.h"
 #include "meta/meta_core.h"
 
-/* A search compares this many names even without budget. A file in a huge directory then still shows its parents. */
+/* A search compares this many names even if its budget is used up. So the path of a file in a huge directory still
+ * shows its parents. */
 #define FREE_NAMES 256
 
 static bool resident(const struct tree *t, uint64_t id, struct meta_inode *ret)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds the path of an inode for messages and reports, and inodes by path, from memory only. No row leads from an inode
- * to its name, so this searches the cached names of the parent. Those of busy inodes are cached.
+ * to its name, so this searches the cached names of the parent. The names of inodes in use are cached.
  */
 #pragma once
 
@@ -16,16 +16,19 @@ struct text meta_path(const struct meta *m, uint64_t inode, char *buffer, uint32
 /* The name in its parent of an inode from meta_path_inode(). Empty: it was not found. [R] */
 struct text meta_path_name(const struct meta *m, const struct meta_inode *i, uint32_t *budget);
 
-/* The subdirectory of this name, if it is in memory and none of its names were imported yet; or 0. [R] */
+/* Returns the subdirectory of this name, if it is in memory and none of its names were imported yet. Otherwise returns
+ * 0. [R] */
 uint64_t meta_path_unlisted(const struct meta *m, uint64_t parent, struct text name);
 
-/* The functions below also read only the tree in memory. Their texts are valid until the next change. [R] */
+/* The functions below also read only the inodes and names that are cached in memory. Their strings are valid until the
+ * next change. [R] */
 bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret);
-/* The inode at a path below the root of an attachment. With --rw, that must be its key in the store too. */
+/* Finds the inode at a path below the root of an attachment. With --rw, that path must also be the inode's key in the
+ * store. */
 bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret);
 /* The name of any file below *dir, which becomes that file's directory. Empty: none was found. */
 struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir);
-/* If *dir has one name here, and that is a directory with names, *dir becomes that one. */
+/* Descends into the only entry of *dir, if that is a directory with names. Returns whether it has done so. */
 bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir);
 /* Has this directory subdirectories, is its whole tree listed, and has that tree fewer than `names` names? */
 bool meta_path_is_small_tree(const struct meta *m, uint64_t directory, uint32_t names);

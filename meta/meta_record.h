@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Small key-value records (wire/record.h), such as keys and jobs. Every master has the committed ones in memory.
- * Uncommitted changes are only in the overlay. Locks as in meta.h; a record's texts are valid while the lock is held.
+ * Reads and writes the cluster's small key-value records (wire/record.h), such as access keys and jobs. Every master
+ * has the committed ones in memory. Uncommitted changes are only in the overlay. Locks as in meta.h; a record's strings
+ * are valid while the lock is held.
  */
 #pragma once
 
@@ -26,7 +27,7 @@ bool meta_record_next(const struct meta *m, enum record_kind kind, struct text a
 
 /* The records of one kind, sorted by key. All zero is an empty set. */
 struct record_set {
-    struct rec_record **records; /* each record shares one allocation with its texts */
+    struct rec_record **records; /* each record shares one allocation with its key and value */
     uint32_t count, capacity;
     uint64_t value_bytes;
 };
@@ -37,8 +38,8 @@ void records_fini(struct meta *m);
 
 /*
  * meta_op_record.c has these functions for operations that check rights and limits themselves. record_read() gives the
- * newest version, committed or not, or the revision RECORD_ABSENT. Reserve for all records of a change first; that uses
- * the request's data.
+ * newest version, committed or not, or the revision RECORD_ABSENT. Call record_reserve() for all records of a change
+ * first. It uses the request's data buffer.
  */
 struct run;
 struct rec_record record_read(struct run *u, uint8_t kind, struct text key);

@@ -108,7 +108,8 @@ uint32_t workers_unpack(struct text packed, uint64_t ret[META_REPLICAS_MAX])
 
 /* --- extent rows -------------------------------------------------------------------------------------------------- */
 
-/* A row of an earlier feature level or incarnation counts as unsettled, because its history is unknown. */
+/* The replicas of a row from an earlier feature level, or from before a restore, count as possibly different, because
+ * their history is unknown. */
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row)
 {
     bool unknown = !(row->flags & EXTENT_TRACKED) || row->version < incarnation_base(m->incarnation);
@@ -147,7 +148,8 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
 {
     if (!m->checked || row->version >= incarnation_base(m->incarnation))
         return false;
-    bool all_out = row->valid_length > 0; /* workers that are out of service pass checked() without having checked */
+    /* Track this, since checked() is true for workers that are out of service, although they have not checked. */
+    bool all_out = row->valid_length > 0;
     for (uint32_t k = 0; k < row->replica_count; k++) {
         if (!m->checked(m->place_arg, row->replicas[k]))
             return true;

@@ -18,10 +18,10 @@
 uint32_t replicas_wanted(const struct meta *m, const struct meta_inode *i);
 /* How many replicas a writer makes itself. The repair adds the rest. */
 uint32_t replicas_written(const struct meta *m, const struct meta_inode *i);
-/* The repair drops replicas beyond this number. Only an attachment's setting is such a limit, because the cluster's may
- * change by itself. */
+/* Returns the most replicas that a block may keep: the repair drops the others. Only an attachment's setting is such a
+ * limit, because the cluster's may change by itself. */
 uint32_t replicas_most(const struct meta *m, const struct meta_inode *i);
-/* The wanted number, limited to the hosts in service, but at least one. */
+/* Returns the wanted number of replicas, limited to the hosts in service, but at least one. */
 uint32_t replicas_possible(const struct meta *m, const struct meta_inode *i);
 unsigned replica_state(const struct meta *m, uint64_t worker); /* enum meta_worker_state */
 /* Can the replicas of this worker be read now? Only then may another replica's worker stop, or its copy be dropped. */
@@ -42,11 +42,12 @@ bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row);
 void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags);
 void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker);
 void extent_forget_stale(struct meta_extent *row, uint64_t worker);
-/* The worker must be in sync, and must not be the last replica. */
+/* Marks the worker's replica as stale. That replica must be in sync, and must not be the last one. */
 void extent_mark_stale(const struct meta *m, struct meta_extent *row, uint64_t worker);
 
-/* After a restore, a worker may hold newer bytes of this block, from the discarded part of the log. Only the unchanged
- * row reveals them. So its version must stay until each of its workers has sent blocks_check for all blocks. */
+/* Must this block wait for its workers' checks after a restore? A worker may hold newer bytes of it, from the discarded
+ * part of the log. Only a comparison with the unchanged row reveals them. So the row's version must stay until each of
+ * its workers has sent blocks_check for all blocks. */
 bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row);
 
 /* After a restore, may a worker that is up still report replicas that the rows do not name (MSG replica_found)? */
@@ -59,7 +60,7 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
 struct repair_need {
     bool copies;   /* too few replicas are on workers that stay */
     bool drops;    /* a worker with a replica is draining */
-    bool compares; /* the block is unsettled or suspect, so its replicas must be compared */
+    bool compares; /* the block's replicas may differ or be damaged, so they must be compared */
     bool trims;    /* the block has too many replicas, and all are up */
     bool awaits;   /* a worker that keeps its replica is down */
     uint8_t flags; /* enum repair_flag */
@@ -69,5 +70,5 @@ struct repair_need {
 /* Returns whether the block needs a copy operation. The worker `leaving`, unless 0, counts as one that drains. */
 bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const struct meta_extent *row,
                          uint64_t leaving, struct repair_need *ret);
-/* After putting a row: notify the daemon if the block needs repair. */
+/* Notifies the daemon if the block needs repair. Call this after putting its row. */
 void extent_note(const struct run *u, const struct meta_inode *i, const struct meta_extent *row);

@@ -321,7 +321,10 @@ int delta_reserve(struct meta_delta *d)
 void delta_put(struct meta_delta *d, struct row *r)
 {
     struct row *old = row_table_find(&d->table, r->table, row_key(r), r->hash);
-    if (old) { /* The new row takes the old one's place in table and order. Both payloads live as long as the delta. */
+    /*
+     * The new row takes the old one's place in the hash table and the B+ tree. Both payloads live as long as the delta.
+     */
+    if (old) {
         old->key = r->key;
         old->value = r->value;
         old->value_n = r->value_n;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rows in memory, and the tables of the layers above the base.
+ * The data structures that hold changed rows in the master's memory until they are in the database.
  *
  *      struct row        a key and its value (or its removal); both lie in the payload of the batch that wrote it
  *      struct row_table  rows by key: a chained hash
@@ -40,7 +40,8 @@ static inline struct text row_value(const struct row *r)
     return (struct text){(const char *)r->value, r->value_n};
 }
 
-/* Equals the tree's hashes: hash_bytes(parent, name) for a dentry, and hash_u64(id) for an inode. */
+/* Returns the hash of a row's key. It equals the tree's hashes: hash_bytes(parent, name) for a dentry, and hash_u64(id)
+ * for an inode. */
 uint32_t row_hash(enum meta_table table, struct text key);
 
 struct row_table {
@@ -76,7 +77,7 @@ struct order_cursor {
 /* Do scans read this table, so that deltas must keep its rows in order? */
 bool order_wants(enum meta_table table);
 
-/* The key must not be there yet. Errors: -ENOMEM. */
+/* Inserts a row whose key is not in the B+ tree yet. Errors: -ENOMEM. */
 int order_insert(struct order *o, struct row *r);
 void order_fini(struct order *o);
 
@@ -100,7 +101,7 @@ struct meta_delta {
     struct meta_state state; /* the namespace's state when the delta was rotated */
     uint64_t from_applied;
 
-    /* The rows that `order` lacks, sorted. Writing the delta merges both. */
+    /* The rows that the B+ tree `order` lacks, sorted. Writing the delta merges this array with that tree. */
     struct sorted_row *sorted;
     size_t sorted_count, at;
     struct order_cursor ordered;
@@ -115,5 +116,6 @@ int delta_reserve(struct meta_delta *d);
 /* Keep a committed row, in place of an older one of the same key. Out of memory stops the node: a committed row cannot
  * be refused. */
 void delta_put(struct meta_delta *d, struct row *r);
-/* Hold on to the payload the rows lie in; takes the reference. After delta_reserve(). */
+/* Keeps a payload alive as long as the delta, since rows point into it. This takes over the caller's reference. Call
+ * delta_reserve() first. */
 void delta_hold(struct meta_delta *d, struct meta_payload *p, uint64_t bytes, uint32_t operations);

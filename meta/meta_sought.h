@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which requests a lookup in a bucket needs. A HEAD finds an object. Only a LIST, which costs as much as 12 HEADs,
- * finds a directory. If both exist, the directory gets the name (ufs/ufs_escape.h).
+ * Says which requests to a bucket the master needs to look up one name. A HEAD finds an object. Only a LIST, which
+ * costs as much as 12 HEADs, finds a directory. If both exist, the directory gets the name (ufs/ufs_escape.h).
  *
- * A file that only a HEAD has found is INODE_UNCHECKED. It serves requests with OP_WANTS_FILE. All others wait for the
- * LIST, because their path may continue through the name. A kernel does not reveal that, and would return ENOTDIR.
+ * A file that only a HEAD has found is INODE_UNCHECKED. It serves requests with OP_WANTS_FILE. All other requests wait
+ * for the LIST, because their path may continue through the name. A kernel does not reveal that, and would return
+ * ENOTDIR.
  */
 #pragma once
 
-/* The result of each kind also serves the kinds after it. */
+/* The kinds of lookup, most thorough first. The result of each kind also serves the kinds after it. */
 enum meta_sought {
     SOUGHT_ANY,  /* a HEAD and a LIST */
     SOUGHT_FILE, /* a LIST only if the object is missing or empty: some tools mark a directory with an empty one */

@@ -152,8 +152,8 @@ static void queue_for_walk(struct meta *m, uint64_t directory)
         log_fatal(-ENOMEM, "note a directory to be counted");
 }
 
-/* A quota that has moved out of q may still name q as its parent, which would form a cycle. So unlink it, and let the
- * walk find its new parent. */
+/* A quota that has moved out of q may still name q as its parent, which would form a cycle. So that quota is unlinked,
+ * and the background walk finds its new parent. */
 void quota_move(struct meta *m, struct quota *q, uint64_t parent)
 {
     if (parent == quota_id(q)) {
@@ -225,8 +225,8 @@ static bool is_same(const struct meta_charge *a, const struct meta_charge *b)
 }
 
 /*
- * Returns what the inode counts with in its quota now. An operation may put an inode twice, so a row in the overlay
- * overrides i->charged.
+ * Returns what the inode adds to its quota now. An operation may put an inode twice, so an uncommitted row overrides
+ * i->charged.
  */
 static struct meta_charge current_charge(const struct meta *m, const struct meta_inode *i)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An attachment in mode cache changes between read-only and writable by an attachment_update with ATTACHMENT_WRITEBACK.
- * Its flag ATTACHMENT_WRITABLE says which. The row keeps ATTACHMENT_WRITEBACK once it has had it, and with that its
- * counter row and its fences.
+ * Computes an attachment's flags when it is switched between read-only and writable. In mode cache, an
+ * attachment_update with ATTACHMENT_WRITEBACK does that, and its flag ATTACHMENT_WRITABLE gives the direction. The row
+ * keeps ATTACHMENT_WRITEBACK once it has had it, and with that its counter row and its fences.
  */
 #pragma once
 

@@ -7,10 +7,11 @@
 
 #include "meta/meta_record.h"
 
-#define CHECKS_MAX 1024 /* keys or quotas checked per directory, all under the exclusive lock */
+/* The most keys or quotas that are checked for one directory, since that runs under the exclusive lock. */
+#define CHECKS_MAX 1024
 
-/* Is `reserved` at or below dir? so_far: the result of earlier calls. They continue after a missing row, so that all
- * are fetched at once. */
+/* Is `reserved` at or below dir? so_far is the result of the earlier calls. The checks continue after a missing row, so
+ * that all rows are fetched at once. */
 static int contains_reserved(struct run *u, const struct meta_inode *dir, uint64_t reserved, int so_far)
 {
     struct meta_inode i;

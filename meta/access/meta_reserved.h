@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A directory is *reserved* if it has a quota or is a key's subtree. Only users remove it, never automatic tidying. */
+/* Protects the directories that have a quota or are an access key's subtree from automatic removal. Such a directory is
+ * *reserved*: only users remove it. */
 #pragma once
 
 #include "meta/meta_core.h"

@@ -39,7 +39,7 @@ int subtree_check_sessions(const struct run *u)
 /* --- where an inode is --- */
 
 /* Follow the parents from `id`. INSIDE: `top` is `id` or one of them. UNSURE: one is gone. Otherwise OUTSIDE. */
-static int climb(struct run *u, uint64_t id, uint64_t top)
+static int follow_parents(struct run *u, uint64_t id, uint64_t top)
 {
     struct meta_inode i;
     uint32_t mark = texts_mark(u);
@@ -56,10 +56,10 @@ static int climb(struct run *u, uint64_t id, uint64_t top)
 
 static int place_of_directory(struct run *u, uint64_t id)
 {
-    int place = climb(u, id, u->q->rights.subtree);
+    int place = follow_parents(u, id, u->q->rights.subtree);
     if (place < 0 || place == INSIDE)
         return place;
-    place = climb(u, u->q->rights.subtree, id);
+    place = follow_parents(u, u->q->rights.subtree, id);
     return place < 0 ? place : place == INSIDE ? ABOVE : OUTSIDE;
 }
 
@@ -95,10 +95,11 @@ static int place_of(struct run *u, uint64_t id)
         return r == -ENOENT ? NOWHERE : r;
     if (S_ISDIR(i.mode))
         return place_of_directory(u, id);
-    int place = climb(u, i.parent, u->q->rights.subtree);
-    /* In a delegated directory the mount serves lookups itself, so -ESTALE would not cause a new lookup. */
+    int place = follow_parents(u, i.parent, u->q->rights.subtree);
+    /* If a parent is gone, judge a delegated file by its delegated directory. The mount serves lookups there itself, so
+     * -ESTALE would not cause a new lookup. */
     if (place == UNSURE && i.delegation_root && i.delegation_session == u->q->caller.session)
-        place = climb(u, i.delegation_root, u->q->rights.subtree);
+        place = follow_parents(u, i.delegation_root, u->q->rights.subtree);
     if (place < 0 || place == INSIDE)
         return place;
     return was_reached(u, id) ? INSIDE : i.nlink > 1 ? UNSURE : place;
@@ -106,7 +107,7 @@ static int place_of(struct run *u, uint64_t id)
 
 int subtree_holds(struct run *u, uint64_t directory)
 {
-    int place = u->q->rights.subtree ? climb(u, directory, u->q->rights.subtree) : INSIDE;
+    int place = u->q->rights.subtree ? follow_parents(u, directory, u->q->rights.subtree) : INSIDE;
     return place < 0 ? place : place == INSIDE;
 }
 
@@ -130,7 +131,7 @@ static int check_way(struct run *u, uint64_t directory, struct text name)
     struct meta_dentry d;
     int r = name.n && name.n <= META_NAME_MAX ? read_name(u, directory, name, &d) : -ENOENT;
     if (r == 0)
-        r = climb(u, u->q->rights.subtree, d.child);
+        r = follow_parents(u, u->q->rights.subtree, d.child);
     return r == -ENOENT || r > INSIDE ? -CV_OUTSIDE_SUBTREE : r;
 }
 
@@ -170,8 +171,8 @@ static int check_named(struct run *u, uint16_t type, uint64_t inode)
 }
 
 /*
- * Checks a request that names an attachment. The trash and the write-back of an attachment above have entries of the
- * subtree, too.
+ * Checks a request that names an attachment. An attachment above the subtree is allowed for requests about its trash
+ * and write-back, since those have entries of the subtree too.
  */
 static int check_attachment(struct run *u, uint16_t type, uint32_t attachment)
 {

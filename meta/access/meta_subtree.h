@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps a request within its rights (struct meta_rights): its own sessions, and the subtree of its key.
+ * Confines a request to what its access key allows (struct meta_rights): the key's own sessions, and the key's subtree.
  *
  * An inode is in the subtree if its parents lead there. A path may pass the directories above. They show their
  * attributes, and the one name that leads to the subtree. A file with several names has only one parent, which may be
@@ -16,8 +16,8 @@
 /* Check the sessions that the request names. Errors: -CV_SESSION_ENDED one belongs to another holder. */
 int subtree_check_sessions(const struct run *u);
 
-/* Check the inodes and the attachment that q->message names, which is of this type. Errors: -CV_OUTSIDE_SUBTREE;
- * -ESTALE; -EEXIST it would make a directory that is on the way. */
+/* Checks the inodes and the attachment that q->message names. `type` is the message's type. Errors:
+ * -CV_OUTSIDE_SUBTREE; -ESTALE; -EEXIST a mkdir names a directory on the path to the subtree. */
 int subtree_check_message(struct run *u, uint16_t type);
 
 /* Check one inode; one that does not exist passes. Errors: -ESTALE. */
@@ -31,7 +31,8 @@ int subtree_holds(struct run *u, uint64_t directory);
 /* Does the directory lie in the subtree, or above it? 1 or 0. */
 int subtree_meets(struct run *u, uint64_t directory);
 
-/* The caller's limit in a shared table of `most` entries. Keys for subtrees leave the last quarter to others. */
+/* Returns how many entries of a shared table of `most` entries the caller may fill. Access keys that are confined to a
+ * subtree leave the last quarter to others. */
 static inline uint64_t subtree_share(const struct run *u, uint64_t most)
 {
     return u->q->rights.subtree ? most - most / 4 : most;
@@ -40,7 +41,8 @@ static inline uint64_t subtree_share(const struct run *u, uint64_t most)
 /* Remember that the request has found this inode under a name in the directory. */
 void subtree_reached(const struct run *u, uint64_t directory, const struct meta_inode *i);
 
-/* May a request with these rights use the session? If that has no holder yet, it gets the request's key from now on. */
+/* May a request with these rights use the session? A session that belongs to no key yet is assigned to the request's
+ * key. */
 bool session_is_of(struct session *s, const struct meta_rights *rights);
 
 /* Is any key confined to this directory? */

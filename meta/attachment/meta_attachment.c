@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Attachments: under file systems attached to directories. The directory's inode and everything made or imported below
- * it name the attachment. Attachments do not nest. Neither an attachment's directory nor one above it can be renamed or
- * removed, so its path stays true.
+ * Looks up the modes and settings of attachments for operations and for the daemon. An attachment is a store that is
+ * attached to a directory. The directory's inode and everything made or imported below it name the attachment.
+ * Attachments do not nest. Neither an attachment's directory nor one above it can be renamed or removed, so its path
+ * stays true.
  *
  * The row's flag `written` says that content or names below have changed since attaching. It may be set needlessly, but
  * is never missing.
@@ -30,7 +31,8 @@ bool writes_back(const struct run *u, uint32_t attachment)
     return r && r->now && r->attachment.mode == ATTACHMENT_FS;
 }
 
-/* A local directory needs no prefetch. Within a tier or a share, a prefetch would evict despite free space. */
+/* A store that is a local directory needs no prefetch. Nor is there any if the attachment is limited to a tier or a
+ * share of the cache, since it would evict data despite free space. */
 bool allows_prefetch(const struct run *u, uint32_t attachment)
 {
     if (!has_ufs(u, attachment))
@@ -64,7 +66,8 @@ void attachment_written(struct run *u, uint32_t attachment)
     const struct registry_row *r = registry_find(&u->m->attachments, attachment);
     if (!r || !r->now || r->attachment.written)
         return;
-    struct meta_attachment_row row = r->attachment; /* the copy's texts are read before the row is replaced */
+    /* A shallow copy is safe: its strings are read before the row is replaced. */
+    struct meta_attachment_row row = r->attachment;
     row.written = true;
     put_attachment(u, &row);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The differences between a listing of an under file system and the names here: all are counted, the first
- * COMPARE_NAMED are named. Filled while a listing is imported or only compared; the response of MSG compare.
+ * Collects the differences between a store's listing and the namespace, for the response of MSG compare. All
+ * differences are counted, and the first COMPARE_NAMED are named. The struct is filled while a listing is imported or
+ * only compared.
  */
 #pragma once
 

@@ -65,7 +65,8 @@ static int check_step(const struct meta_attachment_row *row, const struct rec_fr
 int freeze_step(struct run *u, const struct meta_attachment_row *attachment)
 {
     const struct rec_freeze *f = &u->q->message.attachment_update.freeze;
-    struct meta_attachment_row row = *attachment; /* the copy's texts are read before the row is replaced */
+    /* A shallow copy is safe: its strings are read before the row is replaced. */
+    struct meta_attachment_row row = *attachment;
     if (!read_only(u, row.attachment))
         return -EOPNOTSUPP;
     int r = u->q->message.attachment_update.params.count ? -EINVAL : check_step(&row, f);

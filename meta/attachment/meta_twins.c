@@ -62,7 +62,7 @@ static void search_commit(struct search *s, uint64_t directory)
     texts_release(s->u, mark);
 }
 
-/* In an attachment of the whole hub, the other commits are sibling directories. */
+/* Searches the other commits in an attachment of the whole hub, where they are sibling directories. */
 static int search_snapshots(struct search *s, uint64_t top)
 {
     struct meta_inode commit;
@@ -96,7 +96,8 @@ static struct text endpoint_of(const struct meta_attachment_row *row)
     return TEXT("");
 }
 
-/* With hf://ORG/NAME, each commit is an attachment. Nobody verifies a digest, so only the same endpoint counts. */
+/* Searches the other attachments, since with hf://ORG/NAME each commit is an attachment. Nobody verifies a digest, so
+ * only attachments with the same endpoint count. */
 static void search_attachments(struct search *s, const struct meta_attachment_row *own)
 {
     const struct registry *all = &s->u->m->attachments;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Most commits of a model leave its weights as they are. A twin of a file of hf:// has the same path and digest in
- * another commit of its repository, at the same endpoint. Workers copy what they have cached of it, and spare the Hub.
+ * Finds identical files in other commits of a Hugging Face repository, so that workers copy cached bytes instead of
+ * downloading them again. Most commits of a model leave its weights as they are. A *twin* of a file of hf:// has the
+ * same path and digest in another commit of its repository, at the same endpoint.
  */
 #pragma once
 

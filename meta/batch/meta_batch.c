@@ -63,7 +63,7 @@ static uint8_t *row_write(struct row *r, uint8_t *p)
     return p + r->value_n;
 }
 
-/* One block for the batch, its rows and n bytes of payload. */
+/* Allocates one block of memory for a batch, its rows and n bytes of payload. */
 static struct batch *block_new(uint32_t rows, uint64_t n)
 {
     uint64_t memory = sizeof(struct batch) + rows * sizeof(struct row) + sizeof(struct meta_payload) + n;
@@ -231,7 +231,8 @@ void meta_skip(struct meta *m, uint64_t index)
 
 /* --- undoing ------------------------------------------------------------------------------------------------------ */
 
-/* An undone row has left the overlay. Reset the tree and the resident tables to the key's newest remaining row. */
+/* Resets the tree and the other tables in memory to a key's newest remaining row, after an undone row has left the
+ * overlay. */
 static void row_restore(struct meta *m, const struct row *gone)
 {
     const struct row *top = layers_find(m, gone->table, row_key(gone), gone->hash);
@@ -359,7 +360,8 @@ static int rows_decode(struct batch *b, uint32_t batch)
     }
 }
 
-/* A follower has no readers, so it only updates inodes that are in the tree already, and adds none. */
+/* Applies a row to a follower's cache of inodes and names. A follower has no readers, so it only updates inodes that
+ * are cached already, and adds none. */
 static void tree_follow(struct meta *m, const struct row *r)
 {
     struct meta_inode i;

@@ -96,7 +96,7 @@ static int reserve(struct run *u, uint32_t rows, uint64_t bytes, uint64_t overla
     assert(!u->dry);
     rows += 3; /* a slot, an id grant and an attachment row may come with any change */
     bytes += 256 + m->attachments.largest;
-    rows += u->may_provide; /* a provisional change also puts the session's state of such changes */
+    rows += u->may_provide; /* a provisional change also writes the session's row about such changes */
     bytes += u->may_provide ? META_SLOT_MAX + 16 : 0;
     rows += WRITEBACK_HOOK_ROWS;
     bytes += WRITEBACK_HOOK_BYTES;

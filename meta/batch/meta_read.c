@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads single rows. It searches the tree, which also caches absence, then the overlay, the delta, the immutable delta,
- * and the rows that the request has fetched from the base. A row that is in none of them becomes a *need* of the
- * request, which meta_fetch() satisfies.
+ * Reads single rows for the namespace's operations. It searches the cache of inodes and names, which also caches
+ * absence. Then it searches the uncommitted rows (the overlay), the committed rows in memory (the deltas), and the rows
+ * that the request has fetched from the database. A row that is in none of them becomes a *need* of the request, which
+ * meta_fetch() satisfies.
  */
 #include "meta/meta_core.h"
 
@@ -24,7 +25,8 @@ static uint16_t need_hash(enum meta_table table, struct text key)
     return (uint16_t)hash_bytes(table, key.p, key.n);
 }
 
-/* The index + 1 of the newest need in a hash's bucket, or 0. Buckets are never cleared, so the entry is validated. */
+/* Returns the index + 1 of the newest missing row (need) in a hash's bucket, or 0. Buckets are never cleared, so the
+ * entry is validated. */
 static uint16_t need_bucket(const struct meta_request *q, uint16_t hash)
 {
     const uint32_t mask = q->need_capacity - 1;
@@ -45,7 +47,7 @@ struct meta_need *need_find(struct meta_request *q, bool scan, enum meta_table t
     return NULL;
 }
 
-/* Adds the need that follows the last one to the count, and to its hash bucket. */
+/* Appends the next element of q->needs: counts it, and links it into its hash bucket. */
 static void need_link(struct meta_request *q)
 {
     struct meta_need *n = &q->needs[q->need_count];
@@ -171,7 +173,8 @@ static int keep_text(struct meta_request *q, struct text *t)
     return 0;
 }
 
-/* Decode an inode, and copy its texts, so that neither an eviction nor a new need invalidates them. */
+/* Decodes an inode, and copies its strings into the request. So they stay valid if the row is evicted, or the request's
+ * buffer of fetched rows grows. */
 static int inode_from(struct run *u, uint64_t id, struct text row, struct meta_inode *ret)
 {
     int r = meta_inode_decode(id, row, ret);

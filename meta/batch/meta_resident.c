@@ -33,7 +33,8 @@ static struct meta_session_row session_decoded(const struct row *r)
     return !r->deleted && meta_session_decode(row_value(r), &row) == 0 ? row : (struct meta_session_row){0};
 }
 
-/* Set the session's executed state from its newest row. top NULL: use the committed state. */
+/* Sets the session's current state, which includes uncommitted changes, from its newest row. If `top` is NULL, it uses
+ * the committed state. */
 static void session_now(struct meta *m, struct session *s, const struct row *top)
 {
     const bool open = top ? !top->deleted : s->committed_open;
@@ -45,7 +46,8 @@ static void session_now(struct meta *m, struct session *s, const struct row *top
     s->batch = top ? top->batch : 0;
 }
 
-/* Set the slot's executed result from its newest row. r NULL: use the committed result. */
+/* Sets the slot's current result, which may be uncommitted, from its newest row. If r is NULL, it uses the committed
+ * result. */
 static void slot_restore(struct slot *slot, const struct row *r)
 {
     slot->error = 0;
@@ -72,7 +74,8 @@ void slots_forget_all(struct meta *m)
     session_each(&m->sessions, slots_forget, m);
 }
 
-/* Workers need not wait for a commit: a writer that they refuse only has to request a new grant. */
+/* Workers learn of the revocation without waiting for a commit. That is harmless: a writer that they refuse only has to
+ * request a new grant. */
 void grants_fence(struct meta *m, const struct handle *h)
 {
     struct meta_fence f = {.inode = h->by_inode.key, .from = UINT64_MAX};
@@ -132,9 +135,9 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
     int r = handle_add(&m->sessions, s, handle, inode, flags, &h);
     if (r < 0)
         return r;
-    h->orphan = true; /* the inode may be an orphan; the purge checks whether it is */
+    h->orphan = true; /* assume that the inode is an orphan; the purge checks whether it is */
     h->inherited = true;
-    h->overwrites = handle_writes(h); /* the previous leader may have allowed overwrites */
+    h->overwrites = handle_writes(h); /* assume that the previous leader has allowed overwrites */
     return 0;
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scans a range of rows by merging four sorted sources: the overlay, the delta, the immutable delta, and pages of the
- * base. The uppermost source that has a key decides. The overlay is small and unordered, so a scan first collects and
- * sorts its rows.
+ * Scans a range of rows by merging four sorted sources, newest first: the uncommitted rows (the overlay), the two
+ * deltas of committed rows, and pages of the database. The newest source that has a key decides. The overlay is small
+ * and unordered, so a scan first collects and sorts its rows.
  */
 #include "meta/meta_core.h"
 
@@ -11,7 +11,7 @@ static bool has_prefix(const struct scan *s, struct text key)
     return key.n >= s->prefix_n && memcmp(key.p, s->from, s->prefix_n) == 0;
 }
 
-static int compare_flight(const void *a, const void *b)
+static int compare_uncommitted(const void *a, const void *b)
 {
     const struct row *ra = *(const struct row *const *)a, *rb = *(const struct row *const *)b;
     int c = text_compare(row_key(ra), row_key(rb));
@@ -43,7 +43,7 @@ static int overlay_collect(struct scan *s)
         collect_if_in_range(s, &m->open.chunks[i / ROW_CHUNK][i % ROW_CHUNK]);
     assert(s->overlay_count <= most);
     if (s->overlay_count)
-        qsort(s->overlay, s->overlay_count, sizeof(*s->overlay), compare_flight);
+        qsort(s->overlay, s->overlay_count, sizeof(*s->overlay), compare_uncommitted);
     for (uint32_t i = 0; i < s->overlay_count; i++)
         if (!unique || !text_equal(row_key(s->overlay[unique - 1]), row_key(s->overlay[i])))
             s->overlay[unique++] = s->overlay[i];
@@ -78,7 +78,7 @@ void scan_fini(struct scan *s)
     s->overlay = NULL;
 }
 
-/* The row a layer's cursor stands at, if it still belongs to the range. */
+/* Returns the row at a delta's cursor, or NULL if the cursor has left the scan's range. */
 static const struct row *layer_at(const struct scan *s, const struct order_cursor *c)
 {
     const struct row *r = order_get(c);
@@ -94,7 +94,8 @@ static const uint8_t *page_row(const struct scan *s, struct text *key, struct te
     return p;
 }
 
-/* Peek at the next row of the base. *more: there is one. At the end of a page, it notes the next page as a need. */
+/* Peeks at the next row from the database. *more says whether there is one. At the end of a fetched page, this requests
+ * the next page. */
 static int base_at(struct scan *s, bool *more, struct text *key, struct text *value)
 {
     struct meta_request *q = s->u->q;
@@ -144,7 +145,7 @@ int scan_next(struct scan *s, struct text *key, struct text *value)
             layer_at(s, &s->delta),
             layer_at(s, &s->immutable),
         };
-        /* The smallest key, and the uppermost row that has it. */
+        /* Find the smallest key, and the newest layer that has it. */
         const struct row *best = NULL;
         for (int i = 0; i < 3; i++)
             if (rows[i] && (!best || text_compare(row_key(rows[i]), row_key(best)) < 0))

@@ -4,7 +4,7 @@
  * provides the space; decoders walk a cursor that remembers its first error, so that they check it once, at the end.
  * Notation: meta_format.h.
  *
- * In a header because a row is decoded for every name that is looked up.
+ * The helpers are inline, because a row is decoded for every name that is looked up.
  */
 #pragma once
 

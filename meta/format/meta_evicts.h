@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which attachments are scratch space that evicts. step/meta_eviction.h says what that means. */
+/* Reads an attachment's eviction limit from its parameters. Scratch space with such a limit removes old files by itself
+ * (step/meta_eviction.h). */
 #pragma once
 
 #include "meta/format/meta_format.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The format of the namespace on disk and in the log: the tables of the metadata database, row keys and row values (in
- * the log they stand in a redo record: meta_redo.h). Exact: an unknown version, table or presence bit is
- * -CV_FORMAT_TOO_NEW, a missing or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
+ * the log they stand in a redo record: meta_redo.h). Decoding is strict: an unknown version, table or presence bit is
+ * -CV_FORMAT_TOO_NEW, a missing or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. The functions have no
+ * state, so any thread may call them.
  *
  * Notation: u8, u16, u32, u64 little-endian in values, big-endian in keys (be), so that bytewise order is numeric
  * order. v = varint: 7 bits a byte, low bits first, at most 10 bytes, shortest form only. z = varint of a signed
@@ -111,7 +112,7 @@ bool meta_table_known(uint8_t code);
 uint32_t meta_key_inode(uint64_t inode, uint8_t *out);
 uint32_t meta_key_dentry(uint64_t parent, struct text name, uint8_t *out); /* empty name: the prefix of the directory */
 uint32_t meta_key_extent(uint64_t inode, uint32_t block, uint8_t *out);
-/* empty name: the prefix of the inode's attributes. */
+/* Builds the key of an extended attribute. An empty name gives the prefix of all the inode's attributes. */
 uint32_t meta_key_xattr(uint64_t inode, struct text name, uint8_t *out);
 /* Builds the key of a row of inline, orphan, quota, quota_walk, job, worker or session. */
 uint32_t meta_key_id(enum meta_table table, uint64_t id, uint8_t *out);
@@ -145,21 +146,21 @@ enum inode_flag {
     /* Only some names of this UFS directory are imported, or none. Without either flag, all are. */
     INODE_LISTING_PARTIAL = 32,
     INODE_LISTING_UNKNOWN = 64,
-    /* The under file system cannot hold the modes, owners, times or links: ours are the truth. */
+    /* The store cannot hold the inode's mode, owner, times or links, so the namespace's values are authoritative. */
     INODE_LOCAL_ATTRS = 128,
     INODE_COUNTED = 256, /* the file was written since level 3, so `allocated` is the sum of its extent rows */
     INODE_ACL = 512,     /* the two ACL flags occur only in rec_attr.flags: the row has the lists themselves */
     INODE_DEFAULT_ACL = 1024,
-    INODE_IMMUTABLE = 2048,    /* chattr +i */
-    INODE_APPEND = 4096,       /* chattr +a */
-    INODE_STAGED = 1 << 20,    /* the inode lies at or below a directory STAGING_NAME (wire/objects.h) */
+    INODE_IMMUTABLE = 2048, /* chattr +i */
+    INODE_APPEND = 4096,    /* chattr +a */
+    INODE_STAGED = 1 << 20, /* an unpublished inode, at or below the hidden directory STAGING_NAME (wire/objects.h) */
     INODE_UNCHECKED = 1 << 21, /* a directory of the bucket may have this file's name (meta/meta_sought.h) */
     INODE_FLAGS_ALL = 511 | INODE_IMMUTABLE | INODE_APPEND | INODE_STAGED | INODE_UNCHECKED,
 };
 
 /* quota_flags of an inode row */
 enum inode_quota_flag {
-    QUOTA_PENDING = 1, /* a directory with a row in quota_walk: its names may still have another quota */
+    QUOTA_PENDING = 1, /* a directory with a row in quota_walk: its children may still count in another quota */
     QUOTA_FREED = 2,   /* the inode has no name, and counts in no quota */
 };
 
@@ -187,7 +188,7 @@ struct meta_charge {
 
 /* flags of an extent row */
 enum extent_flag {
-    EXTENT_TRACKED = 1,   /* the other flags are reliable. Without this, several replicas may differ */
+    EXTENT_TRACKED = 1,   /* the other flags are reliable. Without this flag, the replicas may differ */
     EXTENT_UNSETTLED = 2, /* the block's replicas may differ below the valid length */
     EXTENT_SUSPECT = 4,   /* a replica may be damaged */
     EXTENT_FLAGS_ALL = 7,
@@ -243,11 +244,13 @@ static inline void meta_attachment_set_ack(struct meta_attachment_row *m, uint8_
 {
     m->flags = (m->flags & ~(3u << ATTACHMENT_ROW_ACK)) | (uint32_t)ack << ATTACHMENT_ROW_ACK;
 }
-/* Returns the most bytes that the encoded row takes: at most META_ATTACHMENT_MAX for a row that decodes. */
+/*
+ * Returns an upper bound for the size of the encoded row. For a row that decodes, that is at most META_ATTACHMENT_MAX.
+ */
 uint32_t meta_attachment_bytes(const struct meta_attachment_row *m);
 /*
- * Write and read an attachment's parameters one by one. The first writes at most 16 bytes plus both lengths, and
- * returns the end. The second returns false after the last parameter.
+ * These two write and read an attachment's parameters one by one. meta_param_put() writes at most 16 bytes plus the
+ * name and the value, and returns the end. meta_param_next() returns false after the last parameter.
  */
 uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value);
 bool meta_param_next(struct text *params, struct text *name, struct text *value);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The committed jobs (wire/job.h), which are records of the kind RECORD_JOB. Locks as in meta_record.h. */
+/* Iterates over the cluster's committed jobs (wire/job.h), which are stored as records of the kind RECORD_JOB. Locks
+ * are as in meta_record.h. */
 #pragma once
 
 #include "base/bytes.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The redo record: the payload of one log entry, one batch of operations as the rows they result in. As exact as the
- * rows (meta_format.h, where the notation is): an unknown version, kind, table or flag is -CV_FORMAT_TOO_NEW, a missing
- * or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. No state: any thread.
+ * The format of a redo record, which is the payload of one log entry. It holds one batch of operations, as the rows
+ * that they have changed. The notation is that of meta_format.h, and decoding is as strict: an unknown version, kind,
+ * table or flag is -CV_FORMAT_TOO_NEW, a missing or trailing byte -CV_BAD_FORMAT; neither is ever skipped over. The
+ * functions have no state, so any thread may call them.
  *
  *      header   REDO_HEADER_SIZE bytes, fixed (below)
  *      ops      op count x { kind u8, uid v, session v, inode v, other v, extra v }       for people, audit and effects
@@ -100,7 +101,7 @@ struct redo_row {
 
 void redo_header_encode(const struct redo_header *h, uint8_t out[REDO_HEADER_SIZE]);
 
-/* Reading a payload front to back: init, each op, each row, then end. Borrows from the payload. */
+/* Reads a payload from front to back: call init, then read each op and each row. The results point into the payload. */
 struct redo_reader {
     struct redo_header header;
     const uint8_t *at, *end, *ops_end;

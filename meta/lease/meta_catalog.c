@@ -28,11 +28,13 @@
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"
 
-#define GROUPS_MAX (1u << 24) /* enough groups for a billion inodes */
+#define GROUPS_MAX (1u << 24) /* the most groups of 64 inodes, enough for a billion inodes */
 #define REST_NS    (LEASE_TERM_MS * NS_PER_MS)
-/* A path's lease lasts this long, because its ticket may have been made with another key. */
+/*
+ * The lease on a ticket's path lasts at most this long, because the ticket may have been made with another access key.
+ */
 #define PATH_NS (600 * NS_PER_S)
-#define SWEEP   4 /* each new recall frees up to this many ended ones */
+#define SWEEP   4 /* each new recall frees up to this many recalls that have ended */
 
 static_assert(CATALOG_GROUP_INODES == 64, "a group has a word of bits");
 
@@ -88,7 +90,8 @@ static void notify_holders(struct leases *t, struct lease_change *c, uint64_t at
 
 /* ---- groups ---- */
 
-/* Has any holder missed the group's recall? A holder with a new number has lost the notices that were on their way. */
+/* Has any lease holder missed the recall of this group of inodes? A holder that has got a new number since has lost the
+ * notices that were on their way. */
 static bool any_has_missed(const struct leases *t, const struct catalog_group *g, uint64_t now_ns)
 {
     const uint64_t stamp = g->recall->barrier.mark.stamp;
@@ -109,7 +112,8 @@ static struct catalog_group *keep_if_used(struct leases *t, struct catalog_group
     return NULL;
 }
 
-/* Advance the group's recall to now. NULL: the group was freed. Kernels keep catalog entries for one more lease. */
+/* Updates the state of the group's recall to the present time. Returns the group, or NULL if it was freed. After the
+ * recall, kernels may keep catalog entries for one more lease. */
 static struct catalog_group *advance_recall(const struct run *u, struct leases *t, struct catalog_group *g,
                                             uint64_t now_ns)
 {
@@ -234,7 +238,8 @@ static bool lease_inode(const struct run *u, struct leases *t, uint32_t attachme
     return true;
 }
 
-/* Only read-only parents are leased, so that creating a file does not recall its siblings from catalogs. */
+/* The entries' parent directories are leased only in a read-only attachment, so that creating a file does not recall
+ * its siblings from catalogs. */
 void catalog_grant(const struct run *u, struct msg_catalog_page_response *a)
 {
     uint64_t now_ns;
@@ -272,8 +277,8 @@ bool catalog_grant_single(const struct run *u, struct rec_catalog_single *single
     return is_given;
 }
 
-/* Changes in delegated directories send no notices, so a path through the caller's gets no lease. A walk recalls those
- * of other sessions. */
+/* A path through one of the caller's delegated directories gets no lease, because changes there send no notices. The
+ * delegations of other sessions were recalled by the walk. */
 void catalog_path_add(const struct run *u, struct catalog_path *p, const struct meta_inode *directory,
                       uint64_t staleness_ns)
 {
@@ -283,8 +288,8 @@ void catalog_path_add(const struct run *u, struct catalog_path *p, const struct 
 }
 
 /*
- * Returns until when a step of a path is fresh. Walks within the margin of max_staleness renew the listing of the
- * file's directory.
+ * Returns until when one component of a path is within max_staleness. For a walk, the file's own directory expires a
+ * margin earlier, so that a walk within that margin renews its listing.
  */
 static uint64_t fresh_until_ns(const struct run *u, const struct catalog_step *s, bool is_last, bool by_walk)
 {
@@ -469,7 +474,8 @@ static void begin_recall(const struct run *u, struct leases *t, struct catalog_g
     notify_holders(t, &c, bit_of(g->attachment));
 }
 
-/* Begin or prolong the recall of the inode's group, if catalogs have the inode. Returns its standing after that. */
+/* Begins or prolongs the recall of the inode's group, if catalogs have the inode. Returns the state of the inode's
+ * lease after that. */
 static enum standing recall(const struct run *u, const struct meta_inode *i)
 {
     uint64_t now_ns;
@@ -520,8 +526,8 @@ static bool stays_passable(const struct run *u, const struct lease_change *cause
            old.parent == dir->parent && rights_hash(&old) == rights_hash(dir);
 }
 
-/* Invalidate the tickets that this change affects. Returns whether holders need a notice. For one lease, a further
- * change waits for them like the first. */
+/* Invalidates the tickets that this change affects, and returns whether their holders need a notice. For the length of
+ * one lease, a further change waits for the holders as the first one does. */
 static bool outdate_paths(const struct run *u, struct leases *t, const struct lease_change *cause,
                           const struct meta_inode *i)
 {
@@ -557,7 +563,7 @@ void catalog_all_changed(struct leases *t, bool files)
     readable_clear(&t->readable);
 }
 
-/* After a notice about the root, a client requests the states of its tickets again. */
+/* The holders of tickets get a notice about the root, which makes a client validate all its tickets again. */
 void catalog_inode_changed(const struct run *u, struct leases *t, const struct lease_change *cause,
                            const struct meta_inode *i)
 {

@@ -59,8 +59,8 @@ static int is_delegated(struct run *u, const struct meta_inode *i, const struct 
 }
 
 /*
- * May the request use a delegated inode without a recall? Such requests change nothing that the holder's log depends
- * on. The holder sends them after its log.
+ * May the request use a delegated inode without a recall? It may if it changes nothing that the holder's log of changes
+ * depends on. The holder sends such requests after its log.
  */
 static bool may_pass(const struct run *u, const struct meta_inode *i)
 {
@@ -104,7 +104,7 @@ int delegation_prepare(struct run *u, const struct meta_inode *i)
 int delegation_enter(struct run *u, const struct meta_inode *i)
 {
     int r = admit(u, i);
-    u->q->barrier.refused |= r == 1; /* logged changes send no notices */
+    u->q->barrier.refused |= r == 1; /* grant no lease, since delegated changes send no notices */
     return min(r, 0);
 }
 
@@ -130,7 +130,8 @@ bool delegation_may_refuse(struct run *u, const struct meta_inode *i)
     return !was_acknowledged(u);
 }
 
-/* Blocks may reach a worker unreported. So the row marks their epoch as used, and the next writer gets a later one. */
+/* The new file starts with a used epoch, so that the next writer gets a later one. The mount may send blocks to workers
+ * under that epoch without telling the leader. */
 void delegation_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i)
 {
     i->delegation_session = parent->delegation_session;

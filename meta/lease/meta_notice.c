@@ -51,8 +51,8 @@ static void show_name(const struct run *u, uint64_t directory, struct text name,
 }
 
 /*
- * Leases a name that a request has found. No call removes a read-only name, so its lease matters only if the attachment
- * becomes writable.
+ * Leases a name that a request has found. No call removes a file of a read-only attachment, so its lease matters only
+ * if the attachment becomes writable.
  */
 static void show_found(const struct run *u, uint64_t directory, struct text name, const struct rec_attr *a,
                        enum name_use use, uint32_t *lease_ms)
@@ -95,7 +95,7 @@ void notice_names_shown(const struct run *u)
 static struct leases *change_begin(const struct run *u, struct lease_change *c, uint64_t key)
 {
     c->barrier = &u->q->barrier;
-    /* The caller of remove_below needs the notices too. */
+    /* Treat the caller of remove_below like any other holder, since it needs the notices too. */
     c->session = u->q->type == MSG_remove_below ? 0 : u->q->caller.session;
     struct leases *t = lock(u, &c->now_ns);
     if (t)
@@ -159,7 +159,9 @@ void notice_name_removed(const struct run *u, uint64_t directory, struct text na
     unlock(u);
 }
 
-/* The notice names the attachment, so that catalogs keep the entries of other attachments. */
+/*
+ * Builds the NOTICE_ALL for a request. It names the attachment, so that catalogs keep the entries of other attachments.
+ */
 static struct rec_notice notice_of_all(const struct meta_request *q)
 {
     const uint32_t attachment = q->type == MSG_attachment_update   ? q->message.attachment_update.attachment

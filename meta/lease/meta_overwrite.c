@@ -4,7 +4,7 @@
 
 #include "wire/replica.h"
 
-/* Writers of 0.3 and before announce nothing. */
+/* Clients of version 0.3 and before do not announce overwrites, so all their grants allow them. */
 bool overwrite_is_granted(const struct msg_write_grant *msg)
 {
     return msg->flags & GRANT_IN_PLACE || !(msg->flags & GRANT_ANNOUNCES);
@@ -26,7 +26,7 @@ bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct 
     return false;
 }
 
-/* Workers refuse the overwrites of a writer whose lease has ended, and it announces them again. */
+/* A writer whose lease has ended is skipped: workers refuse its overwrites, so it has to announce them again. */
 bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t but_session)
 {
     bool any = false;

@@ -19,5 +19,6 @@ bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct 
 
 /* Make other sessions' writers yield, so that they announce their next overwrite. Returns whether there are any. */
 bool overwrite_renew(const struct run *u, const struct meta_inode *i, uint64_t but_session);
-/* Before an open with OPEN_ONE_STATE. Errors: -CV_FILE_CHANGED writers must yield; -CV_BUSY they are still unknown. */
+/* Stops running overwrites before an open with OPEN_ONE_STATE. Errors: -CV_FILE_CHANGED writers have to yield their
+ * write lease first; -CV_BUSY a new leader does not know the writers yet. */
 int overwrite_stop(const struct run *u, const struct meta_inode *i);

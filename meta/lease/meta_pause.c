@@ -77,8 +77,9 @@ bool handle_lacks_write_lease(const struct run *u, const struct handle *own)
     return own->yielded;
 }
 
-/* Has somebody else written since `base`? Repairs raise the version too. So may the writer's own commit whose response
- * was lost, but only by one: others can restore its mtime. */
+/* Has somebody else written the file since `base`? The version alone does not tell, since repairs raise it too. So may
+ * the writer's own commit whose response was lost. Such a commit is recognized by its mtime, and only if the version
+ * rose by one, because others can restore that mtime. */
 static bool has_changed(const struct meta_inode *i, const struct rec_write_base *base)
 {
     const uint64_t mtime_ns = (uint64_t)i->mtime_ns;
@@ -136,7 +137,7 @@ void pause_follow_request(struct run *u, struct slot *slot)
     slot->paused = u->paused;
 }
 
-/* Only a pause for a copy is followed by REST_NS without a pause. */
+/* Only a pause for the copy of a block is followed by REST_NS in which no new pause begins. */
 void pause_end(struct run *u, uint64_t inode, enum pause_reason why)
 {
     struct pause *p = pause_of(u->m, inode);

@@ -15,8 +15,8 @@
 enum pause_reason { PAUSE_COPY = 1, PAUSE_UPLOAD = 2, PAUSE_TRUNCATE = 4 };
 
 /*
- * Requests the write lease back from the file's writers. Returns whether the file is paused: not within REST_NS of the
- * last pause.
+ * Requests the write lease back from the file's writers. Returns whether the file is paused. No pause begins within
+ * REST_NS of the last one.
  */
 bool pause_begin(struct run *u, uint64_t inode, enum pause_reason why);
 void pause_end(struct run *u, uint64_t inode, enum pause_reason why);
@@ -26,7 +26,7 @@ uint64_t pause_age_ns(const struct run *u, uint64_t inode); /* valid only during
 /* Before a truncation, make other sessions yield the write lease, or they would append at the old end.
  * Errors: -CV_STORE_FIRST retry (-CV_BUSY would stall the apply thread). */
 int pause_for_truncation(struct run *u, uint64_t inode);
-/* While a truncation waits, new writers need the write lease. */
+/* Is a truncation waiting for the file's writers? Then new writers need the write lease. */
 bool pause_awaits_truncation(const struct run *u, uint64_t inode);
 /*
  * Call this when a request has ended, or has paused a file. If an earlier try has paused another file, that pause ends:

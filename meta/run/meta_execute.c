@@ -260,7 +260,8 @@ static void run_begin(struct run *u)
     memset(&q->response, 0, sizeof(q->response));
 }
 
-/* All clients retry after CV_BUSY, so it replaces the errors that a client may not know. */
+/* Returns the error to send. CV_BUSY replaces the temporary errors that a client may not know, since all clients retry
+ * after it. */
 static int error_for_client(const struct meta_request *q, int r)
 {
     return r == -CV_REPLAYS_AWAITED || (waits_for_store(r) && !(q->message.head.flags & OP_PATIENT)) ? -CV_BUSY : r;
@@ -275,7 +276,7 @@ static bool needs_rows_of_tree(const struct meta_request *q)
     return false;
 }
 
-/* Is the request typical of a bulk read? Training epochs and sweeps read each of millions of files once in a while. */
+/* Is the request typical of a bulk read? Training epochs and scans read each of millions of files once in a while. */
 static bool is_part_of_bulk_read(const struct meta_request *q)
 {
     switch (q->type) {
@@ -290,8 +291,9 @@ static bool is_part_of_bulk_read(const struct meta_request *q)
     }
 }
 
-/* In a full tree, the rows of bulk reads would only replace each other, and occupy the apply thread for each sample. A
- * few requests still install theirs, so that directories and hot files get into memory. */
+/* Should the request's fetched rows stay out of the master's cache? In a full cache, the rows of bulk reads would only
+ * replace each other, and occupy the apply thread for each sample. A few such requests still cache theirs, so that
+ * directories and hot files get into memory. */
 static bool skips_install(const struct meta *m, const struct meta_request *q)
 {
     return !needs_rows_of_tree(q) ||
@@ -360,7 +362,7 @@ int meta_execute(struct meta *m, struct meta_request *q, uint64_t wall_ns)
     if (q->changed) {
         m->time_ns = u.now_ns;
         if (q->type == MSG_attachment_update || q->type == MSG_attachment_remove ||
-            q->type == MSG_fsck_repair) /* these requests change more than their rows */
+            q->type == MSG_fsck_repair) /* notify all clients, since these requests affect more than their rows */
             notice_all(&u);
         if (q->type == MSG_attachment_add && q->message.attachment_add.mode == ATTACHMENT_FS)
             notice_all(&u); /* jobs that read the attachment's URLs must stop using the store */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creates the core from the base, begins and ends leading, and reports its figures. */
+/* Loads the namespace from the database when a master starts, switches it between leading and following, and reports
+ * its statistics. */
 #include "meta/meta_core.h"
 
 #include "base/bound.h"
@@ -266,8 +267,8 @@ bool meta_session_has_reported(const struct meta *m, uint64_t session)
     return !s || s->reported || !m->leading || m->purge_allowed;
 }
 
-/* Make the next request that purges orphans or releases trash. While sessions are silent, only files that were created
- * under this leader are purged. The scan of orphans finds the others later. */
+/* Makes the next request that purges orphans or releases trash. While some sessions have not reported their open files,
+ * only files that were created under this leader are purged. The scan of orphans finds the others later. */
 static bool next_purge(struct meta *m, struct meta_request *q)
 {
     if (!m->purge_allowed && !m->sessions.unreported)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decodes requests, fetches their missing rows from the base, and encodes their responses. No operation runs here. */
+/* Decodes requests, fetches their missing rows from the database, caches those rows, and encodes the responses. No
+ * operation runs here. */
 #include <dirent.h>
 #include <fcntl.h>
 
@@ -118,7 +119,7 @@ int meta_response_encode(const struct meta_request *q, struct buf *b)
 
 static int fetch_row(const struct meta_base *base, struct meta_request *q, struct meta_need *n, bool memory)
 {
-    uint8_t key[META_KEY_MAX + 1]; /* q->store may move while the value is appended to it */
+    uint8_t key[META_KEY_MAX + 1]; /* a copy of the key, since q->store may move while the value is appended to it */
     memcpy(key, q->store.p + n->key_at, n->key_n);
     size_t before = q->store.n;
     int r = base->get(base->context, meta_table_family(n->table), key_of(key, n->key_n), memory, &q->store);
@@ -187,7 +188,8 @@ static int fetch_scan(const struct meta_base *base, struct meta_request *q, stru
     return 0;
 }
 
-/* Files that were made together have ids near each other. The next row of a range costs a tenth of a lookup. */
+/* At least this many missing inodes with nearby ids are fetched by one scan. Files that were made together have nearby
+ * ids, and the next row of a scan costs a tenth of a lookup. */
 #define CLUSTER_NEEDS_MIN 8
 #define CLUSTER_GAP_MAX   8
 
@@ -209,7 +211,9 @@ static int compare_wanted(const void *first, const void *second)
     return (a->id > b->id) - (a->id < b->id);
 }
 
-/* An inode that the scan does not find is fetched separately later. */
+/*
+ * Takes one row of the scan, if it is a wanted inode. An inode that the scan does not find is fetched separately later.
+ */
 static bool cluster_row(void *arg, struct text key, struct text value)
 {
     struct cluster *c = arg;
@@ -227,8 +231,8 @@ static bool cluster_row(void *arg, struct text key, struct text value)
 }
 
 /*
- * May one scan fetch both inodes? A scan ends only with its prefix. After a removal, it might pass millions of deleted
- * inodes. So the ids of a cluster differ only in their last byte.
+ * May one scan fetch both inodes? Their ids may differ only in the last byte. A scan ends only with its prefix, so with
+ * a shorter prefix it might pass millions of deleted inodes.
  */
 static bool is_near(uint64_t id, uint64_t next)
 {
@@ -326,8 +330,8 @@ static void install_name(struct meta *m, struct text key, const struct meta_need
     m->installed++;
 }
 
-/* Install all names of a directory, merged from the fetched rows and the layers, and mark it complete. If a name does
- * not fit or is evicted, the tree clears that mark. */
+/* Caches all names of a directory, merged from the fetched rows and the changed rows in memory, and marks the directory
+ * as complete. If a name does not fit or is evicted, the cache clears that mark. */
 static void install_directory(struct meta *m, struct meta_request *q, uint64_t id)
 {
     const struct node *d = tree_node(&m->tree, id);
@@ -355,8 +359,9 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
 
 void meta_install(struct meta *m, struct meta_request *q)
 {
+    /* Cache nothing for these requests: they read each row once, and must not evict rows in use. */
     if (q->type == MSG_fsck_scan || q->type == MSG_remove_below || q->type == MSG_forget_scan ||
-        q->type == MSG_replica_list) /* these requests read each row once, and must not evict rows in use */
+        q->type == MSG_replica_list)
         return;
     need_check(m, q);
     for (int pass = 0; pass < 3; pass++) /* install directories before their names */
