@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Constants of wire/messages_auth.def. The numbers are stored. */
+/* The constants of access control, which clients and daemons share: who is admitted, the roles of keys, and the rights
+ * to files. The numbers are stored. The messages are in wire/messages_auth.def. */
 #pragma once
 
 #include <inttypes.h>
@@ -20,23 +21,26 @@ enum auth_role {
     AUTH_READ_ONLY = 1,
     AUTH_READ_WRITE = 2,
     AUTH_ADMIN = 3,
-    AUTH_GATEWAY = 4, /* gets the secrets of read-only and read-write keys, and no file by itself */
+    AUTH_GATEWAY = 4, /* may fetch the secrets of read-only and read-write keys, but has no access to files itself */
     AUTH_DAEMON = 5,
 };
 
-/* Which users of a key are mapped to one user. SQUASH_UNMAPPED: those that its id map lacks (wire/id_map.h). */
+/* Which users of a key are mapped to a single user, as NFS squashes them. SQUASH_UNMAPPED: the users that the key's id
+ * map lacks (wire/id_map.h). */
 enum auth_squash { SQUASH_NONE = 0, SQUASH_ROOT = 1, SQUASH_ALL = 2, SQUASH_UNMAPPED = 3 };
 
 enum file_right { FILE_STAT = 1 /* may query whether the file is cached */, FILE_READ = 2, FILE_WRITE = 4 };
 
 #define CAPABILITY_INODES_MAX 256u
-/* A capability covers so many consecutive inode ids, from a multiple of this number. */
+/* One capability response can grant read access to this many consecutive inode ids, starting at a multiple of it. */
 #define CAPABILITY_SPAN 65536u
 
-/* A holder owns sessions and jobs. A key keeps its holder through rotations. 0: nobody in particular. */
+/* A holder is the identity that owns sessions and jobs. A key keeps its holder when it is rotated. 0: no particular
+ * owner. */
 #define HOLDER_CLUSTER   1ull /* the cluster key; root and the daemons' user on a unix socket */
 #define HOLDER_USER(uid) (1ull << 32 | (uid))
-#define HOLDER_KEY       (1ull << 48) /* marks a key's holder, whose low 48 bits are a hash of the key's name */
+/* Marks an owner id that stands for a key; its low 48 bits are a hash of the key's name. */
+#define HOLDER_KEY       (1ull << 48)
 #define HOLDER_TEXT_SIZE 13
 
 static inline bool holder_is_key(uint64_t holder)
@@ -44,7 +48,7 @@ static inline bool holder_is_key(uint64_t holder)
     return holder & HOLDER_KEY;
 }
 
-/* Formats the part of a key's id that names its holder, and the key of its record. Returns out. */
+/* Formats a holder's id as text. That text is part of the key's id, and is the key of its record. Returns out. */
 static inline char *auth_holder_text(uint64_t holder, char out[HOLDER_TEXT_SIZE])
 {
     snprintf(out, HOLDER_TEXT_SIZE, "%012" PRIX64, (uint64_t)(holder & (HOLDER_KEY - 1)));

@@ -7,14 +7,15 @@
 
 #include "base/bytes.h"
 
-/* A page has the inodes whose ids give the same quotient. A listing gives its names consecutive ids. */
+/* A page of the catalog covers an aligned range of this many inode ids. A listing gives its names consecutive ids. */
 #define CATALOG_PAGE_INODES 1024u
 #define CATALOG_RENEW_MAX   1024u /* directories or paths in one catalog_renew */
 
 /* The bits of catalog_page.flags. */
 enum catalog_page_flag {
-    CATALOG_UNCHECKED = 1, /* the client heeds ATTR_UNCHECKED, so the page may have files that only a HEAD has found */
-    CATALOG_EXPLAIN = 2,   /* return no page and no lease, but only whether pages have this inode */
+    /* The client understands ATTR_UNCHECKED, so the page may include files that only a HEAD request has found. */
+    CATALOG_UNCHECKED = 1,
+    CATALOG_EXPLAIN = 2, /* return no page and no lease; only report why the catalog lacks this inode, if it does */
 };
 
 /* lookup.single, open.single: which files the client can open without a handle. An older leader ignores it. */
@@ -28,8 +29,8 @@ enum catalog_single_use {
 
 #define ATTR_INLINE 4u /* a bit of ATTR_WRITTEN: the master has the content, even after its upload */
 
-/* Inline content comes for the aligned range of so many ids around the wanted one, and for further ones as far as it
- * fits. */
+/* A page carries the inline content of the aligned range of this many ids around the requested inode, and of further
+ * inodes if it fits. */
 #define CATALOG_INLINE_INODES 128u
 #define CATALOG_INLINE_BYTES  (512u << 10) /* the inline content of one page, which must fit into a message */
 
@@ -44,13 +45,14 @@ enum catalog_left_out {
     CATALOG_OTHER_NAME = 6,
     CATALOG_UNREADABLE = 7, /* the file's directory is unreadable */
     CATALOG_RECALLED = 8,
-    CATALOG_NOT_LISTED = 9, /* pages have the file, but its name is not fresh */
+    CATALOG_NOT_LISTED = 9, /* the catalog's pages include the file, but its name has expired */
     CATALOG_LEFT_OUT_COUNT
 };
 
 #define CATALOG_ATIME_SIZE 16u /* bytes of one pair of inode and time in NOTICE_CATALOG_ATIMES */
 
-/* A change recalls a group of inodes, so that the removal of a tree does not wait for each file. */
+/* A change recalls the catalog entries of this many inodes at once, so that the removal of a tree does not wait for a
+ * recall of each file. */
 #define CATALOG_GROUP_INODES 64u
 
 /* Returns the bit of an inode's group in catalog_page_response.recalled. */
@@ -59,19 +61,20 @@ static inline uint32_t catalog_group_bit(uint64_t inode)
     return 1u << inode % CATALOG_PAGE_INODES / CATALOG_GROUP_INODES;
 }
 
-/* A client registers a file with the leader if the file stays open for so long. */
+/* A client that has opened a file from its catalog registers the open with the leader after this time. */
 #define CATALOG_REGISTER_MS 1000u
-/* In op_head.flags of the open that registers such a file: the client has it open already, so it may have lost its
- * name. */
+/* op_head.flags of an open that registers a file opened from the catalog. The client has the file open already, so the
+ * file may have been unlinked since. */
 #define OP_WAS_OPEN (1u << 13)
 
 /* op_head.flags of a walk: the walk gets no ordinary lease. If it ends at a store's file, the response's target is a
  * catalog_state. */
 #define OP_FOR_TICKET (1u << 22)
 
-/* A ticket is valid for each client that gets the same states. No state comes twice, not even under another leader. */
+/* The versions of a path's directory and attachment. A ticket stays valid for every client that gets the same values.
+ * No value is ever reused, not even by another leader. */
 struct catalog_state {
-    uint64_t directory_state; /* changes with any file of the directory */
+    uint64_t directory_state; /* changes whenever a file of the directory changes */
     /* Also changes with the file's path, which a notice reports. 0: the session has no lease. */
     uint64_t attachment_state;
     uint64_t now_ns, until_ns; /* by the leader's clock: the time now, and until when the path is fresh */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Constants in the fields of messages_check.def. Values are retired, never reused: new ones go to the end. */
+/* The constants of the diagnostic requests that cv fsck, cv doctor and cv why send (messages_check.def). Values are
+ * retired, never reused: new ones go to the end. */
 #pragma once
 
 /* Clocks that differ by more raise the health code CLOCK_SKEW. */
@@ -11,12 +12,13 @@ enum fsck_range {
     FSCK_DIRECTORY, /* the names in one directory, with their inodes */
     FSCK_NAMES,     /* the names of all directories, with only the numbers and types of their inodes */
     FSCK_INODES,    /* all inodes that have reached the database */
-    /* These ranges return only the damaged rows of their tables. */
+    /* The ranges from here on return only the damaged rows of their tables. */
     FSCK_EXTENTS,
     FSCK_XATTRS,
     FSCK_INLINE,
     FSCK_ORPHANS,
-    /* Like the ranges above, but the name of each row is its key. An older master returns -EINVAL. */
+    /* The ranges from here on also return only damaged rows, with the row's key as its name. An older master returns
+     * -EINVAL. */
     FSCK_TRASH,
     FSCK_WRITEBACK,
     FSCK_COUNTER_ROWS,
@@ -27,7 +29,7 @@ enum fsck_range {
 /* The bits of fsck_inode.flags. */
 enum fsck_inode_flag {
     FSCK_WRITTEN = 1,  /* the inode has extents */
-    FSCK_FETCHED = 2,  /* an under file system has content of the inode */
+    FSCK_FETCHED = 2,  /* the store has content of the inode */
     FSCK_DELETED = 4,  /* the inode has no name, and should have none */
     FSCK_IN_STORE = 8, /* the inode is below an attachment that has an under file system */
     FSCK_SAVED = 16,   /* the inode has extents, but the under file system has all of its content too */
@@ -69,12 +71,12 @@ enum fsck_damage {
 enum inspect_flag {
     INSPECT_CHECKSUMS = 1, /* read the chunks, and verify their checksums */
     INSPECT_STORE = 2,     /* fetch the cached chunks again, and compare */
-    INSPECT_REPAIR = 4,    /* drop bad cached chunks, refuse reads of bad written ones, report a changed object */
+    INSPECT_REPAIR = 4,    /* drop bad cached chunks, refuse reads of bad written ones, and report a changed object */
 };
 
 /* Why a block was fetched: block_history_response.cause. */
 enum fetch_cause { FETCH_READ = 1, FETCH_AHEAD, FETCH_LOAD, FETCH_PIN, FETCH_WRITE, FETCH_CAUSES };
 
-/* The last step of a probe that worked: probe_result.reached. */
+/* The last stage that a network test to another daemon has passed: probe_result.reached. */
 enum probe_step { PROBE_NOTHING, PROBE_RESOLVED, PROBE_CONNECTED, PROBE_GREETED, PROBE_ALL };
 #define PROBE_TARGETS_MAX 32u

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The action of the health code CLOCK_SKEW, which the leader and cv both raise. */
+/* The advice that users get when the clocks of hosts differ. The leader and cv both print it with the health code
+ * CLOCK_SKEW. */
 #pragma once
 
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bits in the fields of messages_data.def. Values are retired, never reused. */
+/* The flags and limits of the requests that read and write blocks on workers (messages_data.def). Values are retired,
+ * never reused. */
 #pragma once
 
 /* A later incarnation of the cluster may begin from a state that lacks the last ids, versions and epochs that the
@@ -8,29 +9,35 @@
 
 /* The flags of the requests block_read, block_open and block_fill. */
 enum block_request_flag {
-    BLOCK_PIN = 1,       /* fill: keep the block until it is unpinned or removed */
-    BLOCK_AHEAD = 2,     /* read-ahead: fetched after the blocks that somebody waits for */
-    BLOCK_NO_FILL = 4,   /* read: -ENODATA instead of fetching */
-    BLOCK_VERIFY = 8,    /* read: an earlier response failed its checksums, so the worker verifies the chunks first */
-    BLOCK_LOAD = 64,     /* fill: the request is from cv load, not from a reader */
-    BLOCK_WATCHES = 128, /* open: the client checks before each read that watched chunks are still in the page cache */
+    BLOCK_PIN = 1,     /* fill: keep the block until it is unpinned or removed */
+    BLOCK_AHEAD = 2,   /* read-ahead: fetched after the blocks that somebody waits for */
+    BLOCK_NO_FILL = 4, /* read: -ENODATA instead of fetching */
+    BLOCK_VERIFY = 8,  /* read: an earlier response failed its checksums, so the worker verifies the chunks first */
+    BLOCK_LOAD = 64,   /* fill: the request is from cv load, not from a reader */
+    /* Open: before each read, the client checks that the chunks in the response's `watch` are still in the
+     * page cache. */
+    BLOCK_WATCHES = 128,
     BLOCK_GENERATIONS_WANTED = 256, /* open: also send the descriptor of the worker's table of generations */
-    BLOCK_GUESS = 1 << 11, /* fill, with BLOCK_AHEAD: -CV_NO_SPACE if the file would displace data that is in use */
-    /* read, fill: the reader has jumped here, and wants few bytes. From a distant store, a read gets its bytes ahead of
-     * their chunk. A fill then returns -EAGAIN, and the client sends such a read instead. */
+    /* Fill, with BLOCK_AHEAD: a speculative prefetch. -CV_NO_SPACE if the file would displace data in use. */
+    BLOCK_GUESS = 1 << 11,
+    /* read, fill: a small random read. If the store is distant, the worker returns the requested bytes before it has
+     * fetched their whole chunk. A fill then returns -EAGAIN, and the client sends block_read instead. */
     BLOCK_RANDOM = 1 << 9,
     BLOCK_HOST_COPY = 1 << 12, /* read, fill: fetch a copy from the block's owner. -CV_NO_SPACE if it cannot be kept */
-    /* Open, only from clients of 0.5: the client heeds the field `padding` of the response. */
+    /* Open, only from clients of 0.5: after each read, the client checks the cache file's size against the response's
+     * field `padding`. */
     BLOCK_WANTS_SIZE = 1 << 13,
     BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the client checks the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the client has the block open, so this is no new use of it */
-    BLOCK_PATIENT = 1 << 24,       /* read, fill: -CV_STORE_WORKS while a long fetch advances; the client retries */
+    /* Read, fill: the client accepts -CV_STORE_WORKS while a long fetch makes progress, and retries. */
+    BLOCK_PATIENT = 1 << 24,
 };
 
 /* From this bit on, block_fill.flags has the set of tiers (attachment/tier.h) that should hold the block. */
 #define BLOCK_TIERS_SHIFT 16
 
-/* The table of generations that block_open gives: words of 32 bits in the host's order, none of them 0. */
+/* The number of counters in the table that a worker shares with local clients. A counter changes when a block_open
+ * response becomes invalid. Each has 32 bits in the host's order, and is never 0. */
 #define BLOCK_GENERATIONS       16384u
 #define BLOCK_GENERATIONS_BYTES (BLOCK_GENERATIONS * sizeof(uint32_t))
 
@@ -49,13 +56,14 @@ enum block_response_flag {
     BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
     /* read: no data. Many hosts read this block, so request it from the worker `home`, with BLOCK_HOST_COPY. */
     BLOCK_CROWDED = 8,
-    BLOCK_AT_HAND = 16, /* read: the worker did not wait for a store or another worker, so the time is its own */
+    /* Read: the worker did not wait for a store or another worker, so the latency measures this worker alone. */
+    BLOCK_AT_HAND = 16,
 };
 
-/* The values of block_keep's verdict. */
+/* block_keep's verdict: whether the worker of the client's host keeps a copy of another host's block. */
 enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
-/* A worker queries so many peers for a clean block, the first in the block's order, before it fetches from the store. */
+/* Before a worker fetches a clean block from the store, it queries this many peers, in the block's placement order. */
 #define BLOCK_PEERS_QUERIED 3u
 
 #define TWINS_MAX 4u /* the most files with the same content that an origin_response names */
@@ -76,6 +84,6 @@ enum block_state_flag {
     BLOCK_DAMAGED = 32,
 };
 
-/* A flag of block_fill, sent when a file is opened: only check the object. -EINPROGRESS: a distant store has begun
- * to send it. */
+/* A flag of block_fill, sent when a file is opened: only check the store's object. -EINPROGRESS: a distant store has
+ * begun to send the object. */
 #define BLOCK_CHECK_ONLY (1u << 25)

@@ -40,8 +40,8 @@ static inline struct inode_times times_after_commit(struct inode_times before, c
     };
 }
 
-/* Linux's relatime: reading a file many times a day moves its atime once. A read before ctime does not move it, since
- * atime may have been set. */
+/* Returns whether a read updates atime, by Linux's relatime rule: many reads in one day update it once. A read before
+ * ctime does not update it, since atime may have been set explicitly. */
 static inline bool read_moves_atime(struct inode_times t, int64_t read_ns, bool strict)
 {
     const int64_t day_ns = 24ll * 3600 * 1000000000;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The first page of a directory need not wait for the end of the store's listing. Such an *early page* has only fresh names, but it may
- * lack names that sort before its last one: stores may list in any order, and an escaped name sorts elsewhere than its key. So the
- * client continues with an ordinary listing from the start, and leaves out the names of the early page.
+ * The flags that let readdir return the first page of a directory before the store's listing has ended. Such an *early
+ * page* has only fresh names, but it may lack names that sort before its last one: stores may list in any order, and an
+ * escaped name sorts elsewhere than its key. So the client continues with an ordinary listing from the start, and
+ * leaves out the names of the early page.
  *
  * A page is early if it is not the last, and its directory has ATTR_INCOMPLETE. Older masters ignore the flag, and wait.
  */
@@ -13,4 +14,4 @@
 /* The leader replaces READDIR_EARLY by this flag when it has imported EARLY_PAGE_NAMES, and runs the request again. */
 #define READDIR_EARLY_IMPORTED 0x800u
 
-#define EARLY_PAGE_NAMES 1000u /* names in an early page: GDAL reads so many at each open */
+#define EARLY_PAGE_NAMES 1000u /* the names in an early page; GDAL reads this many at each open */

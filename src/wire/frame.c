@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and checks the header of a frame (frame.h). */
+/* Encodes and checks the header of a frame, the unit in which messages travel over a connection (frame.h). */
 #include "wire/frame.h"
 
 #include "base/bytes.h"

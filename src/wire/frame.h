@@ -30,9 +30,9 @@ enum frame_flags {
     FRAME_ONE_WAY = 2,  /* nobody waits for a response */
     FRAME_CANCEL = 4,   /* drop the request with this id: no body, no response to the cancel itself */
     FRAME_FDS = 8,      /* unix sockets: one set of descriptors came along (SCM_RIGHTS) with the first byte */
-    /* Only after an rdma_verdict (rpc/rdma.h). The data of a request is a REC rdma_window; that of a response is the u32 count of bytes
-     * in it. A response with an error makes the client repeat the call without a window; with EAGAIN the window was not
-     * touched. */
+    /* The bulk data travels by RDMA. Allowed only after an rdma_verdict (rpc/rdma.h). The data of a request is a REC
+     * rdma_window; that of a response is the u32 count of bytes in it. A response with an error makes the client repeat
+     * the call without a window; with EAGAIN the window was not touched. */
     FRAME_RDMA = 16,
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Values in the record freeze (docs/guides/training.md). They are stored: retired, never reused.
+ * The states and flags of a freeze, which fixes a read-only attachment at one snapshot of its store
+ * (docs/guides/training.md). They are stored: retired, never reused.
  *
  *      THAWED ──► LISTING ──► CLOSED ──► FROZEN ──► THAWED
  *                    ^──────────┘ the second listing differed
@@ -30,7 +31,8 @@ enum freeze_versions {
     FREEZE_HISTORY,  /* files have version ids, and listings show the bucket as of one time */
 };
 
-/* In the step to FROZEN, and never stored: some file has no id. The set then counts as one without versions. The other files keep theirs. */
+/* Sent with the change to FROZEN if some file has no version id; never stored. The freeze then counts as one without
+ * versions, but the other files keep their ids. */
 #define FREEZE_VERSIONS_LACKING 3
 /* attr.flags, in a listing with tags: the freeze has versions, and this file has no version id. */
 #define ATTR_LACKS_VERSION 0x01000000u

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The names of the kinds and states of jobs. */
+/* Gives the kinds and states of jobs the names that users see. */
 #include "wire/job.h"
 
 const char *job_kind_name(uint8_t kind)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Values in the fields of messages_jobs.def. They are stored: retired, never reused.
+ * The kinds, states and flags of background jobs such as cv load, shared by cv, the masters and the workers
+ * (messages_jobs.def). They are stored: retired, never reused.
  *
  *      WAITING ──► RUNNING ──► DONE, PARTIAL, FAILED             a driver claims it, and ends it
  *      WAITING, RUNNING ──► PAUSED ──► WAITING                   cv jobs pause, resume
@@ -35,7 +36,7 @@ enum job_pass_kind {
 enum job_flag {
     JOB_RECURSIVE = 1,
     JOB_TWO_ENDS = 2, /* the spec has `from` and `to` */
-    JOB_STORES = 4,   /* an end is a URI: only administrators may let workers open it */
+    JOB_STORES = 4,   /* the source or destination is a URI: only administrators may let workers open it */
     JOB_DRY_RUN = 8,
     JOB_DELETE = 16,
     JOB_CHECKSUM = 32,
@@ -49,7 +50,7 @@ enum job_flag {
 
 enum job_action {
     JOB_ACTION_COPY = 1,
-    JOB_ACTION_UPDATE, /* the destination has a file of that size: copy unless it is the same */
+    JOB_ACTION_UPDATE, /* the destination has a file of the same size: copy unless the content is equal */
     JOB_ACTION_COMPARE,
     JOB_ACTION_DELETE,
 };

@@ -8,13 +8,13 @@
 
 #include "base/bytes.h"
 
-/* A lease ends this long after the last response that came with it, or earlier when its session stops renewing. */
+/* A lease ends this long after the last response that granted it, or earlier if its session stops renewing. */
 #define LEASE_TERM_MS 30000u
 
 /* The values of session_renew.listens. */
 enum listens {
     LISTENS_FILES = 1,  /* the client listens to changes of the files that it has open */
-    LISTENS_LEASES = 2, /* the client also listens to changes of everything that responses have shown it */
+    LISTENS_LEASES = 2, /* the client also wants notices about everything that responses have shown it */
 };
 
 /* The values of notice.kind. */
@@ -23,17 +23,19 @@ enum notice_kind {
                            * name ".": it is a directory, and its mode, owner, group or ACL may have changed */
     NOTICE_NAME = 2,  /* this name in the directory `inode` was created, replaced or removed */
     NOTICE_ALL = 3,   /* anything may have changed, and all leases have ended; version 1: except those of catalogs */
-    NOTICE_WRITE_LEASE = 4,    /* another writer of the inode waits for our write lease; version 1: a copy does */
-    NOTICE_GIVE_BACK = 5,      /* a client waits for this delegation; inode 0: for all. The leader repeats the notice */
-    NOTICE_CATALOG = 6,        /* like NOTICE_INODE, for an inode that catalogs may have */
-    NOTICE_CATALOG_NAME = 7,   /* like NOTICE_CATALOG, and the inode may have lost its name */
-    NOTICE_CATALOG_RECALL = 8, /* give back the group that begins with `inode`; version: a bit for each of its inodes */
+    NOTICE_WRITE_LEASE = 4,  /* another writer of the inode waits for our write lease; version 1: a copy does */
+    NOTICE_GIVE_BACK = 5,    /* a client waits for this delegation; inode 0: for all. The leader repeats the notice */
+    NOTICE_CATALOG = 6,      /* like NOTICE_INODE, for an inode that catalogs may have */
+    NOTICE_CATALOG_NAME = 7, /* like NOTICE_CATALOG, and the inode may have lost its name */
+    /* The client must drop the group of catalog entries that begins with `inode`; version: a bit for each of its
+     * inodes. */
+    NOTICE_CATALOG_RECALL = 8,
     NOTICE_CATALOG_ATIMES = 9, /* name: pairs of an inode and its new access time */
 };
 
-/* The lease of a response. */
+/* The lease that comes with a response. */
 struct lease_mark {
-    uint64_t stamp; /* the response shows all changes up to this one; 0: it has no lease */
+    uint64_t stamp; /* the response reflects all notices up to this sequence number; 0: it has no lease */
     bool of_store;  /* a store may change these names unnoticed, so they are valid only for the response's lease_ms */
 };
 

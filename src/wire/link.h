@@ -22,7 +22,7 @@ enum link_unfit {
     LINK_UNFIT_DISK = 2,   /* the file system of its database is nearly full; it leads if nobody else can */
     LINK_UNFIT_DAMAGE = 3, /* the master cannot read all of its database; it leads if nobody else can */
     LINK_UNFIT_SLOW = 4,   /* the disk of the master's database is slow; it leads if nobody else can */
-    LINK_UNFIT_HUNG = 5,   /* the database's disk hangs: even a master with one of the lesser troubles is preferred */
+    LINK_UNFIT_HUNG = 5,   /* the database's disk hangs; even a master with a full, damaged or slow disk is preferred */
 };
 
 /* link_credit.disk_low: the journal's report of full disks. */
@@ -34,7 +34,7 @@ enum link_disk_flag {
 /* The bits of link_admin.flags and raft_admin.flags. */
 enum link_admin_flag {
     LINK_ADMIN_JOURNAL_ONLY = 1, /* add: a voter without a master */
-    LINK_ADMIN_FORCE = 2,        /* demote, remove: also when less than two full voters are left */
+    LINK_ADMIN_FORCE = 2,        /* demote, remove: proceed even if fewer than two voters with a master are left */
 };
 
 #define LINK_HEALTH_MS     100

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets a listing carry the layouts of large files. */
+/* The readdir flag that lets a listing carry the layouts of large files, so that a client needs no request for each. */
 #pragma once
 
 /* readdir.flags, with READDIR_ATTR and without READDIR_TAGS: the tag of a large file is its encoded layout, unless that has very many

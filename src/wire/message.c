@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One encoder and one decoder for all messages, driven by descriptions that messages.def expands to. A switch per
- * field costs a few nanoseconds; in return there is one place to get right, to fuzz and to print from.
+ * Encodes, decodes and prints all messages, driven by the field descriptions that messages.def expands to. A switch per
+ * field costs a few nanoseconds. In return there is only one codec to get right and to fuzz.
  */
 #include "wire/message.h"
 
@@ -20,8 +20,9 @@
 #define WIRE_KIND_text  WIRE_TEXT
 #define WIRE_KIND_bytes WIRE_TEXT
 
-/* Rows arrive expanded, with their commas: so the macro is variadic.
- * offsetof() needs the row's own struct: each description is built in a function, where wire_self can be a name for it. */
+/* Expands each row into a table of field descriptions. Rows arrive expanded, with their commas, so the macro is
+ * variadic. offsetof() needs the row's own struct, so each description is built in a function, where wire_self names
+ * that struct. */
 #define FIELD(kind, name_) {#name_, WIRE_KIND_##kind, offsetof(wire_self, name_), NULL},
 #define NEST(rec, name_)   {#name_, WIRE_REC, offsetof(wire_self, name_), rec_##rec##_desc},
 #define LIST(rec, name_)   {#name_, WIRE_LIST, offsetof(wire_self, name_), rec_##rec##_desc},
@@ -265,7 +266,7 @@ static bool decode_field(const struct wire_field *f, struct reader *rd, void *re
     return false;
 }
 
-/* No record contains itself, so this recursion ends. */
+/* Decodes the fields of a record, recursively. No record contains itself, so the recursion ends. */
 static bool decode_fields(const struct wire_desc *d, struct reader *rd, void *record, bool keep)
 {
     if (keep)

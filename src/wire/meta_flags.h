@@ -1,28 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bits in the fields of messages_meta.def. Values are retired, never reused. Where Linux has numbers for the same
- * (open flags, RENAME_*, XATTR_*, R_OK ...), the fields hold those of x86-64 Linux.
+ * The flags and limits of the namespace requests that clients send to the master (messages_meta.def). Values are
+ * retired, never reused. Where Linux has numbers for the same (open flags, RENAME_*, XATTR_*, R_OK ...), the fields
+ * hold those of x86-64 Linux.
  */
 #pragma once
 
 /* The bits of op_head.flags. */
 enum op_flag {
-    OP_DURABLE = 1,     /* respond when a majority has all that the result depends on, in any ack mode: fsync, O_SYNC */
-    OP_FRESH = 2,       /* use the store's current names, whatever max_staleness allows */
-    OP_KNOWN = 4,       /* use the known names, however old, without a request to the store */
-    OP_PATIENT = 64,    /* the client knows CV_STORE_FIRST and CV_STORE_WORKS. Others get CV_BUSY */
-    OP_NO_TRASH = 1024, /* removed or replaced files do not go to the trash */
+    OP_DURABLE = 1,  /* respond when a majority has all that the result depends on, in any ack mode: fsync, O_SYNC */
+    OP_FRESH = 2,    /* use the store's current names, whatever max_staleness allows */
+    OP_KNOWN = 4,    /* use the known names, however old, without a request to the store */
+    OP_PATIENT = 64, /* the client retries after CV_STORE_FIRST and CV_STORE_WORKS; other clients get CV_BUSY instead */
+    OP_NO_TRASH = 1024,       /* removed or replaced files do not go to the trash */
     OP_FINALIZES = 4096,      /* the client says when a file is finished: enum commit_finalization */
     OP_KEEPS = 1 << 20,       /* the client keeps provisional changes, and replays them after CV_REPLAY_FIRST */
     OP_PROVISIONAL = 1 << 21, /* with OP_KEEPS: the client has space to keep this change */
 };
 
-/* The first of op_head.groups, and no valid group: a kernel has checked the caller's permissions for this request, with the
- * capabilities and id maps that only it knows. The master heeds that from a client which could also speak for root, and says so by
- * session_open_response.heeds_kernel. */
+/* A marker in the first place of op_head.groups, which is no valid group. It says that a kernel has checked the
+ * caller's permissions, with the capabilities and id maps that only the kernel knows. The master trusts the marker from
+ * a client that could also act as root, and announces that in session_open_response.heeds_kernel. */
 #define GROUP_KERNEL_CHECKED 0xffffffffu
 
-/* With OP_FRESH: if these bits hold n > 0, names may be up to 2^(n - 1) ms old. */
+/* With OP_FRESH: if the bits from this one on have a value n > 0, names may be up to 2^(n - 1) ms old. */
 #define OP_AGE_SHIFT 14
 #define OP_AGE_MASK  (31u << OP_AGE_SHIFT)
 
@@ -31,9 +32,10 @@ enum op_flag {
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
-/* open.flags: CURVINE_ONE_STATE. -CV_FILE_CHANGED: a writer may still overwrite, and was notified to yield, so retry. */
+/* open.flags, for CURVINE_ONE_STATE: the reader needs content that no writer overwrites. -CV_FILE_CHANGED: a writer may
+ * still overwrite and was notified to stop, so retry. */
 #define OPEN_ONE_STATE 0x10000000u
-/* rename.flags, beside those of renameat2(2). */
+/* rename.flags, in addition to those of renameat2(2): replace the target only if it has the given inode and version. */
 #define RENAME_IF_SAME 0x10000u
 
 /* The bits of setattr.valid, which select the fields to set. Numbers as in FUSE. */
@@ -66,7 +68,7 @@ enum setattr_valid {
 
 #define ACCESSED_MAX 128u /* the most inodes in one MSG accessed */
 
-#define TRASH_PAGE        250u /* entries of the trash that one request deals with */
+#define TRASH_PAGE        250u /* the most entries of the trash that one request handles */
 #define TRASH_KEEP_MAX_MS (3650ull * 24 * 3600 * 1000)
 
 /* The bits of readdir.flags. */
@@ -79,8 +81,8 @@ enum readdir_flag {
 enum compare_flag {
     COMPARE_TAKE = 1,  /* import the differences from the store */
     COMPARE_KNOWN = 2, /* compare only if the directory was listed before */
-    COMPARE_FORGET =
-        4, /* no request to the store: forget the directory's files that are not open. They count as gone; listed is 0 */
+    /* No request to the store: forget the directory's files that are not open. They count as gone; listed is 0. */
+    COMPARE_FORGET = 4,
 };
 
 /* The values of store_change.what. */
@@ -94,11 +96,11 @@ enum store_change { STORE_ADDED = 1, STORE_CHANGED, STORE_GONE, STORE_UNSAVED, S
 /* The bits of layout.flags. */
 enum layout_flag {
     LAYOUT_READ_ONLY = 1,  /* the attachment is read-only */
-    LAYOUT_PREFETCH = 256, /* a reader may prefetch speculatively: BLOCK_GUESS */
+    LAYOUT_PREFETCH = 256, /* a reader may prefetch speculatively, with BLOCK_GUESS */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
     LAYOUT_COUNTED = 4, /* the holes of the layout's extents are known */
-    LAYOUT_SPILLS =
-        1024, /* the file outgrows the cache. Readers keep no descriptor, since a worker frees nothing of an open file */
+    /* The file is too large for the cache. Readers keep no descriptor, since a worker frees nothing of an open file. */
+    LAYOUT_SPILLS = 1024,
 };
 
 /* The bits of write_commit.valid. */

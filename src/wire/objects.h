@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The flags and names with which the masters support a gateway, from feature level 8 on. */
+/* The flags and reserved names with which the masters let a gateway present files as S3 objects, from feature level 8
+ * on. */
 #pragma once
 
 /*
@@ -16,8 +17,8 @@
 /* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has TAG_IMPLICIT. An older
  * master ignores it. */
 #define OP_IF_IMPLICIT (1u << 28)
-/* op_head.flags of an unlink_same: -CV_CONFLICT if the file is open. With either flag, also if the directory has a
- * quota or a key. */
+/* op_head.flags of an unlink_same: -CV_CONFLICT if the file is open. With this flag or OP_IF_IMPLICIT, the removal of a
+ * directory that has a quota or a key also gives -CV_CONFLICT. */
 #define OP_IF_UNUSED (1u << 30)
 
 /* readdir.flags, with READDIR_TAGS: the tags are those of OBJECT_XATTR. */
@@ -30,7 +31,8 @@
 #define STAGING_NAME ".curvine-uploads"
 #define ATTR_STAGED  0x100000u /* attr.flags: INODE_STAGED */
 
-/* Begins the name that a file has just before it replaces another, if its client or the cluster lacks MSG publish. */
+/* The prefix of a file's temporary name just before it replaces another file. Used if the client or the cluster lacks
+ * MSG publish. */
 #define TEMPORARY_NAME ".curvine-publish-"
 
 /* --- from feature level 12 on --- */
@@ -41,30 +43,33 @@
 
 #define OBJECT_BYTES_MAX (5ull << 40) /* write-back uploads no larger file */
 
-/* Is this size too large for the store of a file with these attr.flags? An own directory's files lack ATTR_PUBLISHES. */
+/* Returns whether this size is too large for the store of a file with these attr.flags. The files of a delegated
+ * directory lack ATTR_PUBLISHES. */
 static inline bool exceeds_object(uint32_t attr_flags, uint64_t size)
 {
     return size > OBJECT_BYTES_MAX && attr_flags & (ATTR_PUBLISHES | ATTR_IN_BUCKET);
 }
 
-/* op_head.flags. An older master ignores them. */
-#define OP_MAY_BE_OLD  (1u << 25) /* the bucket will check the condition that follows, so a listing may have any age */
+/* Bits of op_head.flags, which an older master ignores. */
+#define OP_MAY_BE_OLD  (1u << 25) /* a listing of any age will do: the bucket will check the condition */
 #define OP_QUERY_STORE (1u << 26) /* lookup with --rw: query the store for this one name */
-/* As S3 does: an unlink deletes whatever the key holds, and neither it nor a mkdir makes an object for a directory. A publish takes
- * escaped names (ufs/ufs_escape.h). */
+/* Follow S3's rules: an unlink deletes whatever object the key has, and neither an unlink nor a mkdir creates an object
+ * for a directory. A publish takes escaped names (ufs/ufs_escape.h). */
 #define OP_AS_OBJECT (1u << 27)
-/* From level 13 on, of a lookup or walk: the last name is to be read. Its object is enough, even if the bucket has a
- * directory of that name too. With OP_AS_OBJECT, -ENOENT says only that there is no such object. */
+/* For a lookup or walk, from level 13 on: the caller wants to read the last name as a file. Finding its object is
+ * enough, even if the bucket also has a directory of that name. With OP_AS_OBJECT, -ENOENT only says that there is no
+ * such object. */
 #define OP_WANTS_FILE  (1u << 29)
 #define ATTR_UNCHECKED 0x200000u /* attr.flags: INODE_UNCHECKED. The name is only good for OP_WANTS_FILE */
 
-/* The condition on a key for a change of its name. One more than enum curvine_condition. */
+/* The precondition that a store's key must meet for a change. Each value is enum curvine_condition plus one. */
 enum key_condition {
-    KEY_AS_KNOWN, /* the last known object, unless the attachment lets the last writer win */
+    KEY_AS_KNOWN, /* the key has the last known object, unless the attachment lets the last writer win */
     KEY_ANY,
     KEY_ABSENT,
     KEY_SAME,
-    /* Like KEY_ABSENT, but a check may do where the store cannot enforce it: worker/writeback/writeback_condition.c. */
+    /* Like KEY_ABSENT, but if the store cannot enforce the condition, a check beforehand is enough
+     * (worker/writeback/writeback_condition.c). */
     KEY_NOT_FOUND,
 };
 
@@ -73,4 +78,4 @@ enum publish_flag {
     PUBLISH_KEEPS = 1, /* the file gets the owner, permissions and user.* attributes of the one that it replaces */
     PUBLISH_LIKE = 2,  /* the file gets the owner, permissions and user.* attributes of `source` */
 };
-#define PUBLISH_DEPTH_MAX 32u /* directories that one publish makes */
+#define PUBLISH_DEPTH_MAX 32u /* the most directories that one publish creates */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The records of wire/messages_operate.def.
+ * The keys under which the masters store maintenance, gateways, backups and traffic in the table of records
+ * (wire/record.h). The values are in wire/messages_operate.def.
  *
  *      kind      key                             value
  *      NODE      MAINTENANCE_KEY                 REC maintenance: one record, so that two administrators cannot pass the same check

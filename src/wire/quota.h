@@ -25,12 +25,12 @@ struct quota_headroom {
 };
 #define QUOTA_ENDLESS UINT64_MAX
 
-/* The quotas in which one mount may have delegations. Each takes three u64 in changes_response.headrooms: its id and
- * its headroom. */
+/* The most quotas under which one mount may have delegations. Each takes three u64 in changes_response.headrooms: its
+ * id and its headroom. */
 #define DELEGATION_QUOTAS_MAX     256u
 #define DELEGATION_HEADROOM_BYTES 24u
 
-/* Returns layout.size_limit for a file that counts with so many bytes. */
+/* Returns layout.size_limit for a file of which the quota has counted `bytes`. */
 static inline uint64_t quota_size_limit(uint64_t bytes, uint64_t headroom)
 {
     return headroom == QUOTA_ENDLESS ? 0 : bytes + headroom / QUOTA_SHARE + 1;

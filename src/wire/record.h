@@ -33,6 +33,6 @@ enum record_kind {
 };
 #define RECORD_KINDS_MAX 16 /* all codes of kinds are below this number */
 
-/* if_revision of a change is the revision that the record must have, or one of these. */
+/* Special values of if_revision, which otherwise is the revision that the record must have for a change. */
 #define RECORD_ANY    0ull
 #define RECORD_ABSENT 1ull

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values in the fields of messages_replica.def. Values are retired, never reused. */
+/* The flags and states with which writers, workers and the leader keep the replicas of written blocks in sync and
+ * repair them (messages_replica.def). Values are retired, never reused. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,25 +12,26 @@
 
 /* The bits of write_grant.flags. */
 enum grant_flag {
-    GRANT_MARKS = 1,     /* the writer marks replicas stale and rows unsettled. Others get one replica of a new block */
+    /* The writer reports failed replicas and unfinished overwrites. Other writers get only one replica of a
+     * new block. */
+    GRANT_MARKS = 1,
     GRANT_OVERWRITE = 2, /* the writer will overwrite bytes of first_block that it or others wrote before */
-    GRANT_RENEW = 4,     /* first_block gets a new epoch, so that workers refuse a write that is still on its way */
+    GRANT_RENEW = 4, /* first_block gets a new epoch, so that workers refuse an earlier write that is still in flight */
     GRANT_ANNOUNCES = 8, /* the writer changes no byte below the size without GRANT_IN_PLACE */
     /* The writer will change bytes below the size, in any granted block, until it yields its write lease. */
     GRANT_IN_PLACE = 16,
     GRANT_QUOTAS = 64, /* the writer obeys layout.size_limit. Others get no block that begins beyond a quota */
-    GRANT_WAITS = 128, /* the deadlines of the writer's writes count from the last CV_STORE_WORKS */
+    GRANT_WAITS = 128, /* the writer restarts the deadline of a write at each CV_STORE_WORKS */
 };
 
 /* The bits of replica_stale.flags. */
 enum stale_flag {
-    STALE_UNSYNCED =
-        /* For fsync: the workers also become stale in all unsettled rows, and every other row needs another replica. */
-    1,
-    STALE_REBOOTED =
-        /* A worker has lost writes: refuse if a block has another version, since that worker may have been the
-         * source of a copy. */
-    2,
+    /* For fsync: the workers also become stale in all rows whose replicas may differ (unsettled rows), and every other
+     * row needs another replica. */
+    STALE_UNSYNCED = 1,
+    /* A worker has lost writes: refuse if a block has another version, since that worker may have been the source of a
+     * copy. */
+    STALE_REBOOTED = 2,
     STALE_READ = 4, /* the sender has not tried the other replicas: refuse unless one of them is up */
 };
 
@@ -42,7 +44,7 @@ enum chunk_sum { SUM_BASE = 0, SUM_DAMAGED = 1 };
 enum repair_state {
     REPAIR_DUE,
     REPAIR_WRITER,      /* the repair waits until the file is closed */
-    REPAIR_WORKER,      /* the repair waits until a worker is back, or out */
+    REPAIR_WORKER,      /* the repair waits until a worker returns or is declared out */
     REPAIR_NO_SPACE,    /* no worker on another host takes data */
     REPAIR_UNREACHABLE, /* no replica responds */
 };

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A worker *sweeps* its blocks: it checks them with the leader, a page in each blocks_check. Heartbeats request and grant the pages. */
+/* The requests with which a worker gets permission to *sweep*: to check with the leader which of its blocks are still
+ * needed. Each blocks_check covers one page of blocks. Heartbeats request and grant the pages. */
 #pragma once
 
 #define SWEEP_PAGE_BLOCKS 512

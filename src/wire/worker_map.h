@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The map of workers has 64 parts, each with a digest (MSG workers). A client sends the digests of the map that it has, and gets only
- * the parts that differ. So a failover, or one worker that goes down, does not send a thousand workers to each client again.
+ * Lets clients update their map of workers incrementally. The map has 64 parts, each with a digest (MSG workers). A
+ * client sends the digests of the map that it has, and gets only the parts that differ. So a failover, or one worker
+ * that goes down, does not send a thousand workers to each client again.
  */
 #pragma once
 

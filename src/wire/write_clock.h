@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An overwrite expires with its writer's lease. So when the leader sees that a lease has ended, no worker begins another overwrite of
- * that writer, however long it was on its way. Uploads and readers of one state then need not wait for it, and no fence must arrive.
+ * Computes the expiry time that a client puts on an overwrite, in the worker's clock. An overwrite expires with its
+ * writer's lease. So once the leader sees that a lease has ended, no worker begins another overwrite of that writer,
+ * however long the request was delayed. Uploads and readers with CURVINE_ONE_STATE then need not wait for that writer,
+ * and the workers need no order to reject its writes.
  *
  * Hosts need not agree on the time. Each worker process counts from a random value, and reports its count when it
  * refuses a write.
@@ -12,7 +14,8 @@
 
 #include "base/clock.h"
 
-/* A worker's clock showed at least `clock` at our time `at_ns`. Zeros: we do not know it, and the worker will refuse. */
+/* A worker's clock showed at least `clock` at our time `at_ns`. Zeros: its clock is unknown, so the worker will refuse
+ * the write. */
 struct write_clock {
     uint64_t clock, at_ns;
 };

@@ -1,30 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Values in the fields of messages_writeback.def and in the rows of write-back. They are retired, never reused. */
+/* The flags, outcomes and commands of write-back, which uploads changes to a store. Clients, the leader and workers
+ * share them (messages_writeback.def), and rows store them. They are retired, never reused. */
 #pragma once
 
 #include <stdint.h>
 
 #define WRITEBACK_LARGE_BYTES (4u << 20) /* later renames and removals wait for the upload of a file of this size */
-#define WRITEBACK_STAGING     ".curvine-staging-" /* the prefix of objects that wait for their final key */
-#define WRITEBACK_TEMP_PREFIX ".curvine-new-" /* a checkpoint arrives under such a name before it replaces another */
+/* The prefix of temporary objects that have not got their final key yet. */
+#define WRITEBACK_STAGING ".curvine-staging-"
+/* The prefix of the temporary name under which a checkpoint is uploaded before it replaces another. */
+#define WRITEBACK_TEMP_PREFIX ".curvine-new-"
 /* The program name of the session in which a worker reads the files that it uploads. */
-#define WRITEBACK_PROGRAM  "cv-worker sync"
-#define WRITEBACK_EARLY_ID "early:" /* stands before the id of an upload whose parts may differ from the file */
+#define WRITEBACK_PROGRAM "cv-worker sync"
+/* The prefix of the id of an upload that began while the file grew, so its parts may differ from the file. */
+#define WRITEBACK_EARLY_ID "early:"
 
 enum writeback_step { WRITEBACK_UPLOAD = 1, WRITEBACK_COPY, WRITEBACK_DELETE };
 
 enum writeback_task_flag {
-    WRITEBACK_AGAIN = 1,     /* an earlier attempt may have succeeded: check for the tag first */
-    WRITEBACK_CHECK = 2,     /* only check, and abort the upload: the step is no longer wanted */
+    WRITEBACK_AGAIN = 1, /* an earlier attempt may have succeeded: check for the tag first */
+    WRITEBACK_CHECK = 2, /* the task is no longer wanted: only check whether it has happened, and abort the upload */
     WRITEBACK_OVERWRITE = 4, /* replace whatever the key holds */
     WRITEBACK_INLINE = 8,
-    WRITEBACK_EARLY =
-        1 << 16, /* the file still grows: send whole parts, do not complete, and report WRITEBACK_FAILED */
-    WRITEBACK_IF_MISSING = 16, /* the expected object is as good as a new one */
+    /* The file still grows: send whole parts, do not complete, and report WRITEBACK_FAILED. */
+    WRITEBACK_EARLY = 1 << 16,
+    WRITEBACK_IF_MISSING = 16, /* if the key already has the expected object, the task counts as done */
     WRITEBACK_MAY_MOVE = 32, /* the previous object has the content, and its key is not needed: a store may rename it */
-    WRITEBACK_HELD = 64,     /* changes of the file wait until the worker has copied their blocks */
-    WRITEBACK_CARRIED = 128, /* with --rw: the file moves with its directory, and that replaces no object */
-    /* The file outgrows the cache: a new staged object consists of segments (ufs/ufs_segments.h). */
+    WRITEBACK_HELD = 64, /* writers of the file wait until the worker has copied the blocks that they want to change */
+    /* With --rw: the file moves because its directory is renamed, and must replace no object. */
+    WRITEBACK_CARRIED = 128,
+    /* The file is too large for the cache, so a new temporary object is uploaded in segments (ufs/ufs_segments.h). */
     WRITEBACK_SEGMENTS = 1 << 20,
     WRITEBACK_REPLACES = 1 << 21, /* the directory at the key is one that a user has removed or renamed */
 };
@@ -42,23 +47,24 @@ enum writeback_change {
 
 enum writeback_outcome {
     WRITEBACK_RUNNING = 1, /* the task still runs, and renews its lease */
-    WRITEBACK_READ,        /* queries whether the bytes that were read are still the file's; renews nothing */
+    WRITEBACK_READ, /* the worker queries whether the file has changed since it was read; the lease is not renewed */
     WRITEBACK_DONE,
     WRITEBACK_NOT_DONE, /* no attempt has changed the key, and no upload is open */
-    WRITEBACK_FAILED,   /* the step may have happened */
-    WRITEBACK_IN_DOUBT, /* the step may have happened, or may still happen */
+    WRITEBACK_FAILED,   /* the change of the store may have happened */
+    WRITEBACK_IN_DOUBT, /* the change of the store may have happened, or may still happen */
 };
 
 enum writeback_wait_flag {
     WRITEBACK_HURRY = 1,   /* with the first request: save the file now, even if it is open or blocked */
     WRITEBACK_PATIENT = 2, /* the caller has a deadline, and prefers waiting to a transient error */
-    WRITEBACK_REPORTS = 4, /* a program gets the error of this wait */
+    WRITEBACK_REPORTS = 4, /* the caller passes the error of this wait on to a program */
 };
 
 enum writeback_requester {
     REQUESTER_WAITS,   /* the writer waits only for the uploads of other files */
-    REQUESTER_WILLING, /* the upload of the writer's own file would help it */
-    /* That upload may begin: the writer has committed all writes, and writes no more without a new grant. */
+    REQUESTER_WILLING, /* an upload of the writer's own file would free space for it */
+    /* The upload of the writer's own file may begin: the writer has committed all writes, and needs a new grant for
+     * more. */
     REQUESTER_IDLE,
     REQUESTER_MOVES, /* like REQUESTER_IDLE, but the writer waits for the move of its block */
 };
@@ -114,7 +120,7 @@ enum writeback_reason {
     REASON_BLOCKED_KEY,
     REASON_CLASH,
     REASON_FENCE,
-    REASON_RENAME, /* a directory is renamed, and the entry stands for all keys below it */
+    REASON_RENAME, /* the entry is the rename of a directory, and covers all keys below it */
     REASON_OLD_FILES,
     REASON_OLD_MARKER,
     REASON_READER, /* a reader needs the object; appears only in the list of kept files */
