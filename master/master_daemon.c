@@ -91,7 +91,7 @@ static int open_state(struct master *m)
             o->dir);
     if (r < 0)
         return log_error(r, "data directory '%s'", o->dir);
-    /* No backup is copying these checkpoints any more. */
+    /* Remove the checkpoints of backups that the last stop interrupted. */
     master_checkpoint_remove_all(m->dir.path, MASTER_BACKUP_PREFIX);
     struct master_store_options so = {.path = m->dir.rows, .cache_bytes = o->cache_bytes};
     this_cluster_set(m->dir.cluster);
@@ -114,7 +114,8 @@ static int open_state(struct master *m)
         .block_shift = block_shift(o->block_bytes),
         .level_max = o->feature_level_max,
         .notes_birth = true,
-        .first_handle = (uint32_t)(clock_wall_ns() / 1000), /* a master issues less than one handle a microsecond */
+        /* Handles never repeat after a restart, since a master issues less than one a microsecond. */
+        .first_handle = (uint32_t)(clock_wall_ns() / 1000),
     };
     r = master_core_init(&m->core, &mo, m->store);
     return r < 0 ? log_error(r, "namespace in '%s'", m->dir.rows) : 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A complete master. It opens its data directory, builds the namespace, connects to its journal, and serves requests.
- * Programs and tests start and stop it.
+ * Starts and stops a complete master, the daemon that keeps the metadata. It opens its data directory, builds the
+ * namespace, connects to its journal, and serves requests. Programs and tests start and stop it.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 #include "conf/metrics.h"
 #include "master/core/master_options.h"
 
-struct master; /* opaque */
+struct master;
 
 struct master_config {
     const struct master_options *options; /* borrowed, like all below */

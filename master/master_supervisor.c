@@ -56,8 +56,8 @@ static bool has_space(const struct master_supervisor *k)
     return statvfs(k->config.options->dir, &fs) < 0 || (uint64_t)fs.f_bavail * fs.f_frsize >= SPACE_BYTES;
 }
 
-/* Waits until the disk has free space. Call without the lock. The master is freed before the wait, because another
- * master may have taken over its work. */
+/* Frees the master, and waits until the disk has free space. Freeing comes first because another master may have taken
+ * over its work. Call without the lock. */
 static void wait_for_space(struct master_supervisor *k)
 {
     pthread_rwlock_wrlock(&k->master_lock);

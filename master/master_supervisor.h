@@ -13,7 +13,7 @@
 
 #include "master/master_daemon.h"
 
-struct master_supervisor; /* opaque */
+struct master_supervisor;
 
 /* Opens a master, and logs errors. config.install must be NULL. The pointers in config are borrowed. */
 int master_supervisor_new(const struct master_config *config, struct master_supervisor **ret);
@@ -23,7 +23,7 @@ DEFINE_CLEANUP(struct master_supervisor *, master_supervisor_free)
 int master_supervisor_start(struct master_supervisor *k);
 void master_supervisor_stop(struct master_supervisor *k);
 
-/* These behave like their counterparts in master_daemon.h. Any thread. */
+/* The next functions pass the call on to the current master (master_daemon.h). Any thread. */
 int master_supervisor_wait_ready(struct master_supervisor *k, uint32_t timeout_ms);
 int master_supervisor_ready(struct master_supervisor *k, char *why, size_t why_size);
 int master_supervisor_status_page(struct master_supervisor *k, struct buf *out);

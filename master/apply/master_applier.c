@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The applier's loop, its writing of the delta, and its start and stop. on_iteration_end() does the work at the end of
- * each loop iteration. Pushed requests, commits and timers only record their event and schedule that function. Role
- * changes and entries from the link are handled at once, in order.
+ * Runs the applier's event loop, starts and stops it, and passes the committed rows (the delta) to the database writer.
+ * on_iteration_end() does the work at the end of each loop iteration. Pushed requests, commits and timers only record
+ * their event and schedule that function. Role changes and entries from the link are handled at once, in order.
  */
 #include "master/apply/master_applier.h"
 
@@ -25,8 +25,9 @@ static bool is_flush_wanted(const struct master_applier *s)
            master_store_flushed(s->core->store) < s->applied;
 }
 
-/* [W] Passes the delta to the writer when it is large or old, or when a flush is wanted. A flush passes even an empty
- * delta, because some log entries change no row (a new member, a new leader) but advance the applied index. */
+/* [W] Passes the committed rows that the database lacks (the delta) to the writer when they are many or old, or when a
+ * flush is wanted. A flush passes even an empty delta, because some log entries change no row (a new member, a new
+ * leader) but advance the applied index. */
 static void rotate_if_due(struct master_applier *s)
 {
     if (!master_writer_is_idle(s->writer) || s->broken || s->rotated_last)
@@ -89,7 +90,7 @@ static void on_no_space(void *arg, int error)
 
 /* ---- one iteration ----------------------------------------------------------------------------------------------- */
 
-/* Keeps a timer running that closes the open batch when its window is over. */
+/* Keeps a timer running that closes the open batch after window_ns. */
 static void watch_window(struct master_applier *s, bool filling, uint64_t window_ns)
 {
     if (!filling) {
@@ -132,8 +133,8 @@ static void on_iteration_end(struct loop_hook *hook)
     applier_inner_fetch(s);
     watch_window(s, filling, window_ns);
     s->attachments_change &= filling || s->batches.count > 0;
-    /* Wake the loops also for clients that wait for a leader, and for write-back, whose events come with the commit,
-     * after the release. */
+    /* Also wake the network loops for clients that wait for a leader, and for write-back's long polls. Write-back's
+     * events come with the commit, after the responses were released. */
     applier_post(s, held || s->serves_anew || news != s->core->writeback_news + s->core->counter_news);
     s->serves_anew = false;
     s->in_flight = s->batches.count;
@@ -323,8 +324,8 @@ static void pushed_run(struct loop_job *job)
     applier_schedule(s);
 }
 
-/* A push counts its requests before it reads `refusing`, and a stop sets `refusing` before it reads the count. So
- * either the push fails, or the stop waits for its requests. */
+/* Counts the requests before it reads `refusing`, while a stop sets `refusing` before it reads the count. So either the
+ * push fails, or the stop waits for its requests. */
 int master_applier_push(struct master_applier *s, struct master_chain *chain)
 {
     if (!chain->first)
@@ -343,9 +344,9 @@ int master_applier_push(struct master_applier *s, struct master_chain *chain)
     return 0;
 }
 
-/* The order of a stop: refuse requests, wait for the batches in flight or the grace period, write the delta, then
- * notify and close the link. The delta is written only once, because a new leader may send entries faster than we
- * flush. The journal keeps the rest. */
+/* Advances a stop. The order is: refuse requests, wait for the batches in flight or the grace period, write the delta,
+ * then notify the journal and close the link. The delta is written only once, because a new leader may send entries
+ * faster than we flush. The journal keeps the rest. */
 
 static void link_stopped(void *arg)
 {

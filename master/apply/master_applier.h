@@ -33,7 +33,7 @@
 #include "master/core/master_options.h"
 #include "master/core/master_request.h"
 
-struct master_applier;  /* opaque */
+struct master_applier;
 struct master_sessions; /* master/core/master_sessions.h */
 struct master_workers;  /* master/workers/master_workers.h */
 struct master_ufs;      /* master/attachments/master_ufs.h */
@@ -64,11 +64,12 @@ struct master_applier_options {
     void *arg;
 };
 
-/* Errors: -ENOMEM, and those of creating the loop, the threads and the link. */
+/* Creates the applier without starting it. Errors: -ENOMEM, and those of creating the loop, the threads and
+ * the link. */
 int master_applier_new(struct master_core *core, const struct master_applier_options *options,
                        struct master_applier **ret);
 
-/* Call after master_applier_stop(), or if the applier never started. Accepts NULL. */
+/* Frees the applier. Call it after master_applier_stop(), or if the applier never started. Accepts NULL. */
 struct master_applier *master_applier_free(struct master_applier *s);
 DEFINE_CLEANUP(struct master_applier *, master_applier_free)
 
@@ -87,13 +88,13 @@ int master_applier_push(struct master_applier *s, struct master_chain *chain);
 
 /* Any thread, while requests may be pushed. Signals that an internal request is due, such as storing a worker's row. */
 void master_applier_poke(struct master_applier *s);
-/* Any thread. Signals that the renewal of a silent session is waiting. */
+/* Any thread. Signals that a session which counted as silent wants to renew, and waits for the applier. */
 void master_applier_end_silence(struct master_applier *s);
-/* Any thread. Signals that a read waits for this batch, which may still be open because it has only provisional
- * changes. */
+/* Any thread. Signals that a read waits for this batch, so that the applier closes it soon. A batch with only
+ * provisional changes would otherwise stay open longer. */
 void master_applier_hurry(struct master_applier *s, uint64_t batch);
 
-/* Any thread. Requests a confirmation of the leadership. The home loops are woken when core.confirmed_ns passes the
+/* Any thread. Requests a confirmation of the leadership. The network loops are woken when core.confirmed_ns passes the
  * current time, or when this master stops leading. */
 void master_applier_confirm(struct master_applier *s);
 
@@ -102,7 +103,8 @@ void master_applier_confirm(struct master_applier *s);
 void master_applier_leave(struct master_applier *s);
 
 /* Refuses new requests, lets the batches in flight commit for up to grace_ms, hands the leadership over, flushes the
- * delta, and ends the thread. All requests have been returned afterwards. Do not call it on the applier. */
+ * committed rows to the database, and ends the thread. All requests have been returned afterwards. Do not call it on
+ * the applier. */
 void master_applier_stop(struct master_applier *s, uint32_t grace_ms);
 
 /* A snapshot of the applier's state, which any thread may request. */
@@ -111,7 +113,7 @@ struct master_applier_status {
     uint64_t term, applied, flushed, committed;
     uint32_t queued, batches_in_flight;
     uint64_t attached;     /* connections made to the journal since the start */
-    uint64_t disk_wait_ms; /* see db/master_probe.h */
+    uint64_t disk_wait_ms; /* the recent latency of the database's disk (db/master_probe.h) */
     bool disk_is_slow;
 };
 void master_applier_get_status(const struct master_applier *s, struct master_applier_status *ret);

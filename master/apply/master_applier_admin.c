@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Administrative requests on the applier: it forwards Raft commands to the journal, and flushes the database on
- * demand. */
+/* Serves cv raft on the applier: forwards Raft commands to the journal, and flushes the database on demand. */
 #include <errno.h>
 #include <inttypes.h>
 

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the record of the cluster's time. After a jump back, it precedes every change with the new date in the journal. */
+/* Stores the record of the cluster's time, so that later leaders know its unconfirmed jumps. After a jump back, the
+ * record enters the journal before any change with the new date. */
 #include "attachment/tier.h"
 #include "master/apply/master_applier_internal.h"
 #include "meta/meta_record.h"
 #include "wire/meta_flags.h"
 
-/* The least time for which a clock jump stays in doubt: for the history, and for a TTL that is set later. */
+/* The least time for which a clock jump stays on record as unconfirmed. It protects the history, and files whose TTL is
+ * set later. */
 #define DOUBT_MIN_MS 86400000u
 
 static bool visit_ttl(void *arg, const struct meta_attachment_row *row)
@@ -42,8 +44,8 @@ void applier_clock_undone(struct master_applier *s)
     s->owes_clock = stored.revision < s->clock_revision;
 }
 
-/* Returns whether the clock's record must be stored now. A record that the journal has rejected goes with the next
- * request. Alone, it would be repeated without a pause. */
+/* Returns whether the clock's record must be stored now. A record that the journal has rejected is retried only with
+ * the next request. Retrying it alone would be a busy loop. */
 static bool is_due(const struct master_applier *s)
 {
     return clock_ns() >= s->core->clock.save_ns || (s->owes_clock && s->waiting.first);

@@ -23,11 +23,12 @@
 
 enum { HELD_BYTES = 64 << 20 };
 
-/* An imported name takes a quarter of this. The rest is for the journal, for compaction, and for a snapshot's second database. */
+/* The disk space to allow for each name. An imported name takes a quarter of it. The rest is for the journal, for
+ * compaction, and for a snapshot's second database. */
 enum { DISK_BYTES_A_NAME = 400 };
 
-/* Returns the limit on names for the disk's size and free space. Other programs may fill the disk. The leader then
- * forgets all the names that it can, and begins before it has to refuse new ones. */
+/* Returns the most names that the disk can hold. If other programs fill the disk, it returns 0, so that the leader
+ * forgets all the names that it can. That begins before the leader has to refuse new names. */
 static uint64_t names_max_of(const struct master_applier *s, const struct statvfs *fs)
 {
     if (s->core->disks_low || s->core->disk_free / 2 < s->options->disk_reserve_bytes)

@@ -164,7 +164,7 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
         applier_give_back(s, q);
         return true;
     }
-    /* meta_prepare() will find the missing rows. */
+    /* Return the request to its loop, where meta_prepare() finds what it lacks. */
     if (r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED) {
         COUNT(s, not_prepared, 1);
         q->again = true;
@@ -193,7 +193,7 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
 }
 
 /* Returns the error for a request that is late, is cancelled or has reached the wrong master, or 0. */
-static int refuse(struct master_applier *s, const struct master_request *q, uint64_t now)
+static int early_error(struct master_applier *s, const struct master_request *q, uint64_t now)
 {
     if (applier_state(s) != APPLIER_LEADING)
         return -CV_NOT_LEADER;
@@ -216,7 +216,7 @@ bool applier_execute_some(struct master_applier *s)
             continue;
         }
         q->taken_ns = now;
-        q->meta.error = refuse(s, q, now);
+        q->meta.error = early_error(s, q, now);
         if (q->meta.error) {
             applier_give_back(s, q);
         } else if (!may_execute(s) || !execute_one(s, q, wall_ns)) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that the master makes itself: the root of a new namespace, id grants, orphans to purge, sessions to end. One
- * at a time, at most one in each iteration of the loop, so that clients go first.
+ * Runs the requests that the master makes itself: creating the root of a new namespace, granting ids, purging orphans
+ * and ending sessions. At most one runs in each iteration of the loop, so that clients go first.
  */
 #include <errno.h>
 
@@ -70,7 +70,8 @@ static bool inner_next(struct master_applier *s)
         meta_request_inner(&s->inner, META_OP_migrate, 0);
         return may_migrate(s);
     } else if (meta_incarnation(m) < s->core->incarnation && !s->expired_count) {
-        /* Sessions of an earlier incarnation may know slots and handles that this log lacks, so they end first. */
+        /* End the sessions of an earlier incarnation first, because they may use slots and handles that this
+         * log lacks. */
         meta_sessions(m, every_session, s);
         if (s->expired_count)
             meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);
@@ -162,8 +163,8 @@ struct expiry {
     uint64_t now_ns;
 };
 
-/* Returns the session's timeout. A suspended host may have changes that it has not sent yet. Its session keeps them
- * while it blocks nobody. */
+/* Returns how long the session may be silent. A suspended host may have delegated changes that it has not sent yet. So
+ * a session with delegations lasts a day, unless another client waits for one of them. */
 static uint64_t timeout_ms_of(const struct master_applier *s, uint64_t session)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
@@ -185,8 +186,8 @@ static bool check_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
-/* Decides whether the trash is purged for space: before writers have to wait, and for missing replicas. Replicas also
- * lack space while a worker is down, which no purge would mend. */
+/* Tells the namespace how much space to free by purging the trash: enough that writers need not wait, and enough for
+ * missing replicas. Replicas count only if disks are full, because no purge helps while a worker is down. */
 static void trash_tick(struct master_applier *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };

@@ -7,10 +7,10 @@
  *      master_applier_link.c      the journal's messages: roles, entries, commits
  *      master_applier_disk.c      free space and speed of the database's file system
  *      master_applier_role.c      taking, losing and confirming the leadership
- *      master_applier_inner.c     the master's internal requests      master_applier_admin.c     administrative
- *                                 requests
- *      master_applier_snapshot.c  making and installing snapshots     master_applier_backup.c    checkpoints for
- *                                 backups
+ *      master_applier_inner.c     the master's internal requests
+ *      master_applier_admin.c     administrative requests
+ *      master_applier_snapshot.c  making and installing snapshots
+ *      master_applier_backup.c    checkpoints for backups
  *      master_applier_clock.c     the record of the cluster's time
  *      master_applier_execute.c   executing requests, and their batches
  *      master_applier_response.c  when responses may leave, and their way to the network loops
@@ -34,13 +34,13 @@
 #include "master/workers/master_workers.h"
 
 #define APPLIER_EXPIRE_MAX 64
-/* A delta of more than this many times flush_bytes stops execution and the journal's entries until the writer catches
- * up. */
+/* The delta is the committed rows that the database lacks. Above this many times flush_bytes, the applier neither
+ * executes requests nor accepts entries until the writer catches up. */
 #define APPLIER_DELTA_STALL 4
 
 enum applier_state { APPLIER_DETACHED, APPLIER_FOLLOWING, APPLIER_LEADING };
 
-/* See master_applier_snapshot.c. */
+/* The stages of making or installing a snapshot (master_applier_snapshot.c). */
 enum applier_snapshot_state { SNAPSHOT_IDLE, SNAPSHOT_FLUSH, SNAPSHOT_MAKE, SNAPSHOT_CHECK };
 
 struct applier_snapshot {
@@ -77,33 +77,34 @@ struct master_applier {
     struct master_chain waiting;
     int attach_error; /* the logged error of the last attach, or 0 */
     uint8_t role;
-    uint64_t start_index;                  /* the first log index of our term: execution waits until it is applied */
-    uint64_t elected_ns, elected_behind;   /* when the role changed, and how many entries were unapplied then */
-    bool applied_unreported;               /* the journal waits for link_applied: see applier_report_applied() */
-    uint64_t applied_reported;             /* the index last reported to the journal */
-    bool disk_unreported, damage_reported; /* the disk's state must be reported; its damage has been noticed */
+    uint64_t start_index;                /* the first log index of our term: execution waits until it is applied */
+    uint64_t elected_ns, elected_behind; /* when the role changed, and how many entries were unapplied then */
+    bool applied_unreported;             /* the journal waits for link_applied: see applier_report_applied() */
+    uint64_t applied_reported;           /* the index last reported to the journal */
+    /* The journal must be told the disk's state; the database's damage has been noticed. */
+    bool disk_unreported, damage_reported;
     struct master_probe probe;
     enum link_unfit disk_speed;           /* LINK_FIT, _SLOW or _HUNG */
-    int broken;                           /* the writer's fatal error: the master is about to restart */
+    int broken;                           /* the database writer's fatal error: the master is about to restart */
     uint64_t sequence;                    /* the number of the last proposal since link_role_seen */
     uint64_t commit_index, durable_index; /* as reported by the journal */
-    uint64_t filling_since_ns;            /* 0: the open batch is empty */
+    uint64_t filling_since_ns;            /* when the open batch got its first operation; 0: it is empty */
     uint64_t opened_ns;                   /* when a client's first change joined the open batch, or 0 */
     uint32_t modes;                       /* bit 1 << mode for each ack mode in use */
     struct master_ack_book acks;          /* changes that were acknowledged early and then undone */
     struct master_digests digests;        /* the state's digests at the most recently applied entries */
     uint32_t since_digest;                /* batches since the last proposed digest */
     uint64_t lost_counted;                /* the part of acks.lost that the metrics have counted */
-    bool window_over;                     /* close the open batch although others are in flight */
+    bool window_over; /* the open batch has waited long enough: close it although others are in flight */
     /* Operations in the open batch that nobody waits for: provisional changes, and the purges after them. */
     uint32_t unhurried_ops;
     uint64_t provisional_ns; /* when the last provisional change was acknowledged */
-    _Atomic uint64_t wanted; /* any thread, atomic: the highest batch that a read has waited for */
+    _Atomic uint64_t wanted; /* the highest batch that a read has waited for; any thread may set it */
     bool stalled;            /* the core needs a commit before it executes more requests */
     bool purge_allowed;
-    bool serves_anew;                                      /* serving has begun, and the loops are not yet woken */
-    bool attachments_change;                               /* an uncommitted batch changes an attachment */
-    bool stopping, grace_over, rotated_last, link_stopped; /* see stop_step() */
+    bool serves_anew;        /* serving has just begun, and the network loops are not yet woken */
+    bool attachments_change; /* an uncommitted batch changes an attachment */
+    bool stopping, grace_over, rotated_last, link_stopped; /* the progress of a stop: see stop_step() */
     uint64_t last_rotation_ns, last_expiry_ns;
 
     /* Confirmation of the leadership, one request at a time (master_applier_role.c). */
@@ -121,7 +122,7 @@ struct master_applier {
     bool inner_busy;                /* `inner` holds a request */
     bool inner_fetching;            /* the rows that `inner` needs are being read; it is prepared again afterwards */
     bool inner_failed;              /* an internal request has failed: start no more before the next tick */
-    bool owes_clock;                /* the journal has rejected the record of the time */
+    bool owes_clock;                /* the journal has rejected the clock's record, so it must be stored again */
     uint64_t clock_revision;        /* the revision of the last clock record that this master has made */
     uint64_t old_daemons_logged_ns; /* when we last warned that old daemons delay the migration */
     struct io_op inner_fetch;
@@ -157,7 +158,7 @@ static inline enum applier_state applier_state(const struct master_applier *s)
     return (enum applier_state)s->state;
 }
 
-/* These update a metric, if the master has metrics. */
+/* These macros update a metric, if the master has metrics. */
 #define COUNT(s, name, n)                                                                                              \
     do {                                                                                                               \
         if ((s)->metrics)                                                                                              \
@@ -170,8 +171,8 @@ static inline enum applier_state applier_state(const struct master_applier *s)
     } while (0)
 
 /* --- master_applier_response.c */
-/* Queues requests for their home loops, and applier_post() sends them. With `released`, it also wakes the loops whose
- * reads wait. */
+/* Queues a request for return to its network loop. applier_post() sends the queued requests, and with `released` also
+ * wakes the loops whose reads wait. */
 void applier_give_back(struct master_applier *s, struct master_request *q);
 /* Returns all requests of the chain to their loops, with this error. With error 0, each keeps its result. */
 void applier_give_back_all(struct master_applier *s, struct master_chain *chain, int error);
@@ -198,7 +199,8 @@ void applier_propose_some(struct master_applier *s);
 /* [R] Returns how long the open batch may stay open, counted from its first operation. */
 uint64_t applier_window_ns(const struct master_applier *s);
 
-/* Nobody waits for provisional changes, so their batch stays open for the commit of their file. */
+/* Returns how long a batch of only provisional changes may stay open. Nobody waits for it, so it stays open until the
+ * commit of their file can join it. */
 static inline uint64_t applier_unhurried_ns(const struct master_applier *s)
 {
     return s->options->max_unreplicated_ms * NS_PER_MS / 2;
@@ -210,9 +212,10 @@ void applier_clock_undone(struct master_applier *s); /* [W] rejected batches may
 
 /* --- master_applier_inner.c */
 void applier_inner_init(struct master_applier *s);
-void applier_inner_run(struct master_applier *s);   /* [W] executes the next internal request */
-void applier_inner_fetch(struct master_applier *s); /* after unlocking, if applier_inner_run() found rows missing */
-void applier_inner_tick(struct master_applier *s);  /* periodically: expired sessions, orphans */
+void applier_inner_run(struct master_applier *s); /* [W] executes the next internal request */
+/* Reads the rows that applier_inner_run() lacked; call it after unlocking. */
+void applier_inner_fetch(struct master_applier *s);
+void applier_inner_tick(struct master_applier *s); /* called periodically; looks for expired sessions and orphans */
 
 /* --- master_applier_admin.c, master_applier_backup.c */
 void applier_on_admin_response(struct master_applier *s, const struct msg_link_admin_response *response);
@@ -220,9 +223,10 @@ void applier_admin_flushed(struct master_applier *s);
 bool applier_admin_wants_flush(const struct master_applier *s);
 void applier_admin_fail(struct master_applier *s, int error, bool stopping);
 bool applier_is_backup_request(const struct master_admin *a);
-/* A network loop has received the request. */
+/* Begins a backup that a network loop has passed to the applier. */
 void applier_on_backup_request(struct master_applier *s, struct master_admin *a);
-void applier_backup_flushed(struct master_applier *s, struct master_admin *a); /* the state is on disk */
+/* Continues the backup once the state is on disk. */
+void applier_backup_flushed(struct master_applier *s, struct master_admin *a);
 
 /* --- master_applier_snapshot.c */
 void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_request *m);
@@ -233,7 +237,7 @@ void applier_snapshot_step(struct master_applier *s);
 /* --- master_applier_disk.c */
 /* Checks the disk's free space and speed. Sets disk_unreported if the journal must be notified. */
 void applier_check_disk(struct master_applier *s);
-/* Returns whether the disk allows writing the delta and making checkpoints. */
+/* Returns whether the disk has enough space to write rows to the database and to make checkpoints. */
 bool applier_may_write(const struct master_applier *s);
 /* Returns why this master should not lead, or LINK_FIT. */
 enum link_unfit applier_unfit(const struct master_applier *s);
@@ -243,7 +247,7 @@ void applier_role_init(struct master_applier *s);
 void applier_lead(struct master_applier *s);
 /* Notifies the journal if the cluster continues as a later incarnation. */
 void applier_report_incarnation(struct master_applier *s);
-void applier_serve_if_formatted(struct master_applier *s); /* [W] */
+void applier_serve_if_formatted(struct master_applier *s); /* [W] begins to serve clients once the namespace is ready */
 /* [W] Undoes the batches in flight from this position on, and the open batch. Their requests fail with error. `unknown`
  * means that the batches may still be in the log. */
 void applier_undo(struct master_applier *s, uint32_t position, int error, bool unknown);

@@ -17,7 +17,7 @@ static void on_attaching(void *arg, struct msg_link_attach *attach)
     struct master_applier *s = arg;
     attach->applied = s->applied;
     attach->flushed = master_store_flushed(s->core->store);
-    /* Other reasons not to lead are reported after the attach. */
+    /* Only a stop is reported here. Other reasons not to lead follow after the attach. */
     attach->can_lead = applier_unfit(s) != LINK_UNFIT_STOPS;
     attach->directory = text_of(s->o.dir);
     attach->state = text_of(s->o.state);
@@ -68,7 +68,7 @@ static int on_attached(void *arg, const struct msg_link_welcome *w)
     log_info("attached to the journal: term %llu, applied %llu of %llu", (unsigned long long)w->term,
              (unsigned long long)s->applied, (unsigned long long)w->commit);
     if (applier_unfit(s) != LINK_FIT)
-        applier_report_applied(s); /* this report gives the reason why the master should not lead */
+        applier_report_applied(s); /* tells the journal if this master should not lead, and why */
     return 0;
 }
 
@@ -82,7 +82,7 @@ static void lead_if_caught_up(struct master_applier *s)
 static void on_role(void *arg, const struct msg_link_role *m)
 {
     struct master_applier *s = arg;
-    /* An unfit master has given up its lease. */
+    /* A stopping master has given up its lease, so it ignores a new one. */
     uint64_t lease_ns = applier_unfit(s) == LINK_UNFIT_STOPS ? 0 : m->lease_until_ns;
     master_core_set_leader(s->core, m->leader, m->term, m->leader_address);
     if (m->term == s->term && m->role == s->role) {
@@ -147,9 +147,9 @@ static void on_committed(void *arg, uint64_t index, uint64_t term)
     applier_schedule(s);
 }
 
-/* While the writer is far behind, the reported index does not advance. The journal then stops sending entries, which
- * bounds memory. An elected leader is exempt, because its entries come from memory and the cluster waits for it. The
- * fitness to lead is always reported. */
+/* Reports the applied index to the journal. While the database writer is far behind, the reported index does not
+ * advance. The journal then stops sending entries, which bounds memory. An elected leader is exempt, because its
+ * entries come from memory and the cluster waits for it. The fitness to lead is always reported. */
 void applier_report_applied(struct master_applier *s)
 {
     bool late = meta_delta_load(s->core->meta).bytes > APPLIER_DELTA_STALL * s->options->flush_bytes;
@@ -182,8 +182,8 @@ static int compare_digest(struct master_applier *s, struct text payload)
 
 static int apply_entry(struct master_applier *s, const struct rec_link_entry *e, struct text payload)
 {
-    /* Another leader's batch must not arrive while ours are in flight, because ours would have been truncated or
-     * committed first. Other entries may, such as a configuration within our own term. */
+    /* Another leader's batch cannot arrive while ours are in flight, because ours would have been truncated or
+     * committed first. Other entries can, such as a configuration within our own term. */
     if (e->index != s->applied + 1 || (e->type == LINK_BATCH && s->batches.count))
         return -CV_LOG_DIVERGED;
     int r = e->type == LINK_DIGEST ? compare_digest(s, payload) : 0;

@@ -6,7 +6,7 @@
 #include "master/apply/master_applier_internal.h"
 #include "wire/meta_flags.h"
 
-#define MODE_DRIFT 10 /* clocks of sessions may be slower by a tenth */
+#define MODE_DRIFT 10 /* a client's clock may run a tenth slower than ours */
 
 /* ---- returning requests ------------------------------------------------------------------------------------------ */
 
@@ -75,7 +75,8 @@ static bool safe_up_to(struct master_core *c, enum ack_mode mode, uint64_t batch
     return true;
 }
 
-/* A response that could not leave early in mode "applied" waits for the commit, as in mode "quorum". */
+/* Releases the responses whose batches are safe. A response that could not leave early in mode "applied" waits for the
+ * commit, as in mode "quorum". */
 bool applier_release(struct master_applier *s)
 {
     struct master_core *c = s->core;
@@ -126,8 +127,8 @@ void applier_check_ack_modes(struct master_applier *s, bool changed)
                      clock_ns() + s->options->lease_ms * NS_PER_MS / MODE_DRIFT * (MODE_DRIFT + 1));
 }
 
-/* A change may join an open batch from which other responses have left early. So each request decides for itself
- * whether it may leave. */
+/* Decides for each request separately whether its response may leave, because a change may join an open batch from
+ * which other responses have left early. */
 void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
 {
     struct master_core *c = s->core;

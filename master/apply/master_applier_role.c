@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Taking and losing the leadership, undoing executed requests when it is lost, and confirming it for the responses that
- * need that.
+ * Handles the master's changes of role. It takes the leadership, undoes executed requests when the leadership is lost,
+ * and has a majority confirm the leadership for the responses that need that.
  *
  * When the lead is lost, proposals with a log index may still be committed and stay; the others are void. When the link
  * to the journal is lost, everything not known to be committed is undone, and comes back as an entry if the log has it.
@@ -31,7 +31,8 @@
 
 /* ---- confirming the leadership ----------------------------------------------------------------------------------- */
 
-/* Retries the confirmation, which fails during a change of role or when the journal has too many. */
+/* Schedules another attempt to confirm the leadership. An attempt fails during a change of role, or when the journal
+ * has too many pending. */
 static void confirm_later(struct master_applier *s)
 {
     atomic_store(&s->confirm_wanted, true);
@@ -199,11 +200,11 @@ void applier_lead(struct master_applier *s)
     meta_set_clock(m, master_clock_state(&s->core->clock, clock_ns()));
     meta_await_replays(m, clock_ns());
     master_leases_lead(&s->core->leases, m);
-    applier_check_ack_modes(s, false); /* older sessions query the mode until this leader sends it */
+    applier_check_ack_modes(s, false); /* older sessions keep querying the ack mode until this leader sends it */
     load_workers(s);
     if (s->o.ufs)
         master_ufs_attachments_changed(s->o.ufs);
-    if (!s->o.sessions || !has_sessions(m)) { /* nobody can hold an orphan open */
+    if (!s->o.sessions || !has_sessions(m)) { /* without sessions, no removed file can be open, so purging may begin */
         meta_allow_purge(m);
         s->purge_allowed = true;
     }
@@ -272,14 +273,14 @@ static uint32_t give_up_waiting(struct master_applier *s, bool lost)
     return lost ? 0 : void_from;
 }
 
-/* Proposed batches stay in flight, because they may still commit, unless the link is lost. */
+/* Gives up the leadership. Proposed batches stay in flight because they may still commit, unless the link is lost. */
 void applier_step_down(struct master_applier *s, bool lost)
 {
     bool led = applier_state(s) == APPLIER_LEADING;
     s->state = lost ? APPLIER_DETACHED : APPLIER_FOLLOWING;
     if (!led && !s->batches.count)
         return;
-    applier_release(s); /* reported commits stay valid */
+    applier_release(s); /* release the responses of batches that were already reported as committed */
     master_core_write_lock(s->core);
     applier_commit_some(s);
     s->core->leading = 0;

@@ -149,8 +149,8 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
     return r;
 }
 
-/* Adds the account and endpoint that only a secret connection string names, because clients must be able to identify
- * the store. Returns the number of added parameters. */
+/* Adds the account and endpoint as plain parameters if only a secret connection string names them, because clients must
+ * be able to identify the store. Returns the number of added parameters. */
 static int add_place_in_secret(const struct rec_attachment *m, const struct rec_attachment_param *p, struct buf *list)
 {
     struct buf clear cleanup(auth_buf_wipe) = {0};
@@ -215,7 +215,7 @@ int master_attachments_mask(struct master_ufs *ufs, const struct wire_list *atta
     return r;
 }
 
-struct silent {
+struct failing_stores {
     const struct meta *meta;
     struct master_ufs *ufs;
     struct buf *list, why;
@@ -224,19 +224,20 @@ struct silent {
 
 /* Returns whether a directory takes too long to list. A max_staleness below one second is meant to query the store each
  * time, so it causes no warning. */
-static bool is_too_slow(const struct silent *s, uint32_t attachment, const struct master_ufs_slow *slow)
+static bool is_too_slow(const struct failing_stores *s, uint32_t attachment, const struct master_ufs_slow *slow)
 {
     const uint64_t allowed_ns = meta_staleness_ns(s->meta, attachment);
     return allowed_ns >= NS_PER_S && slow->took_ns >= max(allowed_ns / 2, 2 * NS_PER_S);
 }
 
-static bool expires_too_soon(const struct silent *s, uint32_t attachment, const struct master_ufs_slow *slow)
+static bool expires_too_soon(const struct failing_stores *s, uint32_t attachment, const struct master_ufs_slow *slow)
 {
     const uint64_t allowed_ns = meta_staleness_ns(s->meta, attachment);
     return slow->expired && allowed_ns >= NS_PER_S && allowed_ns != UINT64_MAX;
 }
 
-static void add_expiring(struct silent *s, const struct meta_attachment_row *row, const struct master_ufs_slow *slow)
+static void add_expiring(struct failing_stores *s, const struct meta_attachment_row *row,
+                         const struct master_ufs_slow *slow)
 {
     char path[PATH_MAX], action[PATH_MAX + 300];
     snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(row->path));
@@ -249,7 +250,8 @@ static void add_expiring(struct silent *s, const struct meta_attachment_row *row
     s->count += rec_node_info_append(s->list, &node) == 0;
 }
 
-static void add_slow(struct silent *s, const struct meta_attachment_row *row, const struct master_ufs_slow *slow)
+static void add_slow(struct failing_stores *s, const struct meta_attachment_row *row,
+                     const struct master_ufs_slow *slow)
 {
     const uint64_t took_s = slow->took_ns / NS_PER_S + 1;
     char path[PATH_MAX], action[PATH_MAX + 200];
@@ -266,7 +268,7 @@ static void add_slow(struct silent *s, const struct meta_attachment_row *row, co
 
 static bool add_silent(void *arg, const struct meta_attachment_row *row)
 {
-    struct silent *s = arg;
+    struct failing_stores *s = arg;
     struct master_ufs_slow slow;
     const uint64_t stale_responses = master_ufs_freshness(s->ufs, row->attachment, &slow);
     if (is_too_slow(s, row->attachment, &slow))
@@ -289,7 +291,7 @@ static bool add_silent(void *arg, const struct meta_attachment_row *row)
 
 uint32_t master_attachments_silent(struct master_core *c, struct master_ufs *ufs, struct buf *list)
 {
-    struct silent s = {.ufs = ufs, .list = list};
+    struct failing_stores s = {.ufs = ufs, .list = list};
     master_core_read_lock(c);
     s.meta = c->meta;
     meta_attachments(c->meta, add_silent, &s);
@@ -300,7 +302,7 @@ uint32_t master_attachments_silent(struct master_core *c, struct master_ufs *ufs
 
 static bool count_slow(void *arg, const struct meta_attachment_row *row)
 {
-    struct silent *s = arg;
+    struct failing_stores *s = arg;
     struct master_ufs_slow slow;
     master_ufs_freshness(s->ufs, row->attachment, &slow);
     s->count += is_too_slow(s, row->attachment, &slow) || expires_too_soon(s, row->attachment, &slow);
@@ -309,7 +311,7 @@ static bool count_slow(void *arg, const struct meta_attachment_row *row)
 
 uint32_t master_attachments_slow(struct master_core *c, struct master_ufs *ufs)
 {
-    struct silent s = {.ufs = ufs};
+    struct failing_stores s = {.ufs = ufs};
     master_core_read_lock(c);
     s.meta = c->meta;
     meta_attachments(c->meta, count_slow, &s);

@@ -18,8 +18,8 @@ int master_attachments_all(const struct master_core *c, struct buf *texts, struc
 
 /* master_attachments_describe() is the callback for master_ufs_set_describe(), and its arg is the core. It takes the
  * lock. Errors: -ENOENT; -ENOMEM. */
-/* Appends the attachments whose store does not respond, as nodes of the role "bucket": path and reason. Directories
- * that take too long to list become nodes of the role "problem". Returns how many. */
+/* Appends a node of the role "bucket" for each attachment whose store does not respond, with its path and the reason. A
+ * directory that takes too long to list becomes a node of the role "problem". Returns the number of nodes. */
 uint32_t master_attachments_silent(struct master_core *c, struct master_ufs *ufs, struct buf *list);
 /* Counts the attachments with a directory that takes too long to list. */
 uint32_t master_attachments_slow(struct master_core *c, struct master_ufs *ufs);
@@ -30,5 +30,5 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
 int master_attachments_mask(struct master_ufs *ufs, const struct wire_list *attachments, struct buf *texts,
                             struct wire_list *ret);
 
-/* Returns whether a parameter is secret (ufs_params.def). Unknown parameters are. */
+/* Returns whether a parameter is secret (ufs_params.def). An unknown parameter counts as secret. */
 bool master_attachments_is_secret(struct text param);

@@ -11,12 +11,12 @@
 
 #define VALUE_BYTES 32 /* enough for the values that select an API */
 
-/* These parameters decide who receives a token, or whose token it is. */
+/* The parameters that decide who receives a token, or whose token it is. */
 static const char *const directing[] = {
     "endpoint", "region",  "account",     "authority_host", "namenodes", "metadata_endpoint",
     "insecure", "ca_file", "credentials", "client_id",      "tenant_id", "user",
     "api",      "proxy",   "no_proxy",    "allow"};
-/* Unlike signing keys, these secrets are sent verbatim. */
+/* The secret parameters that are sent verbatim to the store, unlike signing keys. */
 static const char *const tokens[] = {"sas_token",        "connection_string", "client_secret", "credentials_json",
                                      "delegation_token", "authorization",     "token"};
 

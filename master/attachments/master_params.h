@@ -5,16 +5,17 @@
 
 #include "master/attachments/master_ufs.h"
 
-/* c has the parameters that the attachment would get. A refusal sets c->result and c->message. */
+/* In all functions here, c has the parameters that the attachment would get. A refusal sets c->result
+ * and c->message. */
 
-/* Refuses a change by a subtree's administrator that could redirect a token which the change itself does not supply.
- * Whoever receives a token can use it. */
+/* Refuses a change by a subtree's administrator that could send an existing token to another address, because whoever
+ * receives a token can use it. A token that the change itself supplies is exempt. */
 void master_params_guard_tokens(struct master_ufs_check *c, const struct wire_list *given);
 
 /* Pins a new attachment of one repository to the commit that the check has found. Call it after
  * master_ufs_check_amend(). */
 void master_params_fix_commit(struct master_ufs_check *c, struct wire_list *params);
 
-/* Refuses credentials that need another API, in which every object has another identity. Also refuses another commit,
- * which has other files. */
+/* Refuses new credentials that need another API of the store, because every object would get another identity. Also
+ * refuses another commit of a repository, which has other files. */
 void master_params_guard_api(struct master_ufs_check *c, const struct wire_list *before);

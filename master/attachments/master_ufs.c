@@ -23,10 +23,10 @@
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
 
-#define CHECK_NS   (15 * NS_PER_S) /* the limit of a preflight */
-#define RECHECK_NS (5 * NS_PER_S)  /* the interval of probes after a failure */
-#define SILENT_NS  (2 * NS_PER_S)  /* a store that is silent this long while a request waits is probed */
-#define PROBE_NS   (3 * NS_PER_S)  /* a store that stays silent this much longer is down */
+#define CHECK_NS   (15 * NS_PER_S) /* the time limit of a store's check before it is attached */
+#define RECHECK_NS (5 * NS_PER_S)  /* the interval of test requests (probes) after a failure */
+#define SILENT_NS  (2 * NS_PER_S)  /* a store that is silent this long while a request waits gets a test request */
+#define PROBE_NS   (3 * NS_PER_S)  /* a store that does not respond to the test request within this time is down */
 #define PARAMS_MAX 32
 
 struct attachment {
@@ -36,16 +36,16 @@ struct attachment {
     struct buf params; /* the parameters that the store was opened with */
     bool doubted;      /* the store refuses the keys, and the job `renew` checks for new ones */
     bool closed;
-    bool restores; /* see master_ufs_restores() */
+    bool restores; /* listings restore attributes from the objects' metadata */
     enum master_ufs_guess guess;
     bool writable;
     struct master_ufs *of;
     struct loop_job renew;
-    struct loop_timer recheck, verdict; /* the next probe; the deadline of the current one */
+    struct loop_timer recheck, verdict; /* timers for the next test request, and for the deadline of the current one */
     bool probing;
-    bool silent; /* the store is down because of silence, so any response ends that */
+    bool silent; /* the store counts as down only because it was silent, so any response makes it up again */
     uint64_t probed_ns;
-    uint64_t up_ns, down_ns; /* when a probe last found the store up; since when it is down, or 0 */
+    uint64_t up_ns, down_ns; /* when a test request last found the store up; since when it is down, or 0 */
     uint64_t failed_ns;      /* when a request last failed; 0: a request has succeeded since */
     char probe_said[400];
     char failing[400];           /* the store's last error message; under the lock */
@@ -53,7 +53,7 @@ struct attachment {
     struct master_ufs_slow slow; /* the slowest directory to list; under the lock */
     struct {
         uint64_t count, minute_ends_ns; /* lookups of expired names in the current minute, and its end */
-        uint64_t many, until_ns;        /* the last count that was EXPIRED_MANY or more */
+        uint64_t many, until_ns;        /* the last count that reached EXPIRED_MANY, and until when it is reported */
     } expired;                          /* guarded by master_ufs.lock */
     struct left_out left_out;           /* guarded by master_ufs.lock */
 };
@@ -382,7 +382,8 @@ void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params
 {
     for (unsigned i = 0; i < c->host.count; i++)
         master_ufs_check_add(c, params, c->host.params[i].name, c->host.params[i].value);
-    /* Otherwise the other cluster's private files would be public here. */
+    /* If the store is another Curvine cluster, show its files' permissions. Its private files would otherwise be public
+     * here. */
     if (c->is_new && c->is_cluster && !c->writes)
         master_ufs_check_add(c, params, "attributes", "metadata");
     else
@@ -393,7 +394,8 @@ static void check_done(struct ufs_op *op)
 {
     struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
     snprintf(c->message, sizeof(c->message), "%s", op->message);
-    bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME); /* a real directory must exist */
+    /* An empty bucket prefix is acceptable, but a real directory must exist. */
+    bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME);
     if (c->freeze && op->result == 0)
         return master_versions_query(c, c->u->loop, check_end);
     if (!c->writes || (op->result < 0 && !empty))
@@ -451,7 +453,8 @@ void master_ufs_attachments_changed(struct master_ufs *u)
 
 /* ---- is the store down? ---- */
 
-/* Keeps the error of a user's request, which is more informative than a probe's. */
+/* Marks the store as down. It keeps the error of a user's request, which is more informative than that of the test
+ * request. */
 static void set_down(struct attachment *m, bool silent)
 {
     loop_timer_stop(m->of->loop, &m->verdict);
@@ -462,7 +465,7 @@ static void set_down(struct attachment *m, bool silent)
     m->silent = silent;
 }
 
-/* A running probe. It may outlive its attachment. */
+/* A running test request that checks whether a store is up. It may outlive its attachment. */
 struct probe {
     struct ufs_op op;
     struct master_ufs *u;
@@ -470,8 +473,8 @@ struct probe {
     bool may_be_empty;
 };
 
-/* Handles the end of a probe. The message of a failed request stays for a while after a successful probe, because its
- * user may query it. */
+/* Handles the end of a test request. After a success, the message of an earlier failure stays for a while, because its
+ * user may still query it. */
 static void probe_ended(struct ufs_op *op)
 {
     struct probe *p cleanup(freep) = container_of(op, struct probe, op);
@@ -575,7 +578,7 @@ static int find_or_add(struct master_ufs *u, uint32_t id, struct attachment **re
     return 0;
 }
 
-static void doubted(void *arg);
+static void on_keys_refused(void *arg);
 
 static int open_ufs(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row, struct ufs **ret,
                     char *message, size_t size)
@@ -594,7 +597,7 @@ static int open_ufs(struct master_ufs *u, struct attachment *m, const struct rec
     if (r == 0 && row->params.bytes)
         r = buf_append(&m->params, row->params.p, row->params.bytes);
     if (r == 0)
-        ufs_set_doubted(*ret, doubted, m);
+        ufs_set_doubted(*ret, on_keys_refused, m);
     return r;
 }
 
@@ -675,7 +678,7 @@ static void poll_for_changes(struct master_ufs *u)
             renew_or_close(u, list_entry(e, struct attachment, link));
 }
 
-/* The job that doubted() posts when the store refuses the keys. It checks whether the attachment has new ones. */
+/* Checks whether the attachment has new keys. The job is posted when the store refuses the old ones. */
 static void renew_run(struct loop_job *job)
 {
     struct attachment *m = container_of(job, struct attachment, renew);
@@ -694,7 +697,7 @@ static void renew_run(struct loop_job *job)
         ufs_no_news(m->ufs);
 }
 
-static void doubted(void *arg)
+static void on_keys_refused(void *arg)
 {
     struct attachment *m = arg;
     if (m->doubted)
@@ -787,7 +790,8 @@ void master_ufs_count_stale(struct master_ufs *u, uint32_t id)
     pthread_mutex_unlock(&u->lock);
 }
 
-/* Lookups of expired names in one minute. Reading a data set causes that many, but a few commands do not. */
+/* This many lookups of expired names in one minute are reported. Reading a data set causes that many, but a few
+ * commands do not. */
 #define EXPIRED_MANY 5000
 
 void master_ufs_count_expired(struct master_ufs *u, uint32_t id)
@@ -806,7 +810,7 @@ void master_ufs_count_expired(struct master_ufs *u, uint32_t id)
     pthread_mutex_unlock(&u->lock);
 }
 
-/* Keeps the slowest directory until it is listed again, or for an hour. */
+/* Records how long a listing took. The slowest directory stays on record until it is listed again, or for an hour. */
 void master_ufs_note_listed(struct master_ufs *u, uint32_t id, uint64_t inode, struct text directory, uint64_t took_ns)
 {
     struct attachment *m = find(u, id);

@@ -20,11 +20,12 @@
 #include "ufs/ufs.h"
 #include "wire/message.h"
 
-struct master_ufs; /* opaque */
+struct master_ufs;
 
-/* io_backend: enum loop_backend. Errors: -ENOMEM; those of loop_new(). */
+/* Creates the thread's state. io_backend: enum loop_backend. Errors: -ENOMEM; those of loop_new(). */
 int master_ufs_new(uint32_t io_backend, struct master_ufs **ret);
-struct master_ufs *master_ufs_free(struct master_ufs *u); /* after the stop, or if it never started; accepts NULL */
+/* Call it after the stop, or if the thread never started; accepts NULL. */
+struct master_ufs *master_ufs_free(struct master_ufs *u);
 DEFINE_CLEANUP(struct master_ufs *, master_ufs_free)
 
 int master_ufs_start(struct master_ufs *u);
@@ -38,10 +39,10 @@ struct loop *master_ufs_loop(struct master_ufs *u);
 
 /* --- preflight --- */
 struct master_ufs_check {
-    /* The results. message has the failure and its remedy, or a remark, or "". */
+    /* The results of the check. message has the failure and its remedy, or a remark, or "". */
     int result;
     char message[800];
-    bool is_new;               /* input: nothing is attached yet */
+    bool is_new;               /* input: the check is for a new attachment */
     bool takes_host_settings;  /* input: try first with the settings of the leader's environment */
     struct rec_freeze *freeze; /* the freeze to begin, or NULL; the check sets its versions and time */
     uint64_t deadline_ns;      /* for a freeze; 0: a few seconds, so that a mistyped endpoint is reported soon */
@@ -74,17 +75,18 @@ struct master_ufs_check {
     char first_version[UFS_VERSION_SIZE];
 };
 
-/* With `writes`, the store must accept writes, and may be empty. The arguments are copied. Errors: -ENOMEM; -EINVAL for
- * a zero byte in a string, or too many parameters. */
+/* Creates a check of the store at uri. With `writes`, the store must accept writes, and may be empty. The arguments are
+ * copied. Errors: -ENOMEM; -EINVAL for a zero byte in a string, or too many parameters. */
 int master_ufs_check_new(struct text uri, const struct wire_list *params, bool writes, struct master_ufs_check **ret);
 struct master_ufs_check *master_ufs_check_free(struct master_ufs_check *c);
 
-/* Any thread. The thread ufs owns c until it calls done(), which it does even if the store never responds. */
+/* Any thread. Starts the check. The thread ufs owns c until it calls done(), which it does even if the store never
+ * responds. */
 void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c);
 
 /* Adds the settings that the finished check has detected to the parameters, which then borrow from c. */
 void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params);
-/* Adds one parameter in the same way, unless it is present. Returns whether it was added. A failure sets c->result. */
+/* Adds one parameter to `params`, unless it is present. Returns whether it was added. A failure sets c->result. */
 bool master_ufs_check_add(struct master_ufs_check *c, struct wire_list *params, const char *name, const char *value);
 
 /* --- attachments, on the thread ufs --- */
@@ -104,7 +106,7 @@ bool master_ufs_restores(struct master_ufs *u, uint32_t attachment);
 
 bool master_ufs_is_writable(struct master_ufs *u, uint32_t attachment);
 
-/* Which speculative listings may run, without a client's request. Only buckets have any. */
+/* Which directories may be listed speculatively, without a client's request. That happens only in buckets. */
 enum master_ufs_guess {
     GUESS_NOTHING,
     GUESS_LISTED, /* only directories that were listed before or are next in a walk, since each new name costs a HEAD */
@@ -121,12 +123,12 @@ void master_ufs_attachments_changed(struct master_ufs *u);
  * count as failures. */
 void master_ufs_note(struct master_ufs *u, uint32_t attachment, int result, const char *message);
 
-/* Returns whether the store is down. Only then may requests get expired names. A store that is down is probed every 5
- * s. */
+/* Returns whether the store is down. Only then may requests get expired names. A store that is down gets a test request
+ * every 5 s. */
 bool master_ufs_is_down(struct master_ufs *u, uint32_t attachment);
-/* Reports that a request has waited for the store since since_ns. A store that stays silent is probed. */
+/* Reports that a request has waited for the store since since_ns. A store that stays silent gets a test request. */
 void master_ufs_awaited(struct master_ufs *u, uint32_t attachment, uint64_t since_ns);
-/* Returns whether a probe has found the store up since since_ns. If not, it starts a probe. */
+/* Returns whether a test request has found the store up since since_ns. If not, this sends one. */
 bool master_ufs_is_up(struct master_ufs *u, uint32_t attachment, uint64_t since_ns);
 
 /* Any thread. Counts a request that gets expired names. */
@@ -139,7 +141,8 @@ void master_ufs_count_expired(struct master_ufs *u, uint32_t attachment);
 struct master_ufs_slow {
     uint64_t inode, took_ns, until_ns;
     char directory[256]; /* the directory's path below the attachment */
-    uint64_t expired;    /* lookups of expired names in this hour's last minute that had many, or 0 */
+    /* The lookups of expired names in the latest minute that had many, if that was within the hour; else 0. */
+    uint64_t expired;
 };
 void master_ufs_note_listed(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
                             uint64_t took_ns);

@@ -8,7 +8,8 @@
 #include "base/error.h"
 #include "wire/freeze.h"
 
-/* Servers cache the header Date. So the freeze adds this margin, and responds only when it has passed. */
+/* A margin that a freeze adds to the store's time, because servers cache the header Date. The freeze responds only when
+ * the margin has passed. */
 #define MARGIN_NS (2 * NS_PER_S)
 
 static void time_has_come(struct loop_timer *timer)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The forward jumps of the cluster's date that are in doubt (master_clock.h). A jump ages only while a leader runs.
- * Once it is older than a TTL, everything dated before it has outlived that TTL, whatever the clock did.
+ * Records the unconfirmed forward jumps of the cluster's date, so that a wrong clock does not make files expire early
+ * (master_clock.h). A jump ages only while a leader runs. Once it is older than a TTL, everything dated before it has
+ * outlived that TTL, whatever the clock did.
  *
  * Stored format 1: the byte 1, the date, and each jump's age and size. All are nanoseconds in 64 bits, little-endian.
  */
@@ -23,7 +24,8 @@ struct clock_jumps {
 };
 
 void clock_jumps_add(struct clock_jumps *j, uint64_t size_ns);
-void clock_jumps_confirm(struct clock_jumps *j, uint64_t size_ns); /* this much of the newest jump has really elapsed */
+/* Confirms that size_ns of the newest jump has really elapsed. */
+void clock_jumps_confirm(struct clock_jumps *j, uint64_t size_ns);
 void clock_jumps_pass(struct clock_jumps *j, uint64_t elapsed_ns);
 void clock_jumps_forget(struct clock_jumps *j, uint64_t older_than_ns);
 uint64_t clock_jumps_sum(const struct clock_jumps *j);

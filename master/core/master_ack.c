@@ -20,7 +20,8 @@
 bool master_ack_is_strict(const struct meta_request *q)
 {
     const union meta_message *m = &q->message;
-    if (q->error && q->changed) /* only a write-back intent has changed */
+    /* A request that failed but changed rows has only recorded a planned change of the store. */
+    if (q->error && q->changed)
         return true;
     switch (q->type) {
     case MSG_lookup:
@@ -73,7 +74,7 @@ enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluste
 /* ---- notes ----------------------------------------------------------------------------------------------------------- */
 
 struct note {
-    uint64_t session, sequence, inode; /* inode: the subject, or the directory that has the name */
+    uint64_t session, sequence, inode; /* inode: the request's inode, or the directory that has the name */
     uint32_t slot, uid, attachment;
     uint16_t type, name_n;
     char name[META_NAME_MAX];

@@ -25,7 +25,8 @@ bool master_ack_is_strict(const struct meta_request *q);
  * `attachments` is false, modes that are weaker than the cluster's do not count yet. */
 enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluster, bool attachments);
 
-/* Notes that the change q is acknowledged although it may still be lost. If memory is short, the note is dropped. */
+/* Appends a record of the change q to `notes`, because it is acknowledged although it may still be lost. If memory is
+ * short, the record is dropped. */
 void master_ack_note(struct buf *notes, const struct meta_request *q);
 
 struct master_ack_batch {
@@ -41,12 +42,13 @@ struct master_ack_book {
 };
 void master_ack_fini(struct master_ack_book *b);
 
-/* These record that the acknowledged changes of a batch are lost, or have an unknown outcome. Both consume the
- * notes. */
+/* master_ack_lost() and master_ack_unknown() record that the acknowledged changes of a batch are lost, or have an
+ * unknown outcome. Both consume the notes. */
 void master_ack_lost(struct master_ack_book *b, struct buf *notes);
 void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t term, uint32_t crc, uint32_t n);
 
-/* Reports an entry of the log. A pending batch that matches it has survived. Those of earlier terms are lost. */
+/* Compares an entry of the log with the pending batches. A batch that matches the entry has survived, and batches of
+ * earlier terms are lost. */
 void master_ack_seen(struct master_ack_book *b, uint64_t term, uint32_t crc, uint32_t n);
-/* Reports that the whole log is applied, so all pending batches are lost. */
+/* Counts all pending batches as lost. Call it when the whole log is applied. */
 void master_ack_settle(struct master_ack_book *b);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Administration of the journal through its master (cv raft). Any master accepts MSG raft_admin and passes it to the
- * applier, which sends it over the link to the local journal. The response returns the same way.
+ * Carries the commands of cv raft through a master to its journal. Any master accepts MSG raft_admin and passes it to
+ * the applier, which sends it over the link to the local journal. The response returns the same way.
  *
  *      cv --raft_admin--> network loop --job--> applier --link_admin--> journal
  *         <--response----              <--job--         <--response----
@@ -32,12 +32,12 @@ struct master_admin {
     struct list link;    /* link in the applier's list of requests */
     struct master_net *net;
     struct loop *home;                  /* the loop of net, which sends the response */
-    void (*back)(struct loop_job *job); /* runs on the loop `home` */
+    void (*back)(struct loop_job *job); /* sends the response; runs on the network loop `home` */
     struct master_applier *applier;
     struct rpc_request *rpc;
     struct msg_raft_admin message; /* the decoded message; its strings point into the request */
     uint64_t received_ns;
-    uint64_t context; /* the id of the link_admin message; 0: the request waits for a flush */
+    uint64_t context; /* the id of the link_admin message; 0: the request waits for a flush of the database */
     uint64_t flushed_to;
     bool backup; /* a checkpoint follows the flush: see master/apply/master_applier_backup.c */
 

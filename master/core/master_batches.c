@@ -44,7 +44,7 @@ bool master_batches_may_close(const struct master_batches *b, uint32_t bytes)
     return b->count == 0 ? b->credit_bytes > 0 : b->bytes + bytes <= b->credit_bytes;
 }
 
-/* Appends an entry to the ring, and reuses the slot's buffer for notes. */
+/* Appends an entry to the queue, and reuses the slot's buffer for early acknowledgements. */
 static struct master_batch_entry *push(struct master_batches *b, struct master_batch_entry what)
 {
     assert(b->count < b->size);
@@ -121,7 +121,7 @@ void master_batches_indexed(struct master_batches *b, uint64_t first_sequence, u
     }
 }
 
-/* Releases the responses of an uncommitted batch, and notes the changes among them. */
+/* Releases the responses of an uncommitted batch, and records the changes among them as early acknowledgements. */
 static void release_early(struct master_batch_waits *w, struct master_chain *ret)
 {
     for (const struct master_request *q = w->mode.first; q; q = q->next)

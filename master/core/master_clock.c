@@ -31,32 +31,33 @@ static int by_host(const void *a, const void *b)
     return (x->host > y->host) - (x->host < y->host);
 }
 
-/* A group of clocks that agree. */
-struct party {
+/* A group of clocks that show nearly the same time. */
+struct clock_group {
     int64_t offset_ns;
     size_t hosts, daemons;
 };
 
-static struct party party_of(struct clock_reading *readings, size_t count)
+static struct clock_group clock_group_of(struct clock_reading *readings, size_t count)
 {
-    struct party p = {.offset_ns = readings[count / 2].offset_ns, .daemons = count};
+    struct clock_group p = {.offset_ns = readings[count / 2].offset_ns, .daemons = count};
     qsort(readings, count, sizeof(*readings), by_host);
     for (size_t i = 0; i < count; i++)
         p.hosts += !i || readings[i].host != readings[i - 1].host;
     return p;
 }
 
-/* A host has one vote. Daemons of one host can differ only while its clock is being set, and then most of them decide. */
+/* Finds the majority's time. Each host has one vote. The daemons of one host can differ only while its clock is being
+ * set, and then most of them decide. */
 void master_clock_vote(struct master_clock *c, struct clock_reading *readings, size_t count)
 {
-    struct party best = {0};
+    struct clock_group best = {0};
     size_t votes = 0;
     qsort(readings, count, sizeof(*readings), by_offset);
     for (size_t first = 0, end; first < count; first = end) {
         for (end = first;
              end < count && (uint64_t)readings[end].offset_ns - (uint64_t)readings[first].offset_ns <= NEAR_NS;)
             end++;
-        const struct party p = party_of(readings + first, end - first);
+        const struct clock_group p = clock_group_of(readings + first, end - first);
         votes += p.hosts;
         if (p.hosts > best.hosts || (p.hosts == best.hosts && p.daemons > best.daemons))
             best = p;
@@ -94,7 +95,8 @@ static void note_step(struct master_clock *c, int64_t step_ns, uint64_t now_ns)
     c->before_ns = now_ns + (uint64_t)c->steady_ns;
 }
 
-/* Returns the date of the last change. If that is long after the record, its leader has died before it could store a jump. */
+/* Loads the unconfirmed jumps from an earlier leader's record, and returns the date of the last change. If that change
+ * is long after the record, its leader died before it could store a jump. */
 static uint64_t inherit_jumps(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved)
 {
     uint64_t date_ns;
@@ -160,8 +162,8 @@ uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint
     return n;
 }
 
-/* Returns how much time is in doubt. Until the vote all of it is, because a wrong clock may have dated the last
- * change. */
+/* Returns how much of the elapsed time is unconfirmed. Until the hosts' clocks have been compared, all of it is,
+ * because a wrong clock may have dated the last change. */
 static uint64_t doubt_of(const struct master_clock *c, uint64_t now_ns)
 {
     return c->ticked_ns < c->led_ns + VOTING_NS ? now_ns + (uint64_t)c->steady_ns : clock_jumps_sum(&c->doubted);

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The cluster's time, as the leader keeps it. Any host's clock may be wrong, the leader's too. So there are two times,
+ * Keeps the cluster's time on the leader. Any host's clock may be wrong, the leader's too. So there are two times,
  * and both advance with the elapsed time (clock_ns()):
  *
  *      wall     The date, for the times of files and for what people see. It is the leader's clock, unless most hosts
- *               agree on another
- *               time. It goes back at once. It jumps forward when two hosts confirm that, or else after a minute.
+ *               agree on another time. It goes back at once. It jumps forward when two hosts confirm that, or else
+ *               after a minute.
  *      steady   For waits and for the order of changes: meta_execute() gets it. It never goes back, not under another
- *               leader either.
- *               It is the wall time, unless a clock was once ahead. Then it runs a sixteenth slower, until the wall
- *               time has caught up.
+ *               leader either. It is the wall time, unless a clock was once ahead. Then it runs a sixteenth slower,
+ *               until the wall time has caught up.
  *
  * A jump forward is *in doubt*: either the new time is wrong, or the old one has dated files back. Nothing is deleted
  * for its age because of such a jump. The time since the last change of an earlier leader is such a jump, until a
@@ -37,14 +36,14 @@ struct clock_reading {
 struct master_clock {
     _Atomic int64_t wall_ns, steady_ns; /* the offsets of both times from clock_ns() */
     _Atomic bool leads;
-    _Atomic uint64_t save_ns; /* when the record is due */
+    _Atomic uint64_t save_ns; /* when the clock's record must next be stored */
     pthread_mutex_t lock;     /* guards all below */
     int64_t majority_ns;      /* the majority's time, as an offset from clock_ns() */
     uint32_t hosts;           /* the hosts that agree on majority_ns; 0: there is no majority */
     uint64_t led_ns, ticked_ns;
     uint64_t held_ns;   /* since when a forward jump awaits confirmation; 0: none does */
     uint64_t jumped_ns; /* when either time last jumped */
-    uint64_t before_ns; /* the steady time just after the last jump in doubt */
+    uint64_t before_ns; /* the steady time just after the last unconfirmed jump */
     struct clock_jumps doubted;
     uint64_t pause_ns; /* the part of the newest jump that a second host can confirm */
 };
@@ -64,8 +63,8 @@ uint32_t master_clock_save(struct master_clock *c, uint64_t longest_ttl_ns, uint
 struct meta_clock master_clock_state(struct master_clock *c, uint64_t now_ns);
 struct rec_cluster_time master_clock_report(struct master_clock *c, uint64_t now_ns);
 
-/* The wall time, for monthly sums. The date is provisional (on trial) until the vote, and for an hour if it differs by
- * days from the last sure time. */
+/* The date for monthly sums. It counts as unconfirmed (on trial) until the hosts' clocks have been compared, and for an
+ * hour if it differs by days from the last confirmed time. */
 struct clock_date {
     uint64_t wall_ns;
     bool on_trial;

@@ -20,8 +20,8 @@
 #define HAND_OVER_NS (5 * NS_PER_S)
 #define DOUBT_NS     (500 * NS_PER_MS)
 
-/* Converts a database error for the core. A read that needs the disk is "not prepared" for the core. A file that cannot
- * be opened because of a limit or a permission is not damaged. */
+/* Converts a database error for the core. A read that needs the disk becomes "not prepared". A file that cannot be
+ * opened because of a limit or a permission does not count as damaged. */
 static int base_error(int r)
 {
     return r == -EAGAIN ? -CV_NOT_PREPARED : rocks_error_is_refusal(r) ? -CV_BUSY : r;

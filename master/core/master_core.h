@@ -31,11 +31,11 @@ struct master_core {
     struct meta *meta;
     struct master_store *store;
     struct meta_base base; /* meta's view of store */
-    pthread_rwlock_t lock; /* meta.h's [R] and [W]; a waiting writer goes first */
+    pthread_rwlock_t lock; /* the read lock [R] and write lock [W] of meta.h; a waiting writer goes first */
     struct master_leases leases;
     struct master_clock clock;
 
-    /* Written by the apply thread, read by any thread, atomic. */
+    /* The apply thread writes the following atomic fields, and any thread may read them. */
     _Atomic uint64_t leading;        /* the term in which this master leads and serves, or 0 */
     _Atomic uint64_t lease_until_ns; /* the end of the leader lease (CLOCK_BOOTTIME) */
     _Atomic uint64_t confirmed_ns;   /* a majority confirmed that we led in this term at this time, or later */
@@ -51,8 +51,9 @@ struct master_core {
     _Atomic uint64_t attachment_acks_ns;
     _Atomic uint64_t released_index; /* the log index of the last released batch or applied entry; responses carry it */
     _Atomic uint64_t view;           /* rises, under the write lock, when unreleased batches are undone */
-    _Atomic uint64_t writeback_news; /* counts META_EFFECT_WRITEBACK */
-    /* These count META_EFFECT_COUNTERS: for all attachments, and at attachment % MASTER_NEWS_SLOTS. */
+    _Atomic uint64_t writeback_news; /* counts the changes with META_EFFECT_WRITEBACK */
+    /* Counts of the changes with META_EFFECT_COUNTERS: for all attachments, and for each at attachment %
+     * MASTER_NEWS_SLOTS. */
     _Atomic uint64_t counter_news, slot_news[MASTER_NEWS_SLOTS];
     _Atomic uint64_t led_since_ns; /* when this master began to lead */
     _Atomic uint64_t node;         /* our journal's id */
@@ -75,7 +76,7 @@ struct master_core {
     uint64_t leader_term;
 };
 
-/* Builds the namespace from an open database, which stays the caller's. Errors: those of meta_new(). */
+/* Builds the namespace from an open database, which the caller still owns. Errors: those of meta_new(). */
 int master_core_init(struct master_core *c, const struct meta_options *options, struct master_store *store);
 void master_core_fini(struct master_core *c);
 
@@ -123,7 +124,8 @@ int master_core_damaged(struct master_core *c, int error);
  * disk's. */
 int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message);
 
-/* The applier calls this to end the long polls of this attachment, once the network loops are woken. */
+/* The applier records that an attachment's write-back counters have changed. That ends the attachment's long polls when
+ * the network loops next wake. */
 static inline void master_core_note_counters(struct master_core *c, uint32_t attachment)
 {
     c->slot_news[attachment % MASTER_NEWS_SLOTS]++;
@@ -145,7 +147,7 @@ static inline int master_core_certain(const struct master_core *c, uint64_t term
 {
     bool certain = now_ns < atomic_load_explicit(&c->lease_until_ns, memory_order_acquire) ||
                    executed_ns <= atomic_load_explicit(&c->confirmed_ns, memory_order_acquire);
-    /* Read the term last, because a later term writes the other two fields only after this one has ended. */
+    /* Read the term last: a later term writes lease_until_ns and confirmed_ns only after this term has ended. */
     if (atomic_load_explicit(&c->leading, memory_order_acquire) != term || !term)
         return -CV_NOT_LEADER;
     return certain ? 0 : -CV_BUSY;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Digests show whether all masters have the same state. Each master keeps the hash of the rows it applied (meta_digest)
- * for the last entries. The leader periodically proposes one of its digests as a log entry. A master with another value
- * for the same index has another state, and must stop.
+ * Detects a master whose state differs from the leader's, by comparing digests. Each master keeps the hash of the rows
+ * it applied (meta_digest) for the last entries. The leader periodically proposes one of its digests as a log entry. A
+ * master with another value for the same index has another state, and must stop.
  *
  * Owner: the apply thread.
  *

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "master/core/master_leases.h"
 
-/* Wakes a network loop. The caller holds the lock, as for the next three functions. */
+/* Wakes a network loop. The caller of this and the next three functions holds the lock. */
 static void wake(struct lease_post *p)
 {
     if (!p->woken)
@@ -119,7 +119,7 @@ void lease_post_send(struct lease_post *p)
     for (const struct lease_line *line; (line = take_due(p, &m, &queue));) {
         struct rpc_conn *conn = rpc_peer_conn(line->peer);
         int r = rpc_conn_send(conn, &header, msg_notices_desc(), &m);
-        if (r < 0) /* no later response may reach a holder that has missed a notice */
+        if (r < 0) /* close the connection: no later response may reach a holder that has missed a notice */
             rpc_conn_close(conn, r);
         buf_fini(&queue);
     }

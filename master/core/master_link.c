@@ -21,7 +21,8 @@
 #include "master/core/master_health.h"
 #include "rpc/rpc_conn.h"
 
-/* The first pause; it doubles up to RECONNECT_MS, since both ends often start together. */
+/* The first pause between attempts to connect. It is short because master and journal often start together, and doubles
+ * up to RECONNECT_MS. */
 #define RECONNECT_FIRST_MS 5u
 #define RECONNECT_MS       50u
 #define REFUSED_MS         1000u /* the longest wait if the journal responds, but either end refuses */
@@ -89,7 +90,8 @@ static void link_close(struct master_link *l, int reason)
 
 /* ---- sending ---------------------------------------------------------------------------------------------------- */
 
-/* A message that cannot be queued ends the connection, because the journal waits for each of these. */
+/* Sends a message to the journal. If it cannot be queued, this closes the connection, because the journal would wait
+ * for the message forever. */
 static void send_message(struct master_link *l, uint16_t type, const void *message)
 {
     struct frame_header h = {.type = type, .flags = FRAME_ONE_WAY};
@@ -325,7 +327,8 @@ static void connect_done(struct io_op *op, int result)
         return went_down(l, result);
     }
     static const struct rpc_conn_ops ops = {.frame = conn_frame, .closed = conn_closed};
-    /* The credit bounds the send queue. A full queue must not stop us from reading the messages that drain it. */
+    /* The journal's credit already bounds the send queue, so these limits are high. A full queue must not stop us from
+     * reading the messages that drain it. */
     static const struct rpc_conn_limits limits = {.send_high = 64u << 20, .send_max = 256u << 20};
     int r = rpc_conn_new(l->loop, take_fd(l->fd), &ops, l, &limits, &l->conn);
     if (r < 0)

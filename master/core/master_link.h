@@ -23,7 +23,7 @@
 #include "wire/link.h"
 #include "wire/message.h"
 
-struct master_link; /* opaque */
+struct master_link;
 
 /* The owner's callbacks, all on the loop. Strings point into the receive buffer, and are valid only during the call. */
 struct master_link_events {
@@ -44,7 +44,7 @@ struct master_link_events {
     void (*credit)(void *arg, const struct msg_link_credit *credit);
     void (*admin)(void *arg, const struct msg_link_admin_response *response);
     void (*read)(void *arg, const struct msg_link_read_index *response);
-    /* The journal requests a checkpoint, or the switch to a snapshot. */
+    /* Callbacks for the journal's requests to make a checkpoint, and to switch to a snapshot. */
     void (*snapshot_request)(void *arg, const struct msg_link_snapshot_request *request);
     void (*install)(void *arg, const struct msg_link_install *install);
     /* The connection has failed or ended, so all uncommitted proposals have an unknown outcome. The errors
@@ -59,10 +59,10 @@ struct master_link_options {
     const struct master_link_events *events; /* borrowed */
 };
 
-/* Errors: -ENOMEM; -ENAMETOOLONG or -EINVAL for the socket's path. */
+/* Creates a link that is not connected yet. Errors: -ENOMEM; -ENAMETOOLONG or -EINVAL for the socket's path. */
 int master_link_new(struct loop *loop, const struct master_link_options *options, struct master_link **ret);
 
-/* Call before the start, or after the callback of master_link_stop(). */
+/* Frees the link. Call it before the start, or after the callback of master_link_stop(). */
 struct master_link *master_link_free(struct master_link *l);
 DEFINE_CLEANUP(struct master_link *, master_link_free)
 
@@ -92,9 +92,11 @@ struct master_proposal {
  * -ENOMEM. */
 int master_link_propose(struct master_link *l, const struct master_proposal *p);
 
-/* These notify the journal. They do nothing while the link is down, because the next attach carries the state. */
+/* Acknowledges a role change to the journal. Like the next function, it does nothing while the link is down, because
+ * the next attach carries the state. */
 void master_link_role_seen(struct master_link *l, uint64_t term);
-/* unfit is why this master should not lead. It must give up its lease before it reports LINK_UNFIT_STOPS. */
+/* Reports the applied and flushed indexes to the journal. unfit is why this master should not lead. The master must
+ * give up its lease before it reports LINK_UNFIT_STOPS. */
 void master_link_applied(struct master_link *l, uint64_t applied, uint64_t flushed, enum link_unfit unfit);
 /* Sends any other message. It does nothing while the link is down. */
 void master_link_send(struct master_link *l, uint16_t type, const void *message);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds the master's table of metrics from master_metrics.def. */
+/* Builds the table of the metrics that a master exports, from master_metrics.def. */
 #include "master/core/master_metrics.h"
 
 const char *master_op_names[MASTER_OP_COUNT] = {[MASTER_OP_other] = "other"};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The master's metrics. master/core/master_metrics.def has the rows, and conf/metrics.h the mechanism. */
+/* Declares the metrics that a master exports, and the operations that label them. master/core/master_metrics.def has
+ * the rows, and conf/metrics.h the mechanism. */
 #pragma once
 
 #include "conf/metrics.h"
@@ -29,7 +30,7 @@ enum master_op {
 /* Each operation's label, which is its message's name. Set before main(). */
 extern const char *master_op_names[MASTER_OP_COUNT];
 
-/* The operation of a message type. */
+/* Returns the operation under which metrics count a message type. */
 enum master_op master_op_of(uint16_t type);
 
 #define METRICS_DEF "master/core/master_metrics.def"

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 
-enum { DELAY_S = 1 }; /* the delay leaves the disk and the cores to the master's start */
+enum { DELAY_S = 1 }; /* wait first, so that the master's start has the disk and the cores to itself */
 
 struct master_opener {
     struct master_core *core;

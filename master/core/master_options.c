@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds the master's table of options from master_options.def. */
+/* Builds the table of cv-master's options from master_options.def, and validates their values. */
 #include "master/core/master_options.h"
 
 #include "conf/common_options.h"

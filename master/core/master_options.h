@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The section "master" of curvine.yaml. Its rows are in master/core/master_options.def. */
+/* Declares the options of cv-master: the section "master" of curvine.yaml. The rows are in
+ * master/core/master_options.def. */
 #pragma once
 
 #include "base/cleanup.h"
@@ -14,8 +15,8 @@ struct master_options {
 };
 extern const struct option_section master_section;
 
-/* Returns the effective own_dir_ms. It is at least two leases, because a mount acts for one lease after its last
- * message. */
+/* Returns how long a mount with delegations may be silent (own_dir_ms). That is at least two leases, because a mount
+ * acts for one lease after its last message. */
 static inline uint64_t master_own_dir_ms(const struct master_options *o)
 {
     return max(min(o->own_dir_ms, o->session_timeout_ms), 2 * o->lease_ms);

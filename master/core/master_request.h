@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A request inside the master. A network loop, its *home*, creates and prepares it, and sends its response. The applier
- * executes it. Requests travel in chains, so that one post carries all those for the same loop.
+ * A client's request as it passes between the master's threads. A network loop, its *home*, creates and prepares it,
+ * and sends its response. The applier executes it. Requests travel in linked lists (chains), so that one post carries
+ * all those for the same loop.
  */
 #pragma once
 
@@ -18,12 +19,13 @@ enum master_home_state { HOME_CONTENT, HOME_WAITS, HOME_WOKEN };
 /* The applier's handle on one network loop, to which it returns requests. */
 struct master_home {
     struct loop *loop;
-    /* Runs on the loop, with the job of the first request in a returned chain. */
+    /* Takes back a list of finished requests. It runs on the loop, with the job of the list's first request. */
     void (*take_back)(struct loop_job *job);
     uint32_t number; /* set by master_applier_add_home() */
 
-    /* Responses to reads wait on their loop until core.safe or core.view changes. The loop sets CONTENT -> WAITS and
-     * checks again. The applier makes the change, sets WAITS -> WOKEN, and posts `wake` once. */
+    /* Lets the applier wake a loop whose read responses wait for core.safe or core.view to change. The loop changes
+     * HOME_CONTENT to HOME_WAITS, and checks once more. After an update, the applier changes HOME_WAITS to HOME_WOKEN,
+     * and posts `wake` once. */
     _Atomic int state; /* enum master_home_state */
     struct loop_job wake;
 };
@@ -36,14 +38,15 @@ struct master_request {
     struct master_applier *applier; /* set by master_applier_push() */
     uint64_t deadline_ns;           /* clock_ns(); UINT64_MAX: none */
     const _Atomic bool *cancelled;  /* set when the client no longer waits; may be NULL */
-    bool install;                   /* a finished read: only install its fetched rows in the tree */
-    uint64_t term, executed_ns;     /* unless `certain`: the term and time at which memory was read */
+    bool install;                   /* the read has finished, and the applier only adds its fetched rows to the cache */
+    uint64_t term, executed_ns;     /* the term and time at which memory was read; unused if `certain` */
     uint64_t taken_ns;              /* when the applier took the request from its queue */
-    bool certain;                   /* master_core_certain() has passed, or the response reveals no state */
+    /* The response needs no further proof of leadership: master_core_certain() has passed, or it reveals no state. */
+    bool certain;
     bool again; /* the request returned unexecuted because its rows were evicted: prepare it again */
 };
 
-/* A chain of requests. All zero is an empty chain. */
+/* A linked list of requests. All zero is an empty list. */
 struct master_chain {
     struct master_request *first, *last;
     uint32_t n;

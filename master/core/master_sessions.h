@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The time of each session's last contact. The core replicates the sessions, but these times exist only in the leader's
- * memory. A session that is not in the table counts as seen when this master began to lead. A leader ends sessions only
- * after it has led for longer than the session timeout.
+ * Records when each session last made contact, so that the leader can end silent sessions. The core replicates the
+ * sessions, but these times exist only in the leader's memory. A session that is not in the table counts as seen when
+ * this master began to lead. A leader ends sessions only after it has led for longer than the session timeout.
  *
  * Any thread. One lock suffices, because clients renew every few seconds, not with every request.
  */
@@ -13,7 +13,7 @@
 
 #include "base/cleanup.h"
 
-struct master_sessions; /* opaque */
+struct master_sessions;
 
 int master_sessions_new(uint32_t sessions_max, struct master_sessions **ret);
 struct master_sessions *master_sessions_free(struct master_sessions *s);

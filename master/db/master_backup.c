@@ -131,7 +131,8 @@ static int filler_put(struct filler *f, struct text name, const struct buf *cont
     return 0;
 }
 
-/* Scripts for 0.5 remove each old worker after the restore. This record lets cv node remove find the worker once. */
+/* Records a worker that the restore has removed. Scripts for 0.5 remove each old worker after the restore, and this
+ * record lets cv node remove succeed once. */
 static int note_former(struct filler *f, const struct meta_worker_row *row)
 {
     struct buf content cleanup(buf_fini) = {0};
@@ -141,8 +142,8 @@ static int note_former(struct filler *f, const struct meta_worker_row *row)
                ?: filler_put(f, record_key_of_worker(WORKER_KEY_FORMER, row->worker, name), &content);
 }
 
-/* Removes all workers, as cv node remove --force does. They cannot join the copy, but may still serve the original. A
- * client of 0.5 would write to them. */
+/* Removes all workers from a restored copy, as cv node remove --force does. They cannot join the copy, but may still
+ * serve the original cluster. A client of 0.5 would otherwise write to them. */
 static int remove_workers(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
@@ -172,7 +173,7 @@ static bool is_saved(const struct meta_inode *i)
     return i->writeback_due_ns && !i->writeback_bytes;
 }
 
-/* Are the bytes of this extent row only on workers? Damaged rows are left to cv fsck. */
+/* Returns whether the bytes of this extent row are only on workers. Damaged rows are left to cv fsck. */
 static bool is_lost(struct master_store *s, struct text id, struct text value, bool removed)
 {
     struct master_value stored cleanup(master_value_release) = {{0}};

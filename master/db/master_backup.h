@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and adjusts the database of a backup, for cv restore. These functions block. */
+/* Reads a backup's database for cv restore, and removes revoked keys and old workers from the restored copy. The
+ * functions block. */
 #pragma once
 
 #include <jansson.h>
@@ -11,7 +12,7 @@
  * manifest_read() and master_store_open(). */
 int master_backup_describe(const char *dir, json_t **ret);
 
-/* The access that was revoked after a backup. */
+/* The keys and the access mode that a restore must not bring back, because they were revoked after the backup. */
 struct master_exclusion {
     const char *keys;        /* names, with commas between them */
     enum access_mode access; /* ACCESS_UNSET: as in the backup */

@@ -9,7 +9,7 @@
 
 static int check_row(enum meta_family family, struct text key, struct text value)
 {
-    /* These rows belong to the database, not to the namespace. */
+    /* Skip the database's own rows, which are not part of the namespace. */
     if (family == META_FAMILY_small && key.n && !key.p[0])
         return 0;
     for (enum meta_table t = 1; t < META_TABLE_COUNT; t++)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv-master check reads and decodes every row of a stopped master. It blocks. */
+/* Implements cv-master check, which reads and decodes every row of a stopped master. It blocks. */
 #pragma once
 
 #include <stdint.h>

@@ -28,7 +28,7 @@
 #include "master/db/master_store.h"
 #include "wire/link.h"
 
-/* A restore skips this many ids. No cluster grants so many between a backup and its loss. */
+/* A restore skips this many ids, so that none is reused. No cluster grants so many between a backup and its loss. */
 #define RESTORE_JUMP (1ull << 36)
 #define NEW          ".new" /* the suffix of unfinished files, which are never in use and may be removed */
 
@@ -248,7 +248,7 @@ int master_dir_open(const char *path, struct master_dir *ret)
 {
     struct master_ident id;
     int dir_fd cleanup(closep) = -1;
-    /* This comes first, so that an unformatted directory gets no lock file. */
+    /* Check the format before locking, so that an unformatted directory gets no lock file. */
     int r = open_formatted(path, &dir_fd, &id);
     if (r < 0)
         return r;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A master's data directory. It records its cluster, and a lock restricts it to one process. An empty directory is
- * never taken for a new master's, because a lost disk must not come back as an empty namespace. So directories are
- * formatted explicitly (cv-master format, cv local up).
+ * Formats, restores and opens a master's data directory. It records its cluster, and a lock restricts it to one
+ * process. An empty directory is never taken for a new master's, because a lost disk must not come back as an empty
+ * namespace. So directories are formatted explicitly (cv-master format, cv local up).
  */
 #pragma once
 

@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files in a master's data directory:
+ * Defines the files in a master's data directory:
  *
- *      ident   the directory's identity (below); written once, by format
- *      lock    empty; flock()ed by the process that uses the directory
- *      rows/   the metadata RocksDB: families and keys are meta/meta.h's, except for those declared here
- *      journal the id of the journal that this state is bound to, 16 hex digits with a final newline: written when the
- *      first
- *              journal attached this master. Another journal may have another history
- *      current the name of the directory that is used instead of rows/, with a final newline: a state that was
- *      installed
- *              from another master, meta-<index>-<id>. Replaced atomically. Without it, rows/ is used
+ *      ident    the directory's identity (below); written once, by format
+ *      lock     empty; flock()ed by the process that uses the directory
+ *      rows/    the metadata RocksDB: families and keys are meta/meta.h's, except for those declared here
+ *      journal  the id of the journal that this state is bound to, 16 hex digits with a final newline. Written when
+ *               the master first attaches to a journal, because another journal may have another history
+ *      current  the name of the directory that is used instead of rows/, with a final newline. That is a state
+ *               installed from another master, meta-<index>-<id>. Replaced atomically. Without it, rows/ is used
  *      <state>.diverged   the state in that directory differs from the cluster's, and why: it is not used any more
  *
- * All integers little-endian.
+ * All integers are little-endian.
  */
 #pragma once
 
@@ -32,7 +30,7 @@
 #define MASTER_FILE_JOURNAL "journal"
 #define MASTER_FILE_STATE   "current"
 #define MASTER_DIVERGED     ".diverged"
-#define MASTER_STATE_MAX    63 /* bytes of a state's name */
+#define MASTER_STATE_MAX    63 /* the most bytes in the name of a database's directory */
 
 struct master_ident {
     uint64_t magic;

@@ -13,7 +13,7 @@ static uint64_t recent_wait_ns(const struct master_probe *p)
     return clock_ns() < p->ended_ns + RECENT_NS ? p->worst_ns : 0;
 }
 
-/* The probe's thread. It ignores errors, which the database's own writes will report. */
+/* The thread that times the test writes. It ignores errors, which the database's own writes will report. */
 static void *probe_main(void *arg)
 {
     struct master_probe *p = arg;

@@ -10,7 +10,7 @@
 #define MASTER_DISK_SLOW_MS 2000
 #define MASTER_DISK_HUNG_MS 6000
 
-/* A zeroed struct is a probe that has not started. */
+/* The state of the latency measurement. A zeroed struct has not started. */
 struct master_probe {
     const char *dir;
     struct thread thread;
@@ -18,9 +18,9 @@ struct master_probe {
     _Atomic uint64_t worst_ns, ended_ns; /* the approximate duration of the slowest recent write, and its end */
 };
 
-/* dir is borrowed. */
+/* Starts the thread that measures the disk of dir. The string is borrowed. */
 int master_probe_start(struct master_probe *p, const char *dir);
 void master_probe_stop(struct master_probe *p);
 
-/* Any thread. Returns approximately the longest wait of the last 15 s. */
+/* Any thread. Returns approximately the longest time that a test write took in the last 15 s. */
 uint64_t master_probe_wait_ms(const struct master_probe *p);

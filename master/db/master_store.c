@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * RocksDB as the metadata database. Two rules make its state exact:
- *  - All families are flushed together: by atomic_flush when RocksDB itself begins a flush (or a Checkpoint), and by
- *    master_flush_all() when we do. No family is ever flushed alone.
- *  - "applied" is in a row (the core's state row) of the same write batch as the rows that it covers, so both are on
- *    disk or neither.
- *    Read with the persisted tier (files only, no memtable), it gives the durable index.
+ * Stores the master's metadata in RocksDB. Two rules keep the database at exactly one log index:
+ * - All families are flushed together: by atomic_flush when RocksDB itself begins a flush (or a Checkpoint), and by
+ *   master_flush_all() when we do. No family is ever flushed alone.
+ * - The index "applied" is in the core's state row, in the same write batch as the rows that it covers. So both are on
+ *   disk or neither. Reading that row from the files alone, without the memtable, gives the durable index.
  */
 #include "master/db/master_store.h"
 
@@ -39,9 +38,9 @@ enum { INFO_LOG_WARN = 2 }; /* rocksdb::InfoLogLevel */
 #define FIRST_LEVEL_BYTES (16u << 20) /* the size of RocksDB's first level: about four flushes */
 #define MANIFEST_BYTES                                                                                                 \
     (32u << 20) /* limit of RocksDB's MANIFEST, which a start reads; it needs about 100 bytes a file */
-#define OPEN_FILES_MAX  (1 << 20) /* with any limit but -1, a start opens only the first few files */
-#define OPENED_AT_START 16        /* kInitialLoadLimit in RocksDB's version_builder.cc */
-#define GRANT_KINDS     2         /* kinds of id grants (meta_format.h): for inodes and sessions, and for attachments */
+#define OPEN_FILES_MAX  (1 << 20) /* any limit but -1 makes RocksDB open only the first few files at the start */
+#define OPENED_AT_START 16 /* the files that RocksDB opens at the start: kInitialLoadLimit in its version_builder.cc */
+#define GRANT_KINDS     2  /* kinds of id grants (meta_format.h): for inodes and sessions, and for attachments */
 
 struct master_store {
     char *path;
@@ -88,12 +87,14 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     rocksdb_options_set_skip_stats_update_on_db_open(o, 1);
     rocksdb_options_set_avoid_unnecessary_blocking_io(o, 1); /* readers do not delete old files */
     rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
-    /* Most flushes have a row of an old directory, or the state row. So they overlap the whole first level, and every fourth one
-     * rewrites it. RocksDB's default lets that level grow to 256 MiB, and changes would slow down until it has. */
+    /* Keep the first level small. Most flushes have a row of an old directory, or the state row, so they overlap that
+     * whole level, and every fourth one rewrites it. With RocksDB's default, changes would slow down until the level
+     * has 256 MiB. */
     rocksdb_options_set_max_bytes_for_level_base(o, FIRST_LEVEL_BYTES);
     rocksdb_options_set_target_file_size_base(o, FIRST_LEVEL_BYTES / 2);
     rocksdb_options_set_target_file_size_multiplier(o, 2);
-    /* Removed rows are small, so they would wait long for a compaction. On a full disk no further rows come that could start one. */
+    /* Compact files with many deletions at once. Deletions are small, so they would wait long for a compaction, and on
+     * a full disk no further rows come that could start one. */
     rocksdb_options_add_compact_on_deletion_collector_factory(o, 2 * DENSE_REMOVALS, DENSE_REMOVALS);
     rocksdb_options_set_compression(o, rocksdb_lz4_compression);
     rocksdb_options_set_bytes_per_sync(o, 1 << 20);
@@ -106,7 +107,8 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     return o;
 }
 
-/* Checks the effective options, which RocksDB stores beside its files, against the two rules above. */
+/* Checks the effective options, which RocksDB stores beside its files, against the two rules at the top of
+ * this file. */
 static int check_options(const char *path)
 {
     rocksdb_env_t *env = rocksdb_create_default_env();
@@ -175,8 +177,8 @@ static int open_database(const char *path, uint64_t cache_bytes, enum open_mode 
     if (cache_bytes)
         s->cache = rocks_cache_new(cache_bytes);
     s->options = options_new(s->cache);
-    /* A requested inode nearly always exists. So a filter for the last level, where most inodes are, would only fill
-     * the cache. */
+    /* Build no Bloom filter for the last level of inodes. A requested inode nearly always exists, so the filter would
+     * only fill the cache. */
     s->inode_options = options_new(s->cache);
     rocksdb_options_set_optimize_filters_for_hits(s->inode_options, 1);
     rocksdb_options_set_max_open_files(s->options, mode == OPEN_SERVE ? OPEN_FILES_MAX : -1);
@@ -468,8 +470,8 @@ static rocksdb_iterator_t *inner(const struct master_iter *it)
     return it->rows;
 }
 
-/* Without an upper bound, RocksDB would scan all deleted rows after the prefix. A removed tree leaves millions of
- * them. */
+/* Creates an iterator with an upper bound. Without the bound, RocksDB would scan all deleted rows after the prefix, and
+ * a removed tree leaves millions of them. */
 int master_iter_new(struct master_store *s, enum meta_family family, struct text prefix, bool memory,
                     struct master_iter **ret)
 {
@@ -532,8 +534,8 @@ struct text master_iter_value(const struct master_iter *it)
     return (struct text){p, (uint32_t)n};
 }
 
-/* Opens one file of the database. RocksDB has no call that opens one file. A seek opens the one of each level that may
- * have the key. */
+/* Opens one file of the database by seeking to a key in it, because RocksDB has no call for that. The seek opens the
+ * file of each level that may have the key. */
 static int open_file(struct master_store *s, const rocksdb_livefiles_t *files, int index)
 {
     int family = 0;

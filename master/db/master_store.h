@@ -24,7 +24,7 @@
 #include "base/uuid.h"
 #include "meta/format/meta_format.h"
 
-struct master_store; /* opaque */
+struct master_store;
 
 struct master_store_options {
     const char *path;
@@ -67,7 +67,7 @@ uint64_t master_store_flushed(const struct master_store *s);
 
 /* ---- reading ---------------------------------------------------------------------------------------------------- */
 
-/* A value that RocksDB pins until it is released. A zeroed struct holds none. */
+/* A value that was read. RocksDB keeps its memory until master_value_release(). A zeroed struct holds no value. */
 struct master_value {
     struct text text;
     void *pin;
@@ -83,32 +83,32 @@ int master_store_get(struct master_store *s, enum meta_family family, struct tex
 
 /* Iterates over a snapshot of a family in key order, up to the last key that begins with prefix. It may block. With
  * `memory`, it ends instead at the first row that needs the disk, and master_iter_error() returns -EAGAIN. */
-struct master_iter; /* opaque */
+struct master_iter;
 int master_iter_new(struct master_store *s, enum meta_family family, struct text prefix, bool memory,
                     struct master_iter **ret);
 struct master_iter *master_iter_free(struct master_iter *it);
 DEFINE_CLEANUP(struct master_iter *, master_iter_free)
 
-/* These move to the first key >= key, or to the next key. They return false at the end or on an error
- * (master_iter_error). */
+/* master_iter_seek() moves to the first key >= key, and master_iter_next() to the next key. Both return false at the
+ * end or on an error (master_iter_error). */
 bool master_iter_seek(struct master_iter *it, struct text key);
 bool master_iter_next(struct master_iter *it);
 int master_iter_error(const struct master_iter *it);
 
-/* These return the current row, which is valid until the iterator moves. */
+/* Return the key and the value of the current row. They are valid until the iterator moves. */
 struct text master_iter_key(const struct master_iter *it);
 struct text master_iter_value(const struct master_iter *it);
 
 /* ---- writing ---------------------------------------------------------------------------------------------------- */
 
-struct master_batch; /* opaque */
+struct master_batch;
 
 int master_batch_new(struct master_batch **ret);
 struct master_batch *master_batch_free(struct master_batch *b);
 DEFINE_CLEANUP(struct master_batch *, master_batch_free)
 
-/* Add rows in the order of family and key. That makes the write cheap, because RocksDB's skip list remembers its
- * position. */
+/* Adds a row to a write batch. Add rows in the order of family and key: that makes the write cheap, because RocksDB's
+ * skip list remembers its position. */
 void master_batch_put(struct master_store *s, struct master_batch *b, enum meta_family family, struct text key,
                       struct text value);
 void master_batch_remove(struct master_store *s, struct master_batch *b, enum meta_family family, struct text key);

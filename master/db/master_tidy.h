@@ -11,9 +11,9 @@
 #include "rocks/rocks_c.h"
 
 enum {
-    TIDY_SMALL_BYTES = 1 << 20, /* a file below this is small */
+    TIDY_SMALL_BYTES = 1 << 20, /* a file below this size counts as small */
     TIDY_RUN_MIN = 64,          /* this many adjacent small files are merged */
-    TIDY_RUN_MAX = 256,         /* the most files in one merge, which so rewrites at most 256 MiB */
+    TIDY_RUN_MAX = 256,         /* the most files in one merge, so a merge rewrites at most 256 MiB */
 };
 
 /* Finds the longest run of adjacent small files in the family's lowest level, and merges it if it is long enough. It

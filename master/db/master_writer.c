@@ -19,15 +19,15 @@ struct master_writer {
     struct master_store *store;
     const struct master_writer_events *events;
     pthread_t thread;
-    bool idle;        /* only the loop accesses this */
-    bool gave_up;     /* only the loop accesses this */
+    bool idle;        /* the writer can take a delta; only the loop accesses this */
+    bool gave_up;     /* the writer has stopped on a full disk; only the loop accesses this */
     int error;        /* the error for no_space(); the thread sets it, then the loop reads it */
     unsigned flushes; /* only the writer's thread accesses this */
     struct loop_job written_job, flushed_job, no_space_job;
 
     pthread_mutex_t lock; /* guards the following */
     pthread_cond_t changed;
-    struct meta_delta *delta; /* the delta that the writer has taken, until it is freed */
+    struct meta_delta *delta; /* the rows that the writer has taken, until they are freed */
     bool acknowledged;        /* written() has run, so only the writer still uses the delta */
     bool stop;
 };
@@ -76,7 +76,7 @@ static int write_delta(struct master_writer *w, struct meta_delta *d)
     return master_store_write(w->store, b, meta_delta_applied(d));
 }
 
-/* Waits until the applier has directed readers to the database, and then frees the delta. */
+/* Waits until the applier has directed readers to the database, and then frees the written rows. */
 static void acknowledge(struct master_writer *w, struct meta_delta *d)
 {
     pthread_mutex_lock(&w->lock);
@@ -102,7 +102,7 @@ static void write_and_flush(struct master_writer *w, struct meta_delta *d)
         loop_post(w->loop, &w->written_job);
         r = check_error(master_store_flush(w->store));
         acknowledge(w, d);
-    } /* after an error the core keeps the frozen delta, and reads its rows there */
+    } /* after an error the core keeps the unwritten rows in memory, and reads them there */
     pthread_mutex_lock(&w->lock);
     w->delta = NULL;
     pthread_mutex_unlock(&w->lock);

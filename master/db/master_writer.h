@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The writer is the thread that stores committed rows in the database. It takes one frozen delta at a time, sorts it,
- * writes it as one batch, and flushes:
+ * The writer is the thread that stores committed rows in the database. It takes one frozen delta (a set of changed
+ * rows) at a time, sorts it, writes it as one batch, and flushes:
  *
  *      master_writer_give(delta) --> sort, write --> written() on the applier: readers find the rows in the database
  *                                    flush       --> flushed() on the applier: the journal may drop their entries
@@ -18,11 +18,12 @@
 #include "master/db/master_store.h"
 #include "meta/meta.h"
 
-struct master_writer; /* opaque */
+struct master_writer;
 
 struct master_writer_events {
     void *arg;
-    /* Runs on the loop. The delta is valid during the call, for meta_delta_written(). The writer then frees it. */
+    /* Runs on the loop when the rows are in the database. The delta is valid during the call, for meta_delta_written().
+     * The writer then frees it. */
     void (*written)(void *arg, struct meta_delta *delta);
     /* Runs on the loop after written(). The database is durable up to master_store_flushed(), and the writer is
      * idle. */
@@ -36,10 +37,10 @@ struct master_writer_events {
 int master_writer_new(struct loop *loop, struct master_store *store, const struct master_writer_events *events,
                       struct master_writer **ret);
 
-/* On the loop. Returns whether the writer can take a delta. */
+/* On the loop. Returns whether the writer can take more rows. */
 bool master_writer_is_idle(const struct master_writer *w);
 
-/* On the loop. Passes a delta to the idle writer. */
+/* On the loop. Passes a set of committed rows to the idle writer. */
 void master_writer_give(struct master_writer *w, struct meta_delta *delta);
 
 /* Ends the thread, which must be idle. Accepts NULL. */

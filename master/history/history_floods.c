@@ -11,8 +11,8 @@
 #define MERGE_NS (10 * NS_PER_S)
 
 static const struct {
-    uint32_t burst_part; /* the divisor of bound(history_burst) */
-    uint64_t earn_ns;    /* the time to regain one entry */
+    uint32_t burst_part; /* the stream's burst is bound(history_burst) divided by this */
+    uint64_t earn_ns;    /* the time after which a source may add one more entry */
 } rules[HISTORY_STREAMS] = {
     [HISTORY_SLOW] = {1, NS_PER_S},
     [HISTORY_EVENTS] = {4, 10 * NS_PER_S},

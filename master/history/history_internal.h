@@ -2,9 +2,9 @@
 /*
  * The internal state of the cluster's history. Each file calls those below it:
  *
- *      master_history.c   the thread, and the inbox
+ *      master_history.c   the thread, and the queue of new entries
  *      history_notes.c    the applier's notes of removals; the paths of inodes
- *      history_floods.c   keeps one source from pushing out the others
+ *      history_floods.c   the rate limit of each source
  *      history_pages.c    the stored pages
  *
  * Unless noted otherwise, a function needs master_history.lock, and not the namespace's.
@@ -33,17 +33,17 @@ struct history_page {
 struct history_source {
     uint64_t id;
     enum history_stream stream;
-    uint64_t rested_ns;           /* when the source may add a whole burst again */
-    struct buf merged;            /* the encoded entry that merges the entries beyond the burst; may be empty */
-    uint64_t began_ns, latest_ns; /* the first and the last merged entry */
+    uint64_t rested_ns;           /* when the source's rate limit is fully replenished */
+    struct buf merged;            /* one encoded entry that sums up the entries beyond the rate limit; may be empty */
+    uint64_t began_ns, latest_ns; /* the times of the first and the last merged entry */
 };
 
-/* A ring of removal notes. The applier adds under the namespace's write lock. The holder of master_history.lock takes
- * under its read lock. */
+/* A ring of removals that await their history entry. The applier adds notes under the namespace's write lock. The
+ * holder of master_history.lock takes them under the namespace's read lock. */
 struct history_notes {
     struct removal_note *ring;
     uint64_t first, end, lost;
-    uint16_t children[NOTE_BUCKETS]; /* counts the notes in each directory, by its hash */
+    uint16_t children[NOTE_BUCKETS]; /* counts the pending removals in each directory, by the directory's hash */
 };
 
 struct master_history {
@@ -61,8 +61,8 @@ struct master_history {
         uint64_t skipped;
     } inbox[HISTORY_STREAMS];
 
-    pthread_mutex_t lock;  /* guards all below; taken before the namespace's */
-    uint64_t led_since_ns; /* pages and sources belong to this leadership */
+    pthread_mutex_t lock;  /* guards all fields below; taken before the namespace's lock */
+    uint64_t led_since_ns; /* the start of the leadership to which the pages and sources belong */
     uint64_t save_ns, trim_ns;
     struct history_page pages[HISTORY_STREAMS];
     struct history_source sources[HISTORY_SOURCES];
@@ -79,7 +79,7 @@ void history_add_slow(struct master_history *h, struct rec_history_entry e);
 
 /* history_floods.c */
 void history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e);
-/* Adds the merged entries that are due, or all of them. */
+/* Stores the entries that sum up rate-limited sources: those that are due, or with `all` every one. */
 void history_floods_end(struct master_history *h, bool all);
 
 /* history_pages.c */

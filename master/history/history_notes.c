@@ -18,9 +18,10 @@
 #include "master/history/history_internal.h"
 #include "meta/meta_path.h"
 
-#define NOTES_SEARCHED 8  /* recent notes that may count a name, since the removals of several clients alternate */
-#define SEARCH_REST    20 /* a search on the disk is followed by a pause this many times as long */
-#define SEARCH_NS      (4 * NS_PER_S) /* the most pause that may be outstanding */
+/* The recent notes that a removal may be merged with; several, since the removals of different clients alternate. */
+#define NOTES_SEARCHED 8
+#define SEARCH_REST    20             /* a search on the disk is followed by a pause this many times as long */
+#define SEARCH_NS      (4 * NS_PER_S) /* the most pause time that searches may accumulate */
 
 struct note_text {
     uint8_t n;
@@ -34,7 +35,7 @@ struct removal_note {
     uint64_t parent, new_parent, directory;
     uint64_t count;
     char host[64], program[32];
-    struct note_text name, new_name; /* an empty name stands for several in that parent */
+    struct note_text name, new_name; /* an empty name stands for several names in the parent */
 };
 
 static struct removal_note *note_at(const struct history_notes *n, uint64_t at)
@@ -61,7 +62,7 @@ static bool is_needed(struct history_notes *n, uint64_t directory)
     return directory && *children_of(n, directory);
 }
 
-/* Returns whether this note may be merged with a removal by this caller in this directory. */
+/* Returns whether this recorded removal may be merged with another by this caller in this directory. */
 static bool may_count(struct master_history *h, const struct removal_note *note, const struct meta_caller *caller,
                       uint64_t parent)
 {
@@ -183,7 +184,7 @@ static bool prepend(struct path *p, struct text name)
     return true;
 }
 
-/* Finds an inode's name as it was before the pending notes. Returns its parent, or 0. [R] */
+/* Finds an inode's name as it was before the pending removals and renames. Returns its parent, or 0. [R] */
 static uint64_t find_name(struct master_history *h, uint64_t inode, struct text *ret)
 {
     struct meta_inode i;
@@ -268,14 +269,14 @@ static void find_key(const struct meta *m, uint64_t holder, char *out, size_t si
         copy_text(out, size, key.name);
 }
 
-/* The paths and buffers that one iteration reuses for all notes. */
-struct taking {
+/* The paths and buffers that are reused while notes become history entries. */
+struct note_buffers {
     struct path from, to;
     struct buf path, new_path;
 };
 
-/* Turns the oldest note into an entry. Returns false if there is no note. */
-static bool take_one(struct master_history *h, struct taking *t)
+/* Turns the oldest recorded removal or rename into a history entry. Returns false if there is none. */
+static bool take_one(struct master_history *h, struct note_buffers *t)
 {
     struct history_notes *n = &h->notes;
     char key[128];
@@ -285,7 +286,7 @@ static bool take_one(struct master_history *h, struct taking *t)
         return false;
     }
     const struct removal_note note = *note_at(n, n->first);
-    /* The removals of an earlier leadership may have been undone. */
+    /* Skip the removals of an earlier leadership, which may have been undone. */
     const bool counts = note.kind != META_IMPLIED && note.led_since_ns == h->led_since_ns;
     if (counts) {
         find_in_memory(h, note.parent, &t->from);
@@ -314,7 +315,7 @@ static bool take_one(struct master_history *h, struct taking *t)
 
 void history_notes_take(struct master_history *h)
 {
-    struct taking t = {0};
+    struct note_buffers t = {0};
     for (uint64_t i = 0; i < bound(history_notes) && take_one(h, &t); i++)
         ;
     buf_fini(&t.path);

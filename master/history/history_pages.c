@@ -6,7 +6,7 @@
 
 #define PAGE_BYTES     8192
 #define PAGE_CHARGE    1024 /* added to a page's size, so that small pages cannot fill the table of records */
-#define PAGE_AGES      32   /* a page ends after this part of history_ms, since it expires as a whole */
+#define PAGE_AGES      32   /* a page covers at most history_ms divided by this, since it expires as a whole */
 #define KEY_BYTES      (1 + sizeof(uint64_t))
 #define RESPONSE_BYTES (256u << 10)
 #define TRIM_NS        (10 * NS_PER_S)

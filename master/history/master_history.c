@@ -63,7 +63,8 @@ static bool run_iteration(struct master_history *h, bool all)
         take_inbox(h, stream);
     history_notes_take(h);
     history_floods_end(h, all);
-    if (all || (clock_ns() >= h->save_ns && !h->changing)) { /* pages must not pile up while the journal stalls */
+    /* Wait for the last save, so that pages do not pile up while the journal stalls. */
+    if (all || (clock_ns() >= h->save_ns && !h->changing)) {
         history_pages_save(h);
         h->save_ns = h->changing ? clock_ns() + SAVE_NS : 0;
     }
@@ -85,7 +86,7 @@ static void *run(void *arg)
         run_iteration(h, last);
         pthread_mutex_unlock(&h->lock);
     }
-    await_commits(h); /* a stopping applier refuses requests that it has not begun */
+    await_commits(h); /* wait here, because a stopping applier refuses the requests that it has not begun */
     return NULL;
 }
 

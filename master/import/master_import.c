@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The entry point of imports. It finds or creates the state of the directory that a request waits for, and then looks
- * up one name or joins a listing.
+ * Admits and supervises the requests that wait for names from a store. It finds or creates the state of the directory
+ * that a request waits for, and then looks up one name or joins a listing.
  *
- * If the store is silent while a request waits, master_ufs.c probes it. A listing may first be silent for as long as
- * its slowest page took, up to 5 s.
+ * If the store is silent while a request waits, master_ufs.c checks whether it is down. A listing may first be silent
+ * for as long as its slowest page took, up to 5 s.
  *
  * Only the client's deadline limits a call. A lookup must end within it. A listing may take longer: the leader reports
  * progress with CV_STORE_WORKS, and the client retries with a new deadline. Workers do the same for fetches. The leader
@@ -27,10 +27,10 @@
 #define TICK_NS     (50 * NS_PER_MS)
 #define EXPIRY_NS   (10 * NS_PER_S)
 #define NAME_NS     NS_PER_S           /* how long a request for one name waits for a listing */
-#define TREE_NS     (2500 * NS_PER_MS) /* how long a listing waits for the renewal of its tree */
-#define PROGRESS_NS (5 * NS_PER_S)     /* the interval of progress reports to a patient request */
-#define RETURN_NS   NS_PER_S           /* the time within which a client resends a request after a progress report */
-#define LIST_NS     (15 * NS_PER_S)    /* master_import_list() keeps a failing listing alive for so long */
+#define TREE_NS     (2500 * NS_PER_MS) /* how long a listing waits for the recursive listing of its tree */
+#define PROGRESS_NS (5 * NS_PER_S) /* the interval of progress reports (CV_STORE_WORKS) to a client that accepts them */
+#define RETURN_NS   NS_PER_S       /* the time within which a client resends a request after a progress report */
+#define LIST_NS     (15 * NS_PER_S) /* master_import_list() keeps a failing listing alive for so long */
 
 static void tick_fired(struct loop_timer *timer);
 
@@ -119,7 +119,7 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
 {
     struct master_import *m = d->import;
     const struct listing *l = d->listing;
-    const enum ufs_directory kind = import_kind_of(d); /* this opens the store */
+    const enum ufs_directory kind = import_kind_of(d); /* call this first: it opens the store */
     const enum master_ufs_guess guess = master_ufs_guess(m->ufs, d->attachment);
     const struct flat_page *p =
         w->name.n ? import_flat_preview(&m->flat, d->attachment, import_prefix_of(d), 0, now) : NULL;
@@ -150,7 +150,8 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
     };
 }
 
-/* Makes the plan, and charges its cost. *ret_page is the flat page that a new listing must request, or NULL. */
+/* Plans the query of the store, and charges its cost. *ret_page is the recursive page that a new listing must request,
+ * or NULL. */
 static struct import_plan plan_for(struct import_directory *d, const struct master_import_wait *w, uint64_t now,
                                    struct flat_page **ret_page)
 {
@@ -163,7 +164,7 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
             f.walk =
                 import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
         } else if (p.action == PLAN_QUERY_FLAT) {
-            /* That visit is already counted. */
+            /* If the page was fetched for the directory's date, that fetch has already counted the visit. */
             const bool by_date = !import_flat_page_of(d, w->oldest_ns) && f.has_page;
             *ret_page = by_date ? NULL
                                 : import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d),
@@ -210,9 +211,9 @@ static void suggestion_over(struct loop_job *job)
     free(w);
 }
 
-/* Offers a listing that nobody waits for to the plan. Any thread. */
-static void suggest(struct master_import *m, const struct meta_expiring *listing, uint64_t oldest_ns, uint64_t term,
-                    uint32_t uses)
+/* Proposes a listing that no request waits for. The planner decides whether it runs. Any thread. */
+static void propose_listing(struct master_import *m, const struct meta_expiring *listing, uint64_t oldest_ns,
+                            uint64_t term, uint32_t uses)
 {
     atomic_fetch_add(&m->active, 1);
     struct master_import_wait *w = m->stopping ? NULL : malloc(sizeof(*w));
@@ -245,7 +246,8 @@ static void import_ahead(const struct import_directory *d, uint64_t oldest_ns)
     }
 }
 
-/* Forgetting occupies the directory's listing slot, so that no listing can mark the directory complete meanwhile. */
+/* Starts to forget the directory's files. That runs as the directory's one listing, so that no real listing can mark
+ * the directory complete in the meantime. */
 static void forget_files(struct import_directory *d, struct master_import_wait *w)
 {
     const int r = d->listing ? -CV_BUSY : import_listing_start(d);
@@ -258,7 +260,7 @@ static void forget_files(struct import_directory *d, struct master_import_wait *
     import_listing_next(d->import);
 }
 
-/* Starts or joins the query that w needs. The directory's place must be known. */
+/* Starts or joins the query that w needs. The directory's attachment and prefix must be known. */
 static void admit(struct import_directory *d, struct master_import_wait *w, uint64_t now)
 {
     w->began_ns = now;
@@ -268,7 +270,7 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
         return;
     if (w->forgets)
         return forget_files(d, w);
-    /* Such a directory shows only the names that were looked up. */
+    /* A directory that cannot be listed shows only the names that were looked up. */
     const bool has_all = !w->name.n && import_kind_of(d) == UFS_UNLISTABLE;
     struct master_import *m = d->import;
     if (has_all || (w->known && master_ufs_is_down(m->ufs, d->attachment))) {
@@ -278,7 +280,7 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     if (w->undated.n)
         return import_date_request(d, w);
     struct listing *l = d->listing;
-    /* Delays have shifted the resent request's start. */
+    /* This request is a retry after a progress report. Keep its first oldest_ns, which delays have shifted. */
     if (l && w->changes && l->owed.until_ns && l->owed.session == w->session) {
         w->oldest_ns = min(w->oldest_ns, l->owed.oldest_ns);
         l->owed.until_ns = 0;
@@ -333,7 +335,8 @@ void master_import_placed(struct master_import_place *p, int error)
     atomic_fetch_sub(&m->active, 1);
 }
 
-/* Write-back moves directories, and a renewal does not carry its directory's key. */
+/* Returns whether the directory's known key prefix may be outdated. Write-back moves directories, and the renewal of an
+ * expiring listing does not carry the current prefix. */
 static bool may_have_moved(const struct import_directory *d, const struct master_import_wait *w)
 {
     if (w->uses)
@@ -357,7 +360,7 @@ static void request_run(struct loop_job *job)
         loop_timer_start(m->loop, &m->expiry, now + EXPIRY_NS);
     if (atomic_load(&m->waiting) > bound(master_import_waiting))
         return import_wait_end(w, -CV_BUSY);
-    if (w->term > m->term) { /* another leader may have learnt of changes */
+    if (w->term > m->term) { /* another leader may have learnt of changes since our last term */
         m->term = w->term;
         master_import_forget(m);
     }
@@ -407,12 +410,12 @@ void master_import_used(struct master_import *m, const struct meta_expiring *lis
     if ((uses < IMPORT_RENEW_USES && !listing->in_tree) ||
         uses & (uses - 1)) /* notify the thread ufs only when the count has doubled */
         return;
-    suggest(m, listing, listing->listed_ns + listing->staleness_ns / 2, term, uses);
+    propose_listing(m, listing, listing->listed_ns + listing->staleness_ns / 2, term, uses);
 }
 
 void master_import_list(struct master_import *m, uint64_t directory, uint64_t term)
 {
-    suggest(m, &(struct meta_expiring){.directory = directory}, 0, term, 0);
+    propose_listing(m, &(struct meta_expiring){.directory = directory}, 0, term, 0);
 }
 
 const _Atomic uint16_t *master_import_listings(const struct master_import *m)
@@ -454,7 +457,8 @@ static bool is_nearly_over(const struct master_import_wait *w, uint64_t now)
     return w->deadline_ns - now <= min((w->deadline_ns - w->began_ns) / 8, 3 * NS_PER_S);
 }
 
-/* Tracks the listing's slowest page, so that pages which are always slow do not cost a probe each. */
+/* Tracks the listing's slowest page, so that a store whose pages are always slow is not tested for an outage at each
+ * page. */
 static void watch_pace(struct listing *l, bool is_down)
 {
     const uint64_t progress_ns = l->watch.progress_ns, before_ns = max(l->moved_ns, l->page_ns);
@@ -490,7 +494,7 @@ static void supervise_wait(struct master_import_wait *w, uint64_t now)
         }
         import_wait_end(w, -CV_STORE_WORKS);
     } else if (!l || l->requesting) {
-        const bool has_page = l && l->page_ns; /* a flat listing has no page time until its response */
+        const bool has_page = l && l->page_ns; /* a recursive listing has no page_ns until its response */
         master_ufs_awaited(ufs, w->attachment, has_page ? max(l->moved_ns, l->page_ns) + l->slowest_ns : w->began_ns);
     }
 }

@@ -30,21 +30,21 @@
 
 #define IMPORT_NAMES 500 /* the most names in a batch */
 
-struct master_import; /* opaque */
+struct master_import;
 
 /* --- batches of names --- */
 struct master_import_name {
     struct text name;   /* the name in the namespace, escaped */
     struct text key;    /* the key below the directory's key; empty: equal to the name; "/": the empty key */
     struct text target; /* the target of a symlink */
-    struct text xattrs; /* base/xattr_list.h */
+    struct text xattrs; /* the extended attributes, encoded as in base/xattr_list.h */
     struct text version;
     uint32_t storage_class;
     uint64_t mtime_ns; /* the content's mtime; 0: use that of the identity */
     enum ufs_type type;
     struct ufs_identity identity;
     uint32_t mode, uid, gid; /* mode 0: the store has none */
-    bool unchecked;          /* as in struct meta_import_name */
+    bool unchecked;          /* no LIST has checked whether a directory has this name too */
     bool gone;               /* the name does not exist in the store; no other field is set */
 };
 
@@ -54,16 +54,16 @@ struct import_lookup;
 struct master_import_batch {
     uint64_t directory;
     uint64_t requested_ns; /* when the store was queried; with complete: when the listing began */
-    bool complete;         /* the listing's last batch: the directory has `total` names */
+    bool complete;         /* this is the listing's last batch, and the directory has `total` names */
     bool guess;            /* the listing is speculative */
     uint64_t total;
-    uint64_t took_ns;             /* with complete: how long the listing took; 0: not known */
-    struct directory_date date;   /* the directory's date; set only with `complete` */
-    struct text dated;            /* as in struct meta_import */
-    bool more_here;               /* result, with complete: the namespace has further names, which need a sweep */
+    uint64_t took_ns;           /* with complete: how long the listing took; 0: not known */
+    struct directory_date date; /* the directory's date; set only with `complete` */
+    struct text dated; /* if not empty, an array of struct dated_directory; only these dates are imported then */
+    bool more_here; /* result, with complete: the namespace has names that the listing lacks, which must be removed */
     struct meta_changes *changes; /* collects the resulting changes; may be NULL */
     bool compare_only;            /* only report the changes */
-    struct loop_job job;          /* this and the next field belong to the sink */
+    struct loop_job job;          /* this and the next field are for the use of struct master_import_sink */
     void *sink;
     uint32_t count;
 
@@ -78,48 +78,49 @@ struct master_import_batch {
     struct master_import_name names[];
 };
 
-/* A sweep removes the names that a listing did not contain. */
+/* A request to remove the names of a directory that its complete listing did not contain. */
 struct master_import_sweep {
     uint64_t directory;
-    uint64_t requested_ns;                       /* when the listing began */
-    bool (*listed)(void *arg, struct text name); /* under the namespace's lock, on any thread */
+    uint64_t requested_ns; /* when the listing began */
+    /* Returns whether the listing had this name; runs under the namespace's lock, on any thread. */
+    bool (*listed)(void *arg, struct text name);
     void *arg;
-    struct meta_changes *changes; /* as in struct master_import_batch */
+    struct meta_changes *changes; /* collects the resulting changes; may be NULL */
     bool compare_only;
     struct directory_date date;
-    bool forgets;        /* as in struct master_import_wait */
-    struct loop_job job; /* this and the next field belong to the sink */
+    bool forgets;        /* the removal forgets the directory's files, and no listing has run */
+    struct loop_job job; /* this and the next field are for the use of struct master_import_sink */
     void *sink;
 
     /* The following fields are private to the implementation. */
     struct import_directory *of;
 };
 
-/* A query for a directory's place: its attachment and its key there. */
+/* A query for a directory's location in a store: its attachment, and the prefix of its keys. */
 struct master_import_place {
     uint64_t directory;
     /* The query's results follow. */
     uint32_t attachment;
     struct text prefix;  /* key below the attachment's URI: "" or with a final '/'; copied by master_import_placed() */
-    struct loop_job job; /* this and the next field belong to the sink */
+    struct loop_job job; /* this and the next field are for the use of struct master_import_sink */
     void *sink;
 
     /* The following fields are private to the implementation. */
     struct import_directory *of;
 };
 
-/* The import's interface to the namespace. All calls run on the loop. An asynchronous one completes there exactly once,
- * and never within the call. */
+/* The callbacks through which the import reaches the namespace. All calls run on the loop. An asynchronous one
+ * completes there exactly once, and never within the call. */
 struct master_import_sink {
     void *arg;
     /* Imports names. Completes with master_import_done(), once they are committed or have failed. */
     void (*import)(void *arg, struct master_import_batch *b);
-    /* Finds a directory's place. Completes with master_import_placed(). */
+    /* Finds a directory's attachment and key prefix. Completes with master_import_placed(). */
     void (*place)(void *arg, struct master_import_place *p);
-    /* Removes unlisted names. Completes with master_import_swept(). */
+    /* Removes the names that a listing did not contain. Completes with master_import_swept(). */
     void (*sweep)(void *arg, struct master_import_sweep *s);
-    /* mark() stores a listing's bookmark, or deletes it if `names` is 0, and reports no result. recall() finds it at
-     * once, and puts its key into `key`. Both may be NULL. */
+    /* mark() stores the position of a long listing (its bookmark), or deletes it if `names` is 0, and reports no
+     * result. recall() finds the bookmark at once, and puts its key into `key`. Both may be NULL. */
     void (*mark)(void *arg, const struct rec_bookmark *b);
     bool (*recall)(void *arg, uint64_t directory, struct rec_bookmark *ret, struct buf *key);
     /* Returns the inode of a subdirectory that has no names yet, or 0. May be NULL. */
@@ -127,7 +128,8 @@ struct master_import_sink {
     /* Returns the directory at this path if it has names, or 0. *ret_listed says whether it has all of them. May be
      * NULL. */
     uint64_t (*visited)(void *arg, uint32_t attachment, struct text path, bool *ret_listed);
-    /* Like meta_path_is_small_tree(). May be NULL. */
+    /* Returns whether the directory has subdirectories, and its whole tree is listed and has fewer than `names` names.
+     * May be NULL. */
     bool (*is_small_tree)(void *arg, uint64_t directory, uint32_t names);
     /* Returns an attachment's freeze, without its digest. May be NULL. */
     struct rec_freeze (*freeze)(void *arg, uint32_t attachment);
@@ -140,16 +142,19 @@ void master_import_placed(struct master_import_place *p, int error);
 struct master_import_wait {
     struct text prefix; /* the directory's key according to the caller; empty: not given */
     uint64_t directory;
-    struct text name;            /* the wanted name, or empty for all; valid until the wait ends */
-    struct text undated;         /* as in struct meta_unlisted; valid until the wait ends */
-    uint64_t oldest_ns;          /* a query that began at this time or later is fresh enough */
-    uint64_t staleness_ns;       /* how long the result also serves later requests */
-    uint64_t term;               /* the term of our leadership; 0: not given */
-    bool known;                  /* the namespace has an expired result */
-    bool guess_lacks_name;       /* as in struct meta_unlisted */
-    bool in_tree, wants_listing; /* as in struct meta_unlisted */
+    struct text name; /* the wanted name, or empty for all; valid until the wait ends */
+    /* If not empty, only the dates of these directories are wanted (undated_next()); valid until the wait ends. */
+    struct text undated;
+    uint64_t oldest_ns;    /* a query that began at this time or later is fresh enough */
+    uint64_t staleness_ns; /* how long the result also serves later requests */
+    uint64_t term;         /* the term of our leadership; 0: not given */
+    bool known;            /* the namespace has an expired result */
+    bool guess_lacks_name; /* a fresh speculative listing did not have the name */
+    /* in_tree: a recursive listing of a surrounding tree could renew the directory. wants_listing: list all names, or
+     * only look up `name` if that is too slow. */
+    bool in_tree, wants_listing;
     bool patient;  /* after -CV_STORE_WORKS the client retries, with the same oldest_ns and a new deadline */
-    bool for_time; /* all names are wanted only for the directory's time, as on the way to a file */
+    bool for_time; /* all names are wanted only for the directory's time, as while a path is resolved */
     /* The wait ends with -EINPROGRESS once the first names are imported: see wire/early_page.h. */
     bool wants_early_page;
     bool for_job;                 /* a job lists the directory, perhaps together with the directories before it */
@@ -163,9 +168,9 @@ struct master_import_wait {
     const _Atomic bool *cancelled; /* may be NULL */
     struct loop *loop;             /* the loop that gets `job` when the wait ends */
     struct loop_job job;           /* the caller sets job.run */
-    /* 0: retry the request. -ENOENT: the store has no such name or directory. -CV_DEADLINE, -CV_CANCELLED,
-     * -CV_STOPPING. -CV_BUSY: too many requests wait. -EACCES (only with `known`), -CV_UFS_FAILED and others are the
-     * store's errors, which are logged: see master_ufs_failing(). */
+    /* The result of the wait. 0: retry the request. -ENOENT: the store has no such name or directory. -CV_DEADLINE,
+     * -CV_CANCELLED, -CV_STOPPING. -CV_BUSY: too many requests wait. -EACCES (only with `known`), -CV_UFS_FAILED and
+     * others are the store's errors, which are logged: see master_ufs_failing(). */
     int result;
     bool store_is_down; /* set together with the result -CV_UFS_FAILED */
 
@@ -174,15 +179,15 @@ struct master_import_wait {
     struct master_import *import;
     struct loop_job request_job;
     uint32_t attachment;
-    uint64_t began_ns;  /* when the directory's place in the store was known; 0: not yet */
+    uint64_t began_ns;  /* when the directory's key prefix was known; 0: not yet */
     uint64_t failed_ns; /* when the query failed, or 0; the request then waits to learn whether the store is down */
     bool of_listing;
-    uint32_t uses;               /* not 0: no request waits, and this many have used a listing that expires soon */
+    uint32_t uses;               /* if not 0, no request waits; this counts the uses of a listing that expires soon */
     uint64_t listed_ns, entries; /* the time and size of the expiring listing */
 };
 
 int master_import_new(struct master_ufs *ufs, const struct master_import_sink *sink, struct master_import **ret);
-struct master_import *master_import_free(struct master_import *m); /* after the loop has ended; accepts NULL */
+struct master_import *master_import_free(struct master_import *m); /* call it after the loop has ended; accepts NULL */
 DEFINE_CLEANUP(struct master_import *, master_import_free)
 
 /* Any thread. Builds the wait for a request that got -CV_NOT_LISTED. The caller adds the term, the deadline, the loop
@@ -200,21 +205,22 @@ void master_import_used(struct master_import *m, const struct meta_expiring *lis
 
 /* Any thread. Lists a directory in the background. */
 void master_import_list(struct master_import *m, uint64_t directory, uint64_t term);
-/* Any thread. Returns the bits of the background listings that still run, as in struct meta_request. */
+/* Any thread. Returns a mask with the bit `inode % 64` set for each directory whose background listing still runs. */
 uint64_t master_import_being_listed(const struct master_import *m);
 
-/* Any thread. Returns the counts of all running listings, as in struct meta_request. */
+/* Any thread. Returns the counts of running listings, indexed by the directory's inode % META_LISTING_COUNTS. */
 const _Atomic uint16_t *master_import_listings(const struct master_import *m);
 
 /* Any thread. Invalidates all prefetched keys, because a store may have changed. */
 void master_import_forget(struct master_import *m);
-/* Invalidates the prefetched keys of writable attachments only. Call it before the namespace records a step of
- * write-back. */
+/* Invalidates the prefetched keys of writable attachments only. Call it before the namespace records that write-back
+ * has changed a store. */
 void master_import_forget_writable(struct master_import *m);
 
-/* Ends all waits, and refuses new ones. The sink must still complete its calls. Do not call it on the loop. */
+/* Ends all waits, and refuses new ones. Pending calls to the namespace must still complete. Do not call it on
+ * the loop. */
 void master_import_stop(struct master_import *m);
-/* Waits until the sink has completed its calls. Call it before master_ufs_stop(). */
+/* Waits until all calls to the namespace have completed. Call it before master_ufs_stop(). */
 void master_import_end(struct master_import *m);
 
 /* Counters since the start. Any thread may read them. */

@@ -35,7 +35,8 @@ void import_bookmark_resume(struct listing *l)
     }
 }
 
-/* A bookmark would forget the names that were left out. Only the key of a cursor resumes a listing in any store. */
+/* Saves no position once names were left out, because a resumed listing would forget them. The position must also be
+ * the cursor's last key, since only that resumes a listing in every store. */
 void import_bookmark_offer(struct listing *l, uint64_t names)
 {
     if (names < l->mark_names + bound(master_bookmark_names) || l->mark_key.n || l->cursor.by_levels ||

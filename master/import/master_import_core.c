@@ -32,17 +32,18 @@ static bool leads(const struct master_import_core *c)
 
 /* ---- batches ------------------------------------------------------------------------------------------------------------ */
 
-/* One batch or sweep in progress: prepare --> (rows from disk) --> applier --> done. It is prepared again if its rows
- * were evicted. A sweep repeats these steps for each page of names. */
+/* One import of a batch of names, or one removal of unlisted names, in progress: prepare --> (rows from disk) -->
+ * applier --> done. It is prepared again if its rows were evicted. A removal repeats these stages for each page of
+ * names. */
 struct importing {
     struct master_request base; /* must be the first field: request chains point here */
     struct master_import_core *c;
-    struct master_import_batch *batch; /* NULL: this is a sweep, not a batch */
+    struct master_import_batch *batch; /* NULL: this removes unlisted names, and imports none */
     struct master_import_sweep *sweep;
     struct io_op fetch;
     struct loop_timer retry;
     uint32_t retries;
-    struct buf vacated; /* inodes of directories whose names are still to be swept */
+    struct buf vacated; /* inodes of vacant directories whose names must still be removed */
     struct meta_import what;
     struct meta_import_name names[];
 };
@@ -63,7 +64,7 @@ static bool has_no_name(void *arg, struct text name)
     return false;
 }
 
-/* Sweeps all names of a vacant directory, because the store has lost its whole tree. */
+/* Removes all names of a vacant directory, because the store has lost its whole tree. */
 static void sweep_vacated(struct importing *x)
 {
     x->what = (struct meta_import){.requested_ns = x->what.requested_ns, .listed = has_no_name, .vacated = &x->vacated};
@@ -80,7 +81,7 @@ static void import_end(struct importing *x, int error)
         return next_page(x);
     if (b && !x->what.listed)
         b->more_here = x->what.more_here;
-    if (x->what.listed == has_no_name && error == -ESTALE) /* the directory was removed during the sweep */
+    if (x->what.listed == has_no_name && error == -ESTALE) /* the directory was itself removed in the meantime */
         error = 0;
     if (error == 0 && x->vacated.n)
         return sweep_vacated(x);
@@ -135,8 +136,8 @@ static void push_prepared(struct loop_job *job)
     }
 }
 
-/* Collects the batches of one iteration, so that they wake the applier once. A flat page may have a thousand
- * directories. */
+/* Queues a prepared batch for the applier. The batches of one iteration are pushed together, so that they wake it once.
+ * One recursive page may have a thousand directories. */
 static void import_push(struct importing *x)
 {
     if (!x->c->prepared.n)
@@ -150,7 +151,8 @@ static void import_prepare(struct importing *x)
     struct master_core *core = x->c->core;
     if (!leads(x->c))
         return import_end(x, -CV_NOT_LEADER);
-    if (x->batch && x->what.count && core->refuses_new && core->disk_held) /* a listing has used up the reserve */
+    /* A listing has used up the disk's reserve. */
+    if (x->batch && x->what.count && core->refuses_new && core->disk_held)
         return import_end(x, -ENOSPC);
     master_core_read_lock(core);
     int r = meta_prepare(core->meta, &x->base.meta);
@@ -272,7 +274,7 @@ static void core_import(void *arg, struct master_import_batch *b)
     loop_post(c->loop, &b->job);
 }
 
-/* ---- bookmarks: the key is one byte of the directory's number, which bounds what abandoned listings leave ---- */
+/* ---- saved positions of listings. The key is one byte of the inode, so abandoned listings leave few records ---- */
 
 static void core_mark(void *arg, const struct rec_bookmark *b)
 {
@@ -305,7 +307,7 @@ static bool core_recall(void *arg, uint64_t directory, struct rec_bookmark *ret,
 
 /* ---- places --------------------------------------------------------------------------------------------------------------- */
 
-/* A query for a directory's place. It uses MSG origin, as a worker does for a file. */
+/* A query for a directory's attachment and key prefix. It uses MSG origin, as a worker does for a file. */
 struct placing {
     struct master_import_core *c;
     struct master_import_place *place;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The import's sink in the real namespace. It passes batches of names to the applier like any other request, and finds
- * a directory's place in its store. It runs on the loop of master_ufs.h, to which the applier returns these requests.
+ * Connects the import of a store's names to the real namespace, by implementing struct master_import_sink. It passes
+ * batches of names to the applier like any other request, and finds a directory's key prefix in its store. It runs on
+ * the loop of master_ufs.h, to which the applier returns these requests.
  */
 #pragma once
 
@@ -9,12 +10,13 @@
 #include "master/core/master_core.h"
 #include "master/import/master_import.h"
 
-struct master_import_core; /* opaque */
+struct master_import_core;
 
-/* Call before the applier starts. Errors: -ENOMEM; -ENOSPC if it has too many home loops. */
+/* Creates the import's connection to the namespace. Call it before the applier starts. Errors: -ENOMEM; -ENOSPC if the
+ * applier has too many loops. */
 int master_import_core_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                            struct master_import_core **ret);
-/* No call may be pending; accepts NULL. */
+/* Frees the connection to the namespace. No call may be pending. Accepts NULL. */
 struct master_import_core *master_import_core_free(struct master_import_core *c);
 DEFINE_CLEANUP(struct master_import_core *, master_import_core_free)
 

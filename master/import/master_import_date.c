@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds the dates of directories (attachment/directory_date.h) that a request is about to show. A date needs the
- * directory's first page of names. That is its preview, so a path through the directory would have paid for it anyway.
+ * directory's first page of names. That page is its *preview*, which a path through the directory would have paid for
+ * anyway.
  *
- * - For several siblings, one flat page of their parent comes first. It may have them all.
+ * - For several siblings, one page of a recursive listing of their parent comes first. It may have them all.
  * - A directory without objects borrows the time of its last subdirectory, unless it is crowded or the top of the
  *   attachment.
  * - An empty directory has the time of its marker, and a large one that of the newest object in its first page.
  *
- * A walk lists a directory just after it has seen its time. So in a plain attachment, the page also serves that
+ * A walk lists a directory just after it has seen its time. So where import_is_plain() holds, the page also serves that
  * listing.
  */
 #include <errno.h>
@@ -17,12 +18,12 @@
 #include "master/import/master_import_internal.h"
 
 #define FLAT_SIBLINGS 4u /* a flat (recursive) page is worth trying for at least this many sibling directories */
-#define FLAT_NS       (2 * NS_PER_S) /* the timeout of the flat page; each directory is then queried alone */
-#define LISTS_NS      (5 * NS_PER_S) /* how long a page may serve a listing */
+#define FLAT_NS       (2 * NS_PER_S) /* the timeout of the recursive page; each directory is then queried alone */
+#define LISTS_NS      (5 * NS_PER_S) /* how long a page that was fetched for a date may serve a listing */
 
 struct dating;
 
-/* The search for one directory's date, or the request of the flat page. */
+/* The search for one directory's date, or the request of the parent's recursive page. */
 struct search {
     struct dating *of;
     struct ufs_op op;
@@ -35,7 +36,7 @@ struct search {
 struct dating {
     struct list link;
     struct import_lookup
-        /* Holds the waiting requests; its name is their list of directories, and its `extra` has the results. */
+        /* Has the waiting requests. Its name lists their directories, and its `extra` has the results. */
         *lookup;
     uint64_t oldest_ns;
     uint32_t count, running;
@@ -48,8 +49,8 @@ static struct master_import *import_of(const struct dating *g)
     return g->lookup->of->import;
 }
 
-/* Completes the request for dates. A policy may allow listings only deeper in the tree. A refused directory keeps its
- * current time. */
+/* Completes the request for dates. A directory whose listing was refused keeps its current time, because a bucket
+ * policy may allow listings only deeper in the tree. */
 static void dating_end(struct dating *g)
 {
     struct import_lookup *k = g->lookup;
@@ -135,7 +136,8 @@ static int read_entry(struct ufs_op *op, const struct ufs_entry *e)
     return 0;
 }
 
-/* Returns 1 if s->prefix is now that of a subdirectory, whose time the directory borrows. */
+/* Takes a directory's date from a page. Returns 1 if s->prefix is now that of a subdirectory, whose time the directory
+ * borrows. */
 static int read_page(struct search *s, const struct flat_page *p)
 {
     const struct text prefix = import_text(&s->prefix);
@@ -158,7 +160,8 @@ static int read_page(struct search *s, const struct flat_page *p)
 
 static void search_continue(struct search *s);
 
-/* Programs often attach a bucket, and then change it. So the preview of the top directory is not kept. */
+/* Handles the first page of a directory, and caches it. The page of the top directory is not cached, because programs
+ * often change a bucket right after they attach it. */
 static void on_preview(struct ufs_op *op)
 {
     struct search *s = container_of(op, struct search, op);
@@ -217,8 +220,9 @@ static void on_flat_page(struct ufs_op *op)
     search_all(s->of);
 }
 
-/* A program that visits many directories by path earns flat (recursive) pages, as its lookups in them would. */
-static struct flat_page *buy_page(const struct dating *g)
+/* Returns a page of a recursive listing to request, or NULL. A program that visits many directories by path earns such
+ * pages, as its lookups in them would. */
+static struct flat_page *earned_page(const struct dating *g)
 {
     const struct import_directory *d = g->lookup->of;
     struct master_import *m = d->import;
@@ -238,7 +242,7 @@ static void dating_begin(struct dating *g)
     tree.n = import_common_tree(tree, import_text(&g->searches[g->count - 1].prefix));
     s->of = g;
     if (open_store(g, &u) == 0)
-        s->page = lacking >= FLAT_SIBLINGS ? page_new(g, tree) : lacking && g->count == 1 ? buy_page(g) : NULL;
+        s->page = lacking >= FLAT_SIBLINGS ? page_new(g, tree) : lacking && g->count == 1 ? earned_page(g) : NULL;
     if (!s->page)
         return search_all(g);
     const struct text after = import_text(&s->page->after);

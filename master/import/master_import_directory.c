@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The import's basic objects: the state of each directory, the waiting requests, and the batches of names for the
- * sink. */
+/* Manages the state that all imports from stores share: each directory's entry, the waiting requests, and the batches
+ * of names for the namespace. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -131,7 +131,8 @@ struct text import_prefix_of(const struct import_directory *d)
     return (struct text){(const char *)d->prefix.p, (uint32_t)d->prefix.n};
 }
 
-/* Allocates the exact size, because a buffer would start at 256 bytes and many idle directories are kept. */
+/* Stores the directory's key prefix. It allocates the exact size, because a buffer would start at 256 bytes and many
+ * idle directories are kept. */
 int import_set_prefix(struct import_directory *d, struct text prefix)
 {
     uint8_t *p = realloc(d->prefix.p, prefix.n + 1);
@@ -153,7 +154,8 @@ uint64_t import_as_of_ns(const struct import_directory *d)
     return f.versions ? f.as_of_ns : 0;
 }
 
-/* Before it is frozen, a closed attachment may still have a directory without all its names. */
+/* Serves a wait from the frozen rows. In the state FREEZE_CLOSED, an attachment may still have a directory without all
+ * its names. */
 bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w)
 {
     const struct rec_freeze f = import_freeze_of(d);
@@ -185,8 +187,8 @@ uint64_t import_outdated_ns(struct master_import *m, uint32_t attachment)
     return max((uint64_t)m->forgotten_ns, master_ufs_is_writable(m->ufs, attachment) ? (uint64_t)m->written_ns : 0);
 }
 
-/* In mode fs a directory is listed only once, so a name that its page lacks stays hidden. So a writable attachment uses
- * a page for 10 s at most. */
+/* Limits a writable attachment to cached pages of the last 10 s. In mode fs a directory is listed only once, so a name
+ * that its page lacks would stay hidden. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment)
 {
     const uint64_t now = clock_ns(), recent_ns = now - min(now, 10 * NS_PER_S);
@@ -198,7 +200,7 @@ const struct flat_page *import_flat_page_of(const struct import_directory *d, ui
     const uint64_t forgotten_ns = max(import_flat_oldest_ns(d->import, d->attachment), d->removed_ns);
     const struct flat_page *p = import_flat_find(&d->import->flat, d->attachment, import_prefix_of(d),
                                                  max(oldest_ns, forgotten_ns), clock_ns());
-    /* The attachment's parameters may have changed since. */
+    /* Ignore a page that was listed under other parameters of the attachment. */
     if (!p || p->restores != master_ufs_restores(d->import->ufs, d->attachment))
         return NULL;
     return p->described == (master_ufs_guess(d->import->ufs, d->attachment) == GUESS_LISTED) ? p : NULL;

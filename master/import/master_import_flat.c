@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Caches pages of recursive bucket listings, so that one LIST request serves many directories. */
+/* Caches pages of recursive (flat) bucket listings, so that one LIST request serves many directories. */
 #include "master/import/master_import_flat.h"
 
 #include <stdio.h>
@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "attachment/object_record.h"
 
-#define KEEP_NS      (60 * NS_PER_S) /* the lifetime of pages and credit */
-#define TOP_NS       NS_PER_S        /* how long other pages wait for one from the top of a tree */
+#define KEEP_NS      (60 * NS_PER_S) /* the lifetime of cached pages, and of the credit that pays for new ones */
+#define TOP_NS       NS_PER_S        /* how long other pages wait for a page that begins at the top of a tree */
 #define PAGE_PRICE   8u
 #define FOUND_CREDIT 4u
 #define CREDIT_MAX   (4 * PAGE_PRICE)
@@ -80,7 +80,8 @@ bool flat_page_has_below(const struct flat_page *p, struct text prefix)
     return first < flat_page_count(p) && import_is_below(key_at(p, first), prefix);
 }
 
-/* A directory without a key in the page is newer than the page. */
+/* Returns whether the page has all keys of the directory. If the page has none of them, the directory is newer than the
+ * page. */
 static bool has_directory(const struct flat_page *p, struct text prefix)
 {
     const int order = text_compare(prefix, import_text(&p->after));
@@ -91,7 +92,7 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
     return flat_page_has_below(p, prefix) && (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
-/* The key is the prefix with ".~" in place of its final '/', since '.' sorts just before '/'. */
+/* Builds the prefix with ".~" in place of its final '/', since '.' sorts just before '/'. */
 int import_key_before(struct text prefix, struct buf *key)
 {
     assert(prefix.n);
@@ -165,7 +166,8 @@ bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry
     return true;
 }
 
-/* `first` is the first object below the directory. If that is the directory's marker, it has the attributes. */
+/* Builds a directory's entry from `first`, the first object below it. If that object is the directory's marker, it has
+ * the attributes. */
 static struct ufs_entry directory_of(const struct flat_page *p, struct ufs_entry first, uint32_t key_n)
 {
     if (!p->restores || first.key.n != key_n)

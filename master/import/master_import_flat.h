@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A cache of pages of flat (recursive) listings. A bucket lists 1,000 keys of many directories for the price of one
- * directory. So when programs visit many directories, a listing requests a flat page that begins at its directory. The
- * page stays here for a minute, and serves every directory whose keys it has completely. Names enter the namespace only
- * when a request needs their directory, or is about to.
+ * Caches pages of flat (recursive) bucket listings, so that one LIST serves many directories. A bucket lists 1,000 keys
+ * of many directories for the price of one directory. So when programs visit many directories, a listing requests a
+ * flat page that begins at its directory. The page stays here for a minute, and serves every directory whose keys it
+ * has completely. Names enter the namespace only when a request needs their directory, or is about to.
  *
  * If the visits are shuffled, one page begins at the top of their tree instead: it may cover the whole tree.
  *
@@ -31,7 +31,8 @@ static inline bool import_is_below(struct text key, struct text prefix)
 
 /* Returns the length of the nearest directory above prefix that also contains other. */
 uint32_t import_common_tree(struct text prefix, struct text other);
-/* Appends a key that sorts just before the directory's first key, with very few others between. Errors: -ENOMEM. */
+/* Appends a key that sorts just before the directory's first key, with very few keys between the two.
+ * Errors: -ENOMEM. */
 int import_key_before(struct text prefix, struct buf *key);
 
 struct flat_page {
@@ -43,19 +44,20 @@ struct flat_page {
     bool from_top;           /* `after` is the prefix of a tree, and the page begins with the tree's first key */
     bool last;               /* the page has all remaining keys of its tree; otherwise it ends at its last key */
     bool described;          /* the page has only the entries of its first directory, with their metadata */
-    bool preview;            /* the page has the entries of the one directory `after` */
+    bool preview;            /* the page is a preview: it has only the direct entries of the directory `after` */
     bool restores;           /* the page was listed with attributes */
     bool for_date;           /* the page was requested for the date of a directory */
     uint64_t lists_until_ns; /* with for_date: the page may serve a listing until this time */
-    uint64_t newest_ns; /* in a preview: the time of the newest object in the first page, which may be the marker */
+    /* In a one-directory page: the time of the newest object in its first page, which may be the directory's marker. */
+    uint64_t newest_ns;
     struct buf objects, keys;
 };
 
 struct flat_account {
     uint32_t attachment, credit;
     uint64_t visited_ns;
-    struct buf previous; /* the last directory that no page had */
-    uint32_t steps_back; /* visits since the last page that sort before their predecessor */
+    struct buf previous; /* the last visited directory that no cached page covered */
+    uint32_t steps_back; /* visits since the last page to a directory that sorts before the one visited before it */
     uint64_t top_ns;     /* when a page from the top of a tree was requested */
     bool awaits_top;
 };
@@ -72,17 +74,18 @@ void import_flat_fini(struct import_flat *f);
 /* Returns a page that has all keys of the directory and was requested at oldest_ns or later, or NULL. */
 const struct flat_page *import_flat_find(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                          uint64_t oldest_ns, uint64_t now);
-/* Returns the directory's preview if it was requested at oldest_ns or later. */
+/* Returns the cached page of the directory's direct entries (its preview), if it was requested at oldest_ns
+ * or later. */
 const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                             uint64_t oldest_ns, uint64_t now);
-/* Returns any page or preview of the directory, even one that may not serve a listing. */
+/* Returns any cached page that covers the directory, even one that may not serve a listing. */
 const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                         uint64_t oldest_ns, uint64_t now);
-/* Counts a program's visit to this directory. `found` means that a page has it. Returns an empty page for the caller to
- * request, or NULL. */
+/* Counts a program's visit to this directory, which earns credit for a recursive listing. `found` means that a cached
+ * page covers it. Returns an empty page for the caller to request, or NULL. */
 struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
                                     uint64_t now);
-/* Takes over a filled page. */
+/* Adds a filled page to the cache, which then owns it. */
 void import_flat_keep(struct import_flat *f, struct flat_page *p);
 /* Frees the pages that are too old for any use. */
 void import_flat_expire(struct import_flat *f, uint64_t now);
@@ -94,7 +97,7 @@ struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* call it in the order of keys. Errors: -ENOMEM */
 size_t flat_page_count(const struct flat_page *p);
-/* Records that a lookup has used this preview. A later listing of the directory then queries the store again. */
+/* Records that a lookup has used this cached page. A later listing of the directory then queries the store again. */
 void flat_page_note_lookup(const struct flat_page *p);
 /* Finds a key in the page. *ret borrows from the page. */
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The import's internal state. A directory that requests wait for is a struct import_directory, found by its inode. It
- * has its running lookups of single names, and at most one listing. An idle one is kept a while for its counters, so
- * that a walk over many names becomes a listing. All fields but the atomic ones belong to the thread ufs. Each file
- * calls those below it:
+ * The internal state of the import of names from stores. A directory that requests wait for is a struct
+ * import_directory, found by its inode. It has its running lookups of single names, and at most one listing. An idle
+ * one is kept a while for its counters, so that a walk over many names becomes a listing. All fields but the atomic
+ * ones belong to the thread ufs. Each file calls those below it:
  *
  *      master_import_request.c    converts between the namespace's requests and their waits
  *      master_import.c            admits and supervises waiting requests
@@ -31,42 +31,46 @@
 #include "wire/freeze.h"
 
 #define IMPORT_BUCKETS     32768u
-#define IMPORT_RESPONSE_MS 30000u /* this much silence ends an attempt */
+#define IMPORT_RESPONSE_MS 30000u /* an attempt fails when the store is silent for this long */
 
 struct listing {
     struct import_directory *of;
-    struct list link; /* link in `queued` until the listing may begin, in `awaiting`, or in a renewal's list */
+    /* Link in `queued` until the listing may begin, in `awaiting`, or in the list of a tree's recursive listing. */
+    struct list link;
     struct ufs_op op;
     uint64_t requested_ns, page_ns;          /* when the first and the latest page were requested; 0: not yet */
-    bool begun, requesting, more, importing; /* importing: the sink has a batch or the sweep */
+    bool begun, requesting, more, importing; /* importing: the namespace has a batch or a removal to do */
     bool progress;                           /* the current page has delivered entries */
-    bool guess;                    /* the listing is speculative, and continues while its directory has credit */
-    uint32_t page_price;           /* the credit that a speculative listing pays for each page */
-    struct ufs_watch watch;        /* imports and the sweep count as the listing's progress, too */
-    uint64_t begun_ns;             /* the real start; requested_ns may be that of an older page or bookmark */
+    bool guess; /* the listing is speculative, and continues only while its directory's lookups have paid for it */
+    /* The price of each page of a speculative listing, in HEADs, which the directory's lookups must have earned. */
+    uint32_t page_price;
+    struct ufs_watch watch; /* the listing's progress, which includes imports and the removal of unlisted names */
+    /* When the listing really began; requested_ns may be the time of an older cached page or resumed listing. */
+    uint64_t begun_ns;
     uint64_t moved_ns, slowest_ns; /* the listing's progress at the last tick, and its longest wait for progress */
     bool was_down;                 /* the store was down during the listing, so the duration is meaningless */
     bool gave_up;                  /* the listing may have stopped retrying, so its requests stay for the next one */
-    struct flat_page *flat;        /* a page to request first */
-    bool given;                    /* the listing was started with its keys: see import_listing_give() */
-    bool awaits_tree;              /* see import_tree_await() */
-    uint32_t tree_pages;           /* pages of a tree's renewal that this listing has waited for */
-    bool from_flat;                /* a cached flat page may have the directory's keys */
-    bool in_flat_tree;             /* a flat page had the keys of the directory and of its subdirectories */
-    uint64_t oldest_ns;            /* the earliest acceptable time of a cached flat page */
-    bool forgets;                  /* the listing requests no pages, and only removes names */
+    struct flat_page *flat;        /* a page of a recursive listing to request first */
+    bool given;                    /* the listing began with a page that has all its keys: see import_listing_give() */
+    bool awaits_tree;    /* the listing waits for the recursive listing of its tree: see import_tree_await() */
+    uint32_t tree_pages; /* the pages of its tree's recursive listing that this listing has waited for */
+    bool from_flat;      /* a cached page of a recursive listing may have the directory's keys */
+    bool in_flat_tree;   /* one recursive page had the keys of the directory and of its subdirectories */
+    uint64_t oldest_ns;  /* a cached page must have been requested at this time or later */
+    bool forgets;        /* the listing requests no pages, and only removes names */
     bool failed;
     int error;
     struct ufs_cursor cursor;
-    bool restarts;       /* the listing starts over once the sink has finished */
+    bool restarts;       /* the listing starts over once the namespace has finished the current batch */
     struct buf after;    /* last key seen */
-    struct buf children; /* as in struct import_walk */
+    struct buf children; /* the subdirectories' keys, each with a final zero */
     uint32_t child_count;
     struct import_names names;
     struct import_seen seen;
     struct directory_date date;
     struct master_import_sweep sweep;
-    struct meta_changes changes;  /* with reports_changes; the sink owns it during a batch or the sweep */
+    /* Set if reports_changes; the namespace owns it during a batch or the removal of unlisted names. */
+    struct meta_changes changes;
     struct meta_changes left_out; /* names that cannot be shown */
     bool reports_changes;         /* a waiting request wants the changes */
     struct {                      /* a caller that got -CV_STORE_WORKS and will return for the changes */
@@ -82,7 +86,7 @@ struct listing {
     /* The following fields let an interrupted listing resume (master_import_bookmark.c). */
     uint64_t names_before; /* names imported by the listing that this one resumes; `seen` lacks them */
     uint64_t mark_names;   /* the number of seen names up to mark_key */
-    struct buf mark_key;   /* the key of the next bookmark, until the names before it are imported */
+    struct buf mark_key;   /* the position to save next, once the names before it are imported */
 };
 
 struct import_lookup {
@@ -90,22 +94,23 @@ struct import_lookup {
     struct list link, waits;
     struct ufs_op op;
     struct ufs_watch watch;
-    struct ufs_op below;  /* in a bucket, runs beside op and checks for keys below the name */
+    struct ufs_op below;  /* in a bucket, a LIST that runs at the same time as op, and checks for keys below the name */
     uint32_t questions;   /* how many of `op` and `below` still run */
     struct buf name, key; /* key: below the attachment's URI */
     uint64_t requested_ns;
     enum meta_sought sought;
-    bool known;        /* the namespace has the name, and removes it if the store has lost it */
-    bool overtaken;    /* a listing has imported names during this lookup; it may be older, and include this name */
+    bool known; /* the namespace has the name, and removes it if the store has lost it */
+    /* A listing has imported names during this lookup; that listing may be older, and may include this name. */
+    bool overtaken;
     bool head_only;    /* the HEAD's result decides whether to check for keys below the name */
     bool alone;        /* no directory of the same name is expected beside the object */
-    bool no_directory; /* a fresh page shows no directory of this name, so the HEAD decides alone */
+    bool no_directory; /* a fresh cached page shows no directory of this name, so the HEAD decides alone */
     bool beside;       /* a directory of the same name exists too */
     bool by_list;      /* the HEAD was refused, so op is a listing */
     bool other;        /* the found entry has another name */
     struct ufs_entry found;
     struct buf extra;          /* storage for `found`: a symlink's target, or xattrs */
-    struct flat_page *preview; /* the page that `below` fills; may be NULL */
+    struct flat_page *preview; /* the page of direct entries that `below` fills; may be NULL */
 };
 
 struct import_directory {
@@ -113,22 +118,23 @@ struct import_directory {
     struct list link, idle; /* links in the hash table, and in the list of idle directories */
     uint64_t inode;
     bool compare_only;    /* listings of this entry change nothing; the same inode may also have an ordinary entry */
-    bool placing, placed; /* placed: attachment and prefix are known */
+    bool placing, placed; /* the attachment and prefix are being queried; they are known */
     struct master_import_place place;
     uint32_t attachment;
     struct buf prefix;
-    struct list parked; /* requests that wait until the directory's place in the store is known */
+    struct list parked; /* requests that wait until the directory's attachment and prefix are known */
     struct list lookups;
     struct list waits; /* requests that wait for the listing */
     struct listing *listing;
     struct import_account account;
-    uint64_t removed_ns;              /* when a name was found to be gone: older flat pages may still have it */
-    uint64_t missed_ns, missed_name;  /* when a lookup last found nothing; the hash of that name */
-    uint64_t date_refused_ns;         /* when the store refused to list the directory for its date */
-    struct import_lookup *previewing; /* a nameless lookup that only fetches the preview; may be NULL */
+    uint64_t removed_ns;             /* when a name was found to be gone; older cached pages may still have it */
+    uint64_t missed_ns, missed_name; /* when a lookup last found nothing; the hash of that name */
+    uint64_t date_refused_ns;        /* when the store refused to list the directory for its date */
+    /* A lookup without a name that only fetches the directory's first page (its preview); may be NULL. */
+    struct import_lookup *previewing;
 };
 
-/* A listed directory with many subdirectories. */
+/* The progress of a program through a listed directory with many subdirectories. */
 struct import_walk {
     uint32_t attachment;
     uint64_t inode, used_ns;
@@ -140,7 +146,7 @@ struct import_walk {
     uint32_t steps;      /* subdirectories that were visited in order */
     uint32_t keys_each;  /* the observed number of keys below a child */
     bool has_small_leaf; /* the child that was listed last has few files, and no directory */
-    bool in_flat_tree;   /* one flat page had all subdirectories, so no listings are needed ahead */
+    bool in_flat_tree;   /* one recursive page had all subdirectories, so none needs to be prefetched */
 };
 
 struct master_import {
@@ -156,20 +162,23 @@ struct master_import {
     struct loop_timer tick, expiry;
     struct import_flat flat;
     struct import_walk walks[16];
-    struct list spans, awaiting; /* flat listings that run ahead of a walk, and the listings that wait for one */
+    /* Recursive listings that prefetch for a tree walk, and the listings that wait for one of them. */
+    struct list spans, awaiting;
     struct list datings;
-    struct listing *buyer; /* the latest listing with a flat page to fetch, until that arrives; or NULL */
+    struct listing *buyer; /* the latest listing that has a recursive page to fetch, until that arrives; or NULL */
     uint32_t span_count;
     void (*span_ended)(struct master_import *m);
-    struct list renewals;             /* running renewals of trees (master_import_tree.c), the oldest first */
-    struct loop_timer renewals_timer; /* continues the renewals */
-    struct list undecided;            /* listings that await a tree, and have to choose their next page */
-    uint32_t given_count;             /* listings that were started by import_listing_give() */
+    /* Running recursive listings that refresh whole trees (master_import_tree.c), the oldest first. */
+    struct list renewals;
+    struct loop_timer renewals_timer; /* continues the recursive listings in `renewals` */
+    /* Listings that wait for their tree's recursive listing, and must choose the next page to wait for. */
+    struct list undecided;
+    uint32_t given_count; /* listings that were started by import_listing_give() */
     uint64_t term;
-    _Atomic uint64_t forgotten_ns; /* flat pages from before this time are invalid */
-    _Atomic uint64_t written_ns;   /* flat pages of writable attachments from before this time are invalid */
+    _Atomic uint64_t forgotten_ns; /* cached pages from before this time are invalid */
+    _Atomic uint64_t written_ns;   /* cached pages of writable attachments from before this time are invalid */
     _Atomic uint64_t uses[4096];   /* uses of expiring listings: a hash in the high half, a count in the low one */
-    _Atomic uint16_t reported[64]; /* counts of the background listings, by their directory's bit */
+    _Atomic uint16_t reported[64]; /* counts of the background listings, indexed by the directory's inode % 64 */
     _Atomic uint16_t listing_counts[META_LISTING_COUNTS]; /* see master_import_listings() */
     _Atomic bool stopping;
     _Atomic uint32_t active; /* running lookups and listings */
@@ -180,14 +189,14 @@ struct master_import {
 void import_tree_init(struct master_import *m);
 void import_tree_stop(struct master_import *m);
 void import_tree_fini(struct master_import *m);
-/* Returns whether the directory was the top of a walk whose keys fit into one page. */
+/* Returns whether the directory's whole tree was listed, and its keys fit into one page. */
 bool import_tree_is_small(const struct import_directory *d);
-/* Counts a use of a directory that has expired or soon will, and whose renewal alone would cost `heads` HEADs. Returns
- * whether a tree around it is being renewed. */
+/* Counts a use of a directory that has expired or soon will, as credit for one recursive listing of a surrounding tree.
+ * Refreshing the directory alone would cost `heads` HEADs. Returns whether such a listing runs. */
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now);
-/* Returns whether a running renewal can reach this directory within a few pages. */
+/* Returns whether a running recursive listing of a tree can reach this directory within a few pages. */
 bool import_tree_brings(const struct import_directory *d, uint64_t now);
-/* Takes a listing out of the queue. It gets its keys from that renewal, or is queued again. */
+/* Takes a listing out of the queue. It gets its keys from the recursive listing of its tree, or is queued again. */
 void import_tree_await(struct listing *l);
 void import_tree_leave(struct listing *l);
 
@@ -195,17 +204,18 @@ void import_tree_leave(struct listing *l);
 /* Resumes where an earlier listing stopped, if that one is recent enough for all waiting requests. Call before the
  * first page. */
 void import_bookmark_resume(struct listing *l);
-/* Offers l->after as a bookmark. The keys up to it have yielded this many names. */
+/* Offers l->after as the position at which an interrupted listing could resume. The keys up to it have yielded `names`
+ * names. */
 void import_bookmark_offer(struct listing *l, uint64_t names);
-/* Stores the pending bookmark once its names are imported, or deletes the stored one if `complete`. */
+/* Saves the offered position once its names are imported, or deletes the saved one if `complete`. */
 void import_bookmark_save(struct listing *l, bool complete);
 
 /* --- master_import_directory.c */
 struct import_directory *import_find(struct master_import *m, uint64_t inode, bool compare_only); /* NULL if absent */
 struct import_directory *import_find_or_add(struct master_import *m, uint64_t inode,
                                             bool compare_only); /* NULL: no memory */
-/* Like import_find_or_add(), for a caller that knows the place. Also returns NULL if the directory has another place,
- * or is being placed. */
+/* Like import_find_or_add(), for a caller that knows the directory's attachment and prefix. Also returns NULL if the
+ * directory has other ones, or they are being queried. */
 struct import_directory *import_find_at(struct master_import *m, uint64_t inode, uint32_t attachment,
                                         struct text prefix);
 /* Moves the directory to the idle list, if it has no more work. */
@@ -217,8 +227,8 @@ int import_set_prefix(struct import_directory *d, struct text prefix); /* Errors
 struct rec_freeze import_freeze_of(const struct import_directory *d);
 /* Returns the value for ufs_op.as_of_ns in the directory's requests. */
 uint64_t import_as_of_ns(const struct import_directory *d);
-/* Returns whether a freeze has ended the wait. If not, w may now wait for all names, because a lookup would show the
- * current object. */
+/* Ends the wait if the attachment is frozen, and returns whether it did. If not, w may now wait for all names, because
+ * a lookup would show the current object. */
 bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w);
 /* Hadoop's older connectors and EMR mark a directory with an empty object of this suffix. Write-back would not move or
  * delete it with its directory, so it stays a file in writable attachments. */
@@ -228,24 +238,24 @@ bool import_reads_markers(const struct import_directory *d);
 struct text import_marked_folder(const struct import_directory *d, struct text name, const struct ufs_entry *e);
 /* Returns the time before which fetched keys of the attachment may lack a change that we know of. */
 uint64_t import_outdated_ns(struct master_import *m, uint32_t attachment);
-/* Returns the time before which the attachment's flat pages are invalid. */
+/* Returns the time before which the attachment's cached pages are invalid. */
 uint64_t import_flat_oldest_ns(struct master_import *m, uint32_t attachment);
 const struct flat_page *import_flat_page_of(const struct import_directory *d, uint64_t oldest_ns); /* NULL: none */
-/* Returns whether the directory is *plain*: in a read-only bucket that we may list ahead, and whose metadata we do not
- * show. */
+/* Returns whether the directory is *plain*: its bucket is read-only, allows speculative listings, and does not show the
+ * objects' metadata as attributes. */
 bool import_is_plain(const struct import_directory *d);
 bool import_has_unique_names(const struct import_directory *d); /* see UFS_UNIQUE_NAMES */
-/* Returns the directory's preview if it has entries, or NULL. Unless the directory is plain, the entries lack metadata,
- * and only distinguish files from directories. */
+/* Returns the cached page of the directory's direct entries (its preview), or NULL if there is none with entries.
+ * Unless import_is_plain(), the entries lack metadata, and only distinguish files from directories. */
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);
-/* Returns the preview only if it has just been fetched for the directory's date, and may serve a listing. */
+/* Returns the cached page of the directory's direct entries, but only if it has just been fetched for the directory's
+ * date and may serve a listing. */
 const struct flat_page *import_dating_preview_of(const struct import_directory *d, uint64_t oldest_ns);
 
 /* Ends a wait. After a store's failure, a wait with an expired result stays until it is known whether the store is
  * down. */
 void import_wait_end(struct master_import_wait *w, int result);
-/* Returns whether the request waits for the whole listing. A job would rather wait for a whole listing than pay for its
- * name twice. */
+/* Returns whether the request waits for the whole listing. A job does, so that it does not pay for its name twice. */
 static inline bool import_waits_for_all(const struct master_import_wait *w)
 {
     return w->job_names >= IMPORT_PAGE_HEADS;
@@ -258,7 +268,8 @@ int import_said(int result);
  * find that out. */
 int import_result_of(const struct master_import *m, int result);
 
-/* A batch of names is filled (errors: -ENOMEM), closed, and given to the sink, which calls master_import_done(). */
+/* Creates a batch of names. The caller fills it (errors: -ENOMEM), closes it, and gives it to the namespace, which
+ * calls master_import_done(). */
 struct master_import_batch *import_batch_new(struct import_directory *d, uint32_t capacity, uint64_t requested_ns);
 void import_batch_free(struct master_import_batch *b);
 int import_batch_add(struct master_import_batch *b, struct text name, struct text key, const struct ufs_entry *e);
@@ -269,21 +280,22 @@ void import_batch_give(struct master_import_batch *b);
 /* --- master_import_listing.c */
 /* Queues a listing of the directory. Errors: -ENOMEM. */
 int import_listing_start(struct import_directory *d);
-/* Imports a page that has the whole directory, for the listing that awaits it or as a guess. The listing's end starts
- * renewals_timer. */
+/* Imports a page that has the whole directory, for the listing that awaits it or as a speculative listing. The
+ * listing's end starts renewals_timer. */
 void import_listing_give(struct import_directory *d, const struct flat_page *p);
 /* Begins queued listings while slots are free. */
 void import_listing_next(struct master_import *m);
-/* Continues the listings that waited for a flat listing ahead of a walk, after one has ended. */
+/* Continues the listings that waited for a tree walk's prefetch, after one prefetch has ended. */
 void import_listing_resume(struct master_import *m);
-/* Returns whether a flat page that begins before the directory is being fetched. */
+/* Returns whether a page of a recursive listing that begins before the directory is being fetched. */
 bool import_listing_brings(const struct import_directory *d);
 void import_listing_fail(struct listing *l, int error);
 void import_listing_imported(struct listing *l, const struct master_import_batch *b, int error);
 void import_listing_swept(struct listing *l, int error);
 
 /* --- master_import_walk.c */
-/* A listing reports each of its entries, and its end if it is complete. */
+/* A listing passes each of its entries to import_walk_note(), and calls import_walk_listed() if it is complete. That
+ * lets the import detect a program that walks a tree. */
 void import_walk_note(struct listing *l, const struct ufs_entry *e);
 void import_walk_listed(struct listing *l);
 /* Records that a program wants all names of the directory. */
@@ -293,7 +305,7 @@ void import_walk_visit(struct import_directory *d, bool for_job, uint64_t oldest
 #define IMPORT_AHEAD_MAX 64u
 unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
                           struct import_directory *ret[IMPORT_AHEAD_MAX]);
-/* Returns whether a flat page that should have the directory's keys is being fetched. */
+/* Returns whether a tree walk's prefetch is running that should bring the directory's keys. */
 bool import_walk_brings(const struct import_directory *d, uint64_t oldest_ns);
 void import_walk_stop(struct master_import *m);
 
@@ -308,7 +320,8 @@ struct import_lookup *import_lookup_new(struct import_directory *d, struct text 
 void import_lookup_end(struct import_lookup *k, int result);
 /* Lets w wait for a lookup of its name. */
 void import_lookup_name(struct import_directory *d, struct master_import_wait *w, bool by_preview);
-/* Requests the directory's preview. Lookups that can use it wait for it. */
+/* Requests the first page of the directory's direct entries (its preview). Lookups that can use the page wait
+ * for it. */
 void import_lookup_preview(struct import_directory *d);
 /* Looks up the request's name, instead of waiting for the listing. */
 void import_lookup_instead(struct import_directory *d, struct master_import_wait *w);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds out whether a store's directory can change, and can be listed. Internal to the import. */
+/* Tells the import whether a store's directory can change, and whether it can be listed. */
 #pragma once
 
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_directory.h"
 
-/* Returns the directory's kind. The directory's place must be known. */
+/* Returns the directory's kind. Its attachment and key prefix must be known. */
 static inline enum ufs_directory import_kind_of(const struct import_directory *d)
 {
     struct ufs *u;

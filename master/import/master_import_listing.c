@@ -21,7 +21,7 @@
 #define READY_LOW    (PAGE_KEYS / 2) /* the next page is requested when fewer names await their import */
 #define PAUSE_MAX_NS (50 * NS_PER_MS)
 #define LIST_NS      (15 * NS_PER_S) /* the time for retries, once no request waits */
-#define FLAT_NS      (2 * NS_PER_S)  /* the timeout of a flat page; the directory is then listed alone */
+#define FLAT_NS      (2 * NS_PER_S)  /* the timeout of a recursive page; the directory is then listed alone */
 
 static void listing_pump(struct listing *l);
 static void listing_sweep(struct listing *l);
@@ -108,8 +108,8 @@ static void note_listed(struct listing *l)
                              l->left_out.counts[STORE_LEFT_OUT], name);
 }
 
-/* A speculative listing serves a request only when it is complete and has the name. Other requests fall back to a
- * lookup. */
+/* Releases the requests that wait for a speculative listing. The listing serves a request only when it is complete and
+ * has the name. Other requests fall back to a lookup. */
 static void release_waits(struct listing *l, bool whole, bool ends)
 {
     assert(l->guess);
@@ -196,8 +196,8 @@ static void listing_close_batch(struct listing *l)
     l->filling = NULL;
 }
 
-/* Batches usually wait until their request has delivered PAGE_KEYS. A request for an early page cannot wait that
- * long. */
+/* Imports the ready batches at once if a request wants the first names early (wire/early_page.h). Batches usually wait
+ * until the store has delivered PAGE_KEYS. */
 static void import_early(struct listing *l)
 {
     if (!l->requesting || l->importing || loop_timer_running(&l->pause))
@@ -260,7 +260,8 @@ static int listing_each(struct ufs_op *op, const struct ufs_entry *e)
     directory_date_add(&l->date, (struct text){e->key.p + prefix, e->key.n - prefix}, e->identity.etag,
                        e->identity.mtime_ns);
     int r = import_names_add(&l->names, (struct text){e->key.p + prefix, e->key.n - prefix}, e, &out);
-    if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count) /* an object's name is still held back */
+    /* Save no position while an earlier object's name is still held back. */
+    if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count)
         import_bookmark_offer(l, l->seen.count - (e->type == UFS_DIRECTORY));
     l->after.n = 0;
     return r < 0 ? r : buf_append(&l->after, e->key.p, e->key.n);
@@ -342,8 +343,8 @@ static int flat_each(struct ufs_op *op, const struct ufs_entry *e)
     return flat_page_add(container_of(op, struct listing, op)->flat, e);
 }
 
-/* Handles the end of a flat page's request. A failure is not the directory's, because a policy may forbid listings of
- * the tree above it. */
+/* Handles the end of a recursive page's request. A failure does not count against the directory, because a bucket
+ * policy may forbid listings of the tree above it. */
 static void flat_done(struct ufs_op *op)
 {
     struct listing *l = container_of(op, struct listing, op);
@@ -370,7 +371,7 @@ static void flat_request_page(struct listing *l, struct ufs *u)
              true, flat_each, flat_done);
 }
 
-/* Serves the listing from a cached flat page. If a flat page has the directory, the listing is as old as that page. */
+/* Serves the listing from a cached page, if there is one. The listing then counts as being as old as that page. */
 static int flat_take(struct listing *l, const struct flat_page *p)
 {
     l->from_flat = false;
@@ -524,7 +525,8 @@ void import_listing_imported(struct listing *l, const struct master_import_batch
         return import_listing_fail(l, error);
     l->watch.progress_ns = l->of->import->progress_ns = now;
     import_bookmark_save(l, b->complete);
-    /* Only a listing that has seen all keys knows which names are gone. */
+    /* Start over if names must be removed after a resumed listing: only one that has seen all keys knows which names
+     * are gone. */
     if (l->restarts || (b->complete && b->more_here && l->names_before))
         return listing_start_over(l);
     if (b->complete)
@@ -533,7 +535,7 @@ void import_listing_imported(struct listing *l, const struct master_import_batch
         release_early_pages(l);
     loop_timer_start(l->of->import->loop, &l->pause, now + min(now - b->began_ns, PAUSE_MAX_NS));
     if (l->more)
-        listing_pump(l); /* the next page need not wait */
+        listing_pump(l); /* request the next page without waiting for the pause */
 }
 
 int import_listing_start(struct import_directory *d)

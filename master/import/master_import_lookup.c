@@ -14,7 +14,7 @@
 #include "ufs/ufs_escape.h"
 #include "ufs/ufs_write.h"
 
-#define SEARCH_NS NS_PER_S        /* two missing names within this time belong to one search */
+#define SEARCH_NS NS_PER_S        /* two missing names within this time count as one program's search */
 #define LOOKUP_NS (10 * NS_PER_S) /* the time for retries, once no request waits */
 
 static struct text name_of(const struct import_lookup *k)
@@ -117,7 +117,8 @@ static int lookup_remove(struct import_lookup *k)
         import_batch_free(b);
         return r;
     }
-    b->names[0].unchecked = !k->known; /* the lookup may not have checked for a directory, so a directory stays */
+    /* Keep a directory of this name, since the lookup may not have checked for one. */
+    b->names[0].unchecked = !k->known;
     b->lookup = k;
     k->other = true;
     k->of->removed_ns = clock_ns();
@@ -177,7 +178,7 @@ static int lookup_take_target(struct ufs_op *op, const void *p, size_t n)
 }
 
 /* Maps the error of a request for attributes. As in a listing, an unreadable object is shown without its attributes. */
-static int lookup_forgive(int r)
+static int ignore_unreadable(int r)
 {
     return r == -ENOENT || r == -EACCES || r == -CV_ARCHIVED || r == -CV_STALE_IDENTITY ? 0 : import_said(r);
 }
@@ -189,7 +190,7 @@ static void lookup_target_read(struct ufs_op *op)
         k->found.type = UFS_SYMLINK;
         k->found.target = (struct text){(const char *)k->extra.p, (uint32_t)k->extra.n};
     }
-    lookup_continue(k, lookup_forgive(op->result));
+    lookup_continue(k, ignore_unreadable(op->result));
 }
 
 static void lookup_described(struct ufs_op *op)
@@ -197,7 +198,7 @@ static void lookup_described(struct ufs_op *op)
     struct import_lookup *k = container_of(op, struct import_lookup, op);
     struct ufs *u;
     const uint64_t size = k->found.identity.size;
-    int r = lookup_forgive(op->result);
+    int r = ignore_unreadable(op->result);
     op->attributes = false;
     if (op->result < 0)
         return lookup_continue(k, r);
@@ -248,7 +249,8 @@ static int preview_add(struct ufs_op *op, const struct ufs_entry *e)
     return flat_page_add(container_of(op, struct import_lookup, below)->preview, e);
 }
 
-/* Prepares a page for the entries that `below` lists. Without memory, `below` only proves the directory. */
+/* Prepares a page that caches the entries which the LIST `below` returns. Without memory, the LIST only proves that the
+ * directory exists. */
 static void preview_begin(struct import_lookup *k, struct text prefix)
 {
     k->preview = flat_page_of_tree(k->of->attachment, prefix);
@@ -268,8 +270,8 @@ static void preview_keep(struct import_lookup *k)
     import_flat_keep(&k->of->import->flat, take(k->preview));
 }
 
-/* Returns whether the directory's preview has the name. Like a speculative listing, a preview confirms names and denies
- * none. as_prefix: the key with a final '/'. */
+/* Returns whether the directory's cached first page has the name. Like a speculative listing, that page can confirm a
+ * name but never deny one. as_prefix: the key with a final '/'. */
 static bool preview_decides(struct import_lookup *k, struct text as_prefix, uint64_t oldest_ns)
 {
     const struct flat_page *p = import_preview_of(k->of, oldest_ns);
@@ -293,11 +295,11 @@ static void on_preview_response(struct ufs_op *op)
 {
     struct import_lookup *k = container_of(op, struct import_lookup, below);
     struct import_directory *d = k->of;
-    /* A policy may allow listings only deeper in the tree. */
+    /* Continue after EACCES too, because a bucket policy may allow listings only deeper in the tree. */
     const bool goes_on = op->result == 0 || op->result == -ENOENT || op->result == -EACCES;
     preview_keep(k);
     d->previewing = NULL;
-    if (op->result == 0 && op->more) /* the directory is large, so this page came on top of the name's own LIST */
+    if (op->result == 0 && op->more) /* the directory is large, so the page replaces no LIST: charge it to the credit */
         d->account.credit -= min(d->account.credit, (uint64_t)IMPORT_PAGE_HEADS);
     if (!goes_on)
         master_ufs_note(d->import->ufs, d->attachment, op->result, op->message);
@@ -321,7 +323,8 @@ void import_lookup_preview(struct import_directory *d)
 
 /* ---- one name ---- */
 
-/* In a bucket, the requests for an object and for a directory run concurrently. Returns their combined result. */
+/* Returns the combined result of the requests for an object and for a directory of the same name, which run
+ * concurrently in a bucket. */
 static int lookup_join(struct import_lookup *k)
 {
     const int object = import_said(k->op.result), directory = import_said(k->below.result);
@@ -468,9 +471,9 @@ static int lookup_key(struct import_lookup *k)
     return r == -EINVAL ? -ENOENT : r;
 }
 
-/* A program that searches for a module or a library tries one name after the other. From its second name on, a fresh
- * page or speculative listing stands in for the LIST. The HEAD still finds a new object at once, and a program that
- * polls for one name also finds a new directory at once. */
+/* Returns whether a cached page or speculative listing may replace the LIST that checks for a directory of this name.
+ * That holds from the second missing name on, as when a program searches for a module or a library. The HEAD still
+ * finds a new object at once, and a program that polls for one name also finds a new directory at once. */
 static bool page_denies_directory(const struct import_lookup *k, const struct master_import_wait *w)
 {
     const struct import_directory *d = k->of;
@@ -482,7 +485,7 @@ static bool page_denies_directory(const struct import_lookup *k, const struct ma
     const uint64_t oldest_ns = max(w->oldest_ns, import_flat_oldest_ns(d->import, d->attachment));
     const struct flat_page *p =
         import_flat_any(&d->import->flat, d->attachment, import_prefix_of(d), oldest_ns, k->requested_ns);
-    /* The page has no directory, marker or object of that name. */
+    /* True if the page has no directory, marker or object of that name. */
     return p && flat_page_count(p) && !flat_page_has_below(p, import_text(&k->key));
 }
 
@@ -514,7 +517,8 @@ static int lookup_send(struct import_lookup *k, const struct master_import_wait 
     k->no_directory = page_denies_directory(k, w);
     k->alone |= k->no_directory;
     k->head_only |= k->alone;
-    k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n; /* an escaped name may depend on a directory */
+    /* A name that needs escaping may depend on a directory, so its HEAD alone is not enough. */
+    k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n;
     k->head_only |= in_bucket && import_name_is_beside(name_of(k));
     k->questions = 1 + (in_bucket && !k->head_only);
     ufs_stat(u, &k->op, import_text(&k->key), lookup_statted);

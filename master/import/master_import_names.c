@@ -51,7 +51,8 @@ static int emit_name(struct text component, bool beside, const struct ufs_entry 
     return 0;
 }
 
-/* Passes on the held objects whose directory's key would sort before this key, or equals it. */
+/* Passes on the objects that were held back, once this key has reached or passed the key of a directory of
+ * their name. */
 static int release_held(struct import_names *n, const struct text *key, const struct import_names_out *out)
 {
     int r = 0;

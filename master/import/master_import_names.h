@@ -2,7 +2,8 @@
 /*
  * Turns the keys of a listing into names. Keys come in bytewise order, those of directories with a final '/'. An object
  * "a" beside a directory "a/" gets another name (ufs_escape.h), but "a-b" may come between the two. So objects are held
- * back until no directory of their name can follow. Those held back are prefixes of one another, so there are few.
+ * back until no directory of their name can follow. The names that are held back are prefixes of one another, so there
+ * are few.
  *
  * Left out, and counted by the caller: pipes, sockets, devices, symlinks whose target the store does not report, and
  * keys whose escape is not a single name (longer than 255 bytes, with a zero byte).
@@ -20,7 +21,7 @@ struct import_names_out {
 };
 
 struct import_names {
-    struct list held; /* struct held_name */
+    struct list held; /* the objects that are held back (struct held_name) */
 };
 
 void import_names_init(struct import_names *n);
@@ -32,10 +33,10 @@ int import_names_add(struct import_names *n, struct text component, const struct
                      const struct import_names_out *out);
 /* Returns whether other objects than the last added one are held back. */
 bool import_names_holds_earlier(const struct import_names *n, const struct ufs_entry *last);
-/* Passes on all held objects, at the listing's end. */
+/* Passes on all objects that are still held back. Call it at the listing's end. */
 int import_names_end(struct import_names *n, const struct import_names_out *out);
 
-/* Returns whether name is the escaped name of an object beside a directory. */
+/* Returns whether name is the escaped name that an object gets if a directory has the same name. */
 static inline bool import_name_is_beside(struct text name)
 {
     return name.n > 3 && memcmp(name.p, "%~=", 3) == 0;

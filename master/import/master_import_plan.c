@@ -1,48 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses between a look-up, a directory's listing and a flat listing, by what has been spent so far.
+ * Decides how the leader gets missing names from a store at the least cost: by a lookup of one name, a listing of the
+ * directory, or a flat (recursive) listing of a tree. The choice depends on what has been spent so far.
  *
- * Each look-up in a bucket gives its directory credit, counted in HEADs. When the credit covers the pages that the
- * directory is expected to have, a *guess* lists it. A guess ends when the credit is used up, and the next one waits
- * for twice as much. So guesses cost at most twice what the look-ups did (the ski rental rule: Karlin et al.,
- * "Competitive snoopy caching", 1988). A request for one name waits for one page at most.
+ * Terms:
+ * - A *guess* is a speculative listing, which no request has asked for.
+ * - A *preview* is the cached first page of a directory's entries (master_import_flat.h).
+ * - A directory is *small* if it has fewer than 1,000 names, and otherwise *large*.
  *
- * A page costs 13 HEADs, and credit lasts for max_staleness. A look-up earns 26 if it takes a LIST or uses a preview.
- * If it takes only a HEAD, it earns 2, or 1 if the file is known or the directory is large. For a directory that was
- * never listed, a guess needs twice the price of its known pages, and at least 78. A guess lists from the first name,
- * and the names that it has brought are fresh.
+ * Each lookup in a bucket gives its directory credit, counted in HEADs. When the credit covers the pages that the
+ * directory is expected to have, a guess lists it. A guess ends when the credit is used up, and the next one waits for
+ * twice as much. So guesses cost at most twice what the lookups did (the ski rental rule: Karlin et al., "Competitive
+ * snoopy caching", 1988). A request for one name waits for one page at most.
+ *
+ * A page costs 13 HEADs, and credit lasts for max_staleness. A lookup earns 26 if it takes a LIST or uses a preview. If
+ * it takes only a HEAD, it earns 2, or 1 if the file is known or the directory is large. For a directory that was never
+ * listed, a guess needs twice the price of its known pages, and at least 78. A guess lists from the first name, and the
+ * names that it has brought are fresh. It uses the preview if there is one.
  *
  * A job that wants 13 or more names of a directory gets their number as the credit for one guess, unless the directory
- * is known to need more.
+ * is known to need more. cv load --files-from is such a job. If its guess does not reach the end of the directory, each
+ * remaining name may cost a HEAD.
  *
  * Uses of a listing that is about to expire (meta_fresh.c) pay for its renewal. The fourth use earns 104, which buys
  * eight pages, and each further use earns 26.
  *
- * The look-up of a small directory brings its preview (master_import_flat.h). A directory that has had no look-up
- * requests it with its first name. The preview then serves look-ups and the guess, so such a directory costs one LIST.
- * If the directory turns out to be large, that page is paid from its credit.
+ * The lookup of a small directory brings its preview. A directory that has had no lookup requests the preview with its
+ * first name. The preview then serves lookups and the guess, so such a directory costs one LIST. If the directory turns
+ * out to be large, that page is paid from its credit. Where objects have metadata, or with prefetch=no, the preview
+ * only spares each file its LIST.
  *
- * Where objects have metadata, or with prefetch=no, the preview only spares each file its LIST.
+ * Where guesses are not allowed, only a burst of lookups begins a listing: more than 8 a second. In a bucket, their
+ * credit must cover it too, which means that they have cost half as much as the listing.
  *
- * Where we do not guess, only a burst of look-ups begins a listing: more than 8 a second. In a bucket, their credit
- * must cover it too, which means that they have cost half as much as the listing.
- *
- * A directory that never changes is listed at once: the listing then also proves that a name is missing, even while its
+ * A directory that never changes is listed at once. The listing then also proves that a name is missing, even while the
  * store is down.
  *
  * A program resolves its path from the top, one name after the other. So `stat d/f` first needs the name d, and then
  * the name f. `ls d` needs the name d, and then all names of d.
  *
- * The attachment's top directory needs one LIST, for its time. In a read-only bucket, other calls send these:
- * - All names of a directory: a LIST for each 1,000 names, one after the other. No guess is used instead, and no
- *   preview but
- *   one that has just been requested for the directory's time.
+ * The attachment's top directory needs one LIST, for its time. In a read-only bucket, other calls send these requests:
+ * - All names of a directory: a LIST for each 1,000 names, one after the other. A guess never replaces these LISTs. A
+ *   preview does only if it has just been requested for the directory's time.
  * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
- *   same time.
- *   If another name was missing within the last second, a fresh preview or flat page takes the place of that LIST.
+ *   same time. If another name was missing within the last second, a fresh preview or flat page replaces that LIST.
+ * - A new file that an SDK, the gateway or a job opens: as for a new name, but the LIST follows only if the HEAD finds
+ *   nothing, or an empty object.
  * - A directory whose time is shown for the first time: its preview (master_import_date.c).
- * - A new file that an SDK, the gateway or a job opens: the same, but the LIST follows only if the HEAD finds nothing,
- *   or an empty object.
  * - A known file that has expired: a HEAD.
  * - A known directory that has expired: a HEAD of any known file below it. If the directory is small and a program has
  *   listed it, the leader lists it again instead, which renews all its names.
@@ -55,19 +59,12 @@
  * and then looks its name up. In a large directory it does not wait. Only jobs, freezes, calls in a directory that
  * never changes, and the first change in a writable directory wait for the whole listing.
  *
- * cv load --files-from is a job that says how many names it wants. If its guess does not reach the end of the
- * directory, each remaining name may cost a HEAD.
- *
  * Other attachments prefetch less:
  * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
  *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
- * - If each object needs a HEAD for its metadata, the leader still renews listings, and still lists small directories
- *   ahead of a program that walks a tree.
- * - In that case, with prefetch=no, and in stores that are not buckets, the leader makes no guesses.
- *
- * A guess uses the preview if there is one.
- *
- * A directory is *small* if it has fewer than 1,000 names, and otherwise *large*.
+ * - If each object needs a HEAD for its metadata, the leader makes no guesses. It still renews listings, and still
+ *   lists small directories ahead of a program that walks a tree.
+ * - With prefetch=no, and in stores that are not buckets, the leader makes no guesses either.
  */
 #include "master/import/master_import_plan.h"
 
@@ -76,10 +73,11 @@
 #include "master/import/master_import_names.h"
 
 #define BURST_LOOKUPS 8u /* lookups a second that make a burst; one more for each page of the directory */
-/* The least time between two previews of a directory, since write-back may outdate each at once. */
+/* The least time between two fetches of a directory's first page, since write-back may outdate each one at once. */
 #define PREVIEW_PAUSE_NS (10 * NS_PER_S)
 #define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* the credit of a lookup that sends a HEAD and a LIST */
-#define FIRST_PAGES      6u                      /* pages of credit for a first listing: three lookups with a LIST */
+/* The pages of credit that a first speculative listing needs: three lookups with a LIST earn them. */
+#define FIRST_PAGES 6u
 
 static bool count_lookup(struct import_account *a, uint64_t now)
 {
@@ -121,7 +119,8 @@ static uint64_t pages_of(const struct import_account *a)
     return (a->names - (a->listed && a->names)) / IMPORT_PAGE_KEYS + 1;
 }
 
-/* Where a preview serves lookups, importing all names is not worth it for the first two. */
+/* Returns whether the directory's lookups have earned a speculative listing. Where a cached first page serves lookups,
+ * the first two do not justify importing all names. */
 static bool has_earned_listing(const struct import_facts *f)
 {
     const uint64_t pages = pages_of(&f->account);
@@ -129,21 +128,22 @@ static bool has_earned_listing(const struct import_facts *f)
     return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
 }
 
-/* Returns the credit that a lookup earns. Without the cache, a new file costs a HEAD and a GET, and we allow twice
- * that. So a lookup by a HEAD leaves two for the listing. It earns one if the file is known, or if the listing may
- * never end. */
+/* Returns the credit that a lookup earns, in HEADs. Without the cache, a new file costs a HEAD and a GET, and we allow
+ * twice that. So a lookup by one HEAD leaves two for the listing. It earns only one if the file is known, or if the
+ * listing may never end. */
 static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
 {
     const bool previewed = f->previewing || f->has_preview;
-    if (previewed && !w->known && f->is_plain) /* the speculative listing will send no request */
+    /* The speculative listing will use the cached page, and send no request. */
+    if (previewed && !w->known && f->is_plain)
         return LOOKUP_CREDIT;
     if (!takes_only_head(f, w) && (!previewed || f->is_plain))
         return LOOKUP_CREDIT;
     return w->known || is_large(&f->account) ? 1 : 2;
 }
 
-/* Credit lasts as long as the responses that it was paid for. A program that polls for one name has no use for the others.
- * Returns whether a new period begins. */
+/* Adds a lookup's credit to the directory, and returns whether a new period begins. Credit lasts as long as the
+ * responses that earned it. A program that polls for one name has no use for a listing. */
 static bool add_credit(struct import_facts *f, const struct master_import_wait *w, bool burst)
 {
     struct import_account *a = &f->account;
@@ -160,8 +160,8 @@ static bool add_credit(struct import_facts *f, const struct master_import_wait *
     return is_new;
 }
 
-/* Converts reported uses to credit. Uses are reported when their count has doubled, and are worth at most the
- * directory's pages. */
+/* Converts the reported uses of an expiring listing to credit, in HEADs. Uses are reported when their count has
+ * doubled, and are worth at most the directory's pages. */
 static uint32_t worth_in_heads(const struct master_import_wait *w)
 {
     if (w->uses == IMPORT_RENEW_USES)
@@ -176,8 +176,8 @@ static bool may_use_preview(const struct import_facts *f, const struct master_im
     return w->name.n && w->sought != SOUGHT_KNOWN_FILE && !import_name_is_beside(w->name) && !(w->known && f->is_plain);
 }
 
-/* Returns whether to request the preview, which replaces the name's LIST. The root waits for its second file, because
- * most paths only pass through it. */
+/* Returns whether to request the directory's first page (its preview), which replaces the name's LIST. For the root
+ * that waits until a second file, because most paths only pass through it. */
 static bool lacks_preview(const struct import_facts *f, const struct master_import_wait *w)
 {
     const struct import_account *a = &f->account;
@@ -192,7 +192,7 @@ static bool lacks_preview(const struct import_facts *f, const struct master_impo
 
 /* ---- actions ---- */
 
-/* Plans the lookup of one name in a bucket where we do not guess. */
+/* Plans the lookup of one name in a bucket that allows no speculative listings, except after a burst of lookups. */
 static enum import_action without_guesses(struct import_facts *f, const struct master_import_wait *w, bool burst)
 {
     add_credit(f, w, burst);
@@ -225,8 +225,8 @@ static enum import_action for_job(struct import_facts *f, const struct master_im
     return PLAN_GUESS_FOR_JOB;
 }
 
-/* Returns whether the request only passes through the directory. No HEAD can confirm the time of a directory, so
- * shuffled paths would cost a LIST each. */
+/* Returns whether the request needs the directory only to resolve a path through it. No HEAD can confirm the time of a
+ * directory, so paths in random order would cost a LIST each. */
 static bool is_on_path(const struct import_facts *f, const struct master_import_wait *w)
 {
     return !w->name.n && w->for_time && w->known && (w->in_tree || f->tree_is_small);
@@ -278,7 +278,8 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         a->names = max(a->names, f->preview_names);
     }
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
-    /* On this path, a listing is worth one page at most. */
+    /* Without speculative listings, list only if all names are needed or lookups come in a burst. In a bucket, a burst
+     * is worth one page at most. */
     if (!guesses && !(w->name.n && serves_later && f->is_bucket))
         return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
     p->by_preview = may_use_preview(f, w);
@@ -290,7 +291,7 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
         p->tree_heads = worth_in_heads(w);
         return PLAN_QUERY_TREE;
     }
-    /* In the last tenth of its time, a directory no longer waits for its tree. */
+    /* Leave the directory to the recursive listing of its tree, except in the last tenth of its fresh time. */
     if (w->listed_ns &&
         (w->uses < IMPORT_RENEW_USES || (f->tree == SAYS_YES && f->now < w->listed_ns + w->staleness_ns / 10 * 9)))
         return PLAN_LOOKUP;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the query of the store for one request. It is a pure function from facts to an action and its cost.
- * master_import_plan.c has the rules.
+ * Decides how the leader queries a store for a request that lacks names: by a lookup, a listing or a prefetched page.
+ * It is a pure function from facts to an action and its cost. master_import_plan.c has the rules.
  */
 #pragma once
 
@@ -10,9 +10,9 @@
 
 #define IMPORT_PAGE_KEYS  1000u /* the keys that a bucket lists in one request */
 #define IMPORT_PAGE_HEADS 13u   /* this many HEADs cost as much as one page, at the prices of S3 */
-#define IMPORT_RENEW_USES 4u    /* uses that renew an expiring listing; fewer may come from one command */
+#define IMPORT_RENEW_USES 4u    /* this many uses renew an expiring listing; fewer may all come from one command */
 
-/* A directory's known size, and its credit for listings. */
+/* A directory's known size, and the credit that its lookups have earned towards speculative listings. */
 struct import_account {
     uint64_t names;             /* a lower bound of the directory's number of names */
     bool listed;                /* `names` was exact at the last listing */
@@ -20,7 +20,7 @@ struct import_account {
     uint64_t last_name;         /* hash of the name that was looked up last */
     uint64_t window_ns;         /* when the counting of lookups began */
     uint32_t window_lookups;
-    uint64_t previewed_ns; /* when the directory's preview was last requested */
+    uint64_t previewed_ns; /* when the directory's first page (its preview) was last requested */
     uint64_t job_ns;       /* when a job last paid for a speculative listing */
     bool found_file;       /* the last lookup found a file */
     bool had_name;         /* a new name in the directory has been requested */
@@ -41,34 +41,37 @@ struct import_facts {
     bool lists, guesses; /* a listing runs; that listing is speculative */
     uint64_t listing_ns; /* when the running listing was requested; 0: not yet */
     bool previewing;
-    uint64_t preview_ns, preview_names; /* time and size of the directory's last preview; 0: it has none */
-    bool has_preview, has_page;         /* a fresh preview exists; a fresh flat page exists */
-    bool tree_is_small, tree_brings;    /* see master_import_tree.c */
-    /* The replies of the prefetchers. */
+    /* Time and size of the directory's last cached first page (its preview); 0: it has none. */
+    uint64_t preview_ns, preview_names;
+    /* A fresh cached page has the directory's direct entries; a fresh recursive page covers the directory. */
+    bool has_preview, has_page;
+    bool tree_is_small, tree_brings; /* the results of import_tree_is_small() and import_tree_brings() */
+    /* The replies to PLAN_QUERY_TREE, PLAN_QUERY_WALK and PLAN_QUERY_FLAT. */
     enum import_reply tree, walk, flat;
 };
 
 struct import_plan {
     enum import_action {
         PLAN_LOOKUP,           /* look up the one name, if a request waits */
-        PLAN_PREVIEW,          /* request the directory's preview, and search that first */
+        PLAN_PREVIEW,          /* request the directory's first page (its preview), and search that first */
         PLAN_JOIN,             /* wait for the running listing */
         PLAN_LIST,             /* wait for all names; a running speculative listing becomes the real one */
         PLAN_GUESS,            /* begin a speculative listing, and wait for its first page */
         PLAN_GUESS_FOR_JOB,    /* begin a speculative listing, and wait for all of it */
         PLAN_GUESS_AND_LOOKUP, /* begin a speculative listing, and look up the name without waiting for it */
-        /* These report the visit to a prefetcher. The caller then plans again with its reply. */
-        PLAN_QUERY_TREE, /* is a renewal of the tree under way? */
-        PLAN_QUERY_WALK, /* does a listing that runs ahead of a walk bring the directory? */
+        /* The next three actions report the visit to a prefetcher. The caller then plans again with its reply. */
+        PLAN_QUERY_TREE, /* is a recursive listing of the surrounding tree under way? */
+        PLAN_QUERY_WALK, /* does the prefetch for a tree walk bring the directory? */
         PLAN_QUERY_FLAT, /* has the visit earned a flat (recursive) page? */
     } action;
     /* Where a new listing gets its keys. */
     enum import_source { FROM_STORE, FROM_PAGE, FROM_BOUGHT_PAGE, FROM_TREE_PAGE, FROM_RENEWAL } source;
-    bool by_preview; /* a lookup may use the directory's preview, and fetch the preview of the name itself */
+    /* A lookup may use the directory's cached first page, and fetch the first page of the name itself. */
+    bool by_preview;
     /* The cost of the plan. */
     struct import_account account; /* the account after the charge */
-    uint32_t page_price;           /* the credit that a speculative listing pays for each page */
-    uint32_t tree_heads;           /* credit, in HEADs, for the renewal of the directory's tree */
+    uint32_t page_price;           /* the price of each page of a speculative listing, in HEADs */
+    uint32_t tree_heads;           /* credit, in HEADs, towards a recursive listing of the directory's tree */
 };
 
 struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts a request that lacks names into a wait, and evaluates the finished wait. It runs on the request's thread. */
+/* Converts a request that lacks a store's names into a wait for their import, and evaluates the finished wait. It runs
+ * on the request's thread. */
 #include <errno.h>
 
 #include "base/error.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Renews the directories of a tree by one flat listing, which costs the same for a tree of any shape.
+ * Refreshes all expiring directories of a tree by one flat (recursive) listing, a *renewal*. It costs the same for a
+ * tree of any shape.
  *
  * Uses of directories that expire pay for its pages, with what they would have cost alone. The tree is the smallest one
  * around the first few of them. A renewal waits when its credit is spent, so readers of a few directories do not list a
@@ -32,22 +33,23 @@
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_escape.h"
 
-#define RENEWALS_MAX      32u
-#define BRANCHES_MAX      128u /* a tree that needs more is too large to wait for */
+#define RENEWALS_MAX 32u
+/* The most parallel listings of one tree; a tree that needs more is too large to wait for. */
+#define BRANCHES_MAX      128u
 #define WAITED_PAGES_MAX  3u
-#define BEHIND_PAGES      3u      /* this many pages of unspent credit begin a branch */
+#define BEHIND_PAGES      3u      /* this many pages of unspent credit start another parallel listing (a branch) */
 #define FIRST_DIRECTORIES 4u      /* fewer expiring directories are renewed one by one */
 #define ENTRIES_MAX       100000u /* a directory with more entries is renewed by a listing of its own */
-#define IMPORTS_MAX       32u     /* directories that the sink imports at a time */
+#define IMPORTS_MAX       32u     /* the most directories that the namespace imports at a time */
 #define PAGE_NS           (10 * NS_PER_S)
-#define BRANCH_NS         (60 * NS_PER_S) /* the longest lifetime of an idle branch */
+#define BRANCH_NS         (60 * NS_PER_S) /* the longest lifetime of an idle parallel listing (a branch) */
 #define LAST_CHARACTER    "\xf4\x8f\xbf\xbd"
 
 struct level {
     struct list link;
     uint64_t inode;         /* 0: nobody has visited the directory */
     uint32_t capacity_left; /* how many further entries the directory may have */
-    /* The directory's objects, and the first one below each subdirectory; NULL: it is not imported. */
+    /* The directory's objects, and the first object below each subdirectory. NULL: the directory is not imported. */
     struct flat_page *page;
     struct buf prefix;
 };
@@ -58,18 +60,19 @@ struct renewal {
     enum { GATHERING, LISTING, WHOLE, FAILED } state;
     uint32_t attachment;
     struct buf tree;
-    struct buf from; /* a branch has only the keys after this one; otherwise empty */
+    struct buf from; /* a parallel listing (a branch) has only the keys after this one; otherwise empty */
     bool too_large;
-    bool plain, restores; /* the attachment's settings when the renewal began */
+    bool plain, restores; /* the attachment's settings when the tree's listing began */
     struct list waiting;  /* listings that wait for the next page */
     uint64_t staleness_ns, began_ns, page_ns;
-    uint64_t gap_ns; /* since when we may have missed new keys between the last one and the next */
+    uint64_t gap_ns; /* since when we may have missed new keys between the last listed key and the next */
     uint64_t directories[FIRST_DIRECTORIES];
-    uint64_t heads; /* the renewal's credit, in HEADs */
+    uint64_t heads; /* the credit that pays for the pages, in HEADs */
     struct ufs_op op;
     struct ufs_cursor cursor;
     bool requesting;
-    /* The open directories, the deepest first; the closed ones, which wait for their import. */
+    /* The directories that still collect keys, the deepest first; and the complete ones, which wait for
+     * their import. */
     struct list open, closed;
     uint32_t closed_count;
 };
@@ -117,7 +120,7 @@ static void level_close(struct renewal *t)
     t->closed_count++;
 }
 
-/* Returns whether the flat listing lacks metadata that the entry needs. Without its mode, a private file or
+/* Returns whether the recursive listing lacks metadata that the entry needs. Without its mode, a private file or
  * subdirectory would be open to everybody. Where modes cost a HEAD, no listing shows that a directory's mode has
  * changed. */
 static bool lacks_metadata(const struct renewal *t, const struct level *v, const struct ufs_entry *e, bool is_deeper)
@@ -204,7 +207,7 @@ static int skip_unvisited(struct renewal *t)
     return buf_append(&t->cursor.last, LAST_CHARACTER, strlen(LAST_CHARACTER));
 }
 
-/* Passes the credit to a branch that has already listed the keys which this renewal has reached. */
+/* Passes this listing's credit to a parallel one that has already listed the keys which this one has reached. */
 static void pass_credit_on(struct renewal *t)
 {
     const struct text last = import_text(&t->cursor.last);
@@ -248,7 +251,9 @@ static void request_page(struct renewal *t)
     t->heads -= IMPORT_PAGE_HEADS;
     t->requesting = true;
     t->page_ns = clock_ns();
-    if (!t->cursor.token.n) /* a token may name the key that was next when it was made, as Azure's does */
+    /* Only a request without a continuation token closes the gap: a token may name the key that was next when it was
+     * made, as Azure's does. */
+    if (!t->cursor.token.n)
         t->gap_ns = t->page_ns;
     t->op = (struct ufs_op){.deadline_ns = t->page_ns + PAGE_NS, .one_page = true, .cursor = &t->cursor};
     t->op.attributes = t->restores;
@@ -275,8 +280,8 @@ static void renewal_free(struct renewal *t)
     free(t);
 }
 
-/* Frees idle renewals, and returns how many trees remain. A finished renewal stays a while, so that the next one
- * inherits its tree and does not begin too soon. */
+/* Frees the idle listings of trees, and returns how many trees remain. A finished listing stays a while, so that the
+ * next one inherits its tree and does not begin too soon. */
 static uint32_t drop_old(struct master_import *m, uint64_t now)
 {
     uint32_t left = 0;
@@ -335,7 +340,7 @@ static bool covers_directory(const struct renewal *t, const struct import_direct
            import_is_below(import_prefix_of(d), import_text(&t->tree));
 }
 
-/* Returns the renewal that needs the fewest pages to reach the directory, or NULL. */
+/* Returns the tree listing that needs the fewest pages to reach the directory, or NULL. */
 static struct renewal *nearest_to(const struct import_directory *d)
 {
     struct renewal *nearest = NULL;
@@ -383,8 +388,8 @@ static struct renewal *branch_new(const struct renewal *t, struct import_directo
     return NULL;
 }
 
-/* Begins a branch if lookups pay faster than the pages can follow each other. Returns the renewal that now has the
- * credit. */
+/* Starts a parallel listing (a branch) at the directory if lookups earn credit faster than pages can spend it. Returns
+ * the listing that now has the credit. */
 static struct renewal *branch_if_behind(struct renewal *t, struct import_directory *d, uint64_t now)
 {
     const bool is_behind = t->requesting && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);
@@ -430,7 +435,7 @@ bool import_tree_pay(struct import_directory *d, const struct master_import_wait
     return paid->requesting || may_request(paid);
 }
 
-/* The limit leaves a tenth of the page for new keys. */
+/* Allows nine tenths of a page, which leaves a tenth for new keys. */
 bool import_tree_is_small(const struct import_directory *d)
 {
     const struct master_import *m = d->import;
@@ -496,7 +501,8 @@ void import_tree_leave(struct listing *l)
     loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
 }
 
-/* Returns the renewal whose next page the listing waits for, or NULL. A listing pays for two pages at most. */
+/* Returns the tree listing whose next page the directory's listing should wait for, or NULL. A directory's listing pays
+ * for two pages at most. */
 static struct renewal *choose_page(struct listing *l, uint64_t now)
 {
     struct import_directory *d = l->of;

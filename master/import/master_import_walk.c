@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lists a large tree in parallel. One listing cannot be split, since each page begins where the last one ended. But the subdirectories
- * of a listed directory are known places to begin. So when a program *walks* them in order, flat listings of the next ones run side by
- * side. Each such *span* covers about a page of keys, or one subdirectory of a few pages, and becomes a flat page.
+ * Prefetches the listings of a large tree in parallel, ahead of a program that walks it. One listing cannot be split,
+ * since each page begins where the last one ended. But the subdirectories of a listed directory are known places to
+ * begin. So when a program *walks* them in order, recursive listings of the next ones run side by side. Each such
+ * *span* covers about a page of keys, or one subdirectory of a few pages, and becomes a flat page.
  *
  * Where each object costs a HEAD for its metadata, a span is the ordinary listing of one small subdirectory.
  *
  * A walk begins with two spans. Later it is at most as many directories ahead as it has visited.
  *
- * Each import waits for the journal. So the next small directories that a page has are imported together, as guesses. The walker's own
- * listing then changes no row. They are 8 to 64 directories with about 500 names at most, and no more than it has visited.
+ * Each import waits for the journal. So the next small directories that a page has are imported together, as
+ * speculative listings. The walker's own listing then changes no row. They are 8 to 64 directories with about 500 names
+ * at most, and no more than it has visited.
  *
  * A walk begins when a program has listed three subdirectories in order, in a directory that has 16 or more. It has up
  * to 12 requests in flight. Where objects cost a HEAD, it lists only directories of up to 100 names.
@@ -24,13 +26,13 @@
 #define CHILDREN_MIN       16u
 #define CHILDREN_BYTES_MAX (1u << 20)
 #define FIRST_STEPS        3u
-#define NEAR_CHILDREN      4u /* a walk may skip fewer children than this */
+#define NEAR_CHILDREN      4u /* a program may skip fewer subdirectories than this, and still count as walking */
 #define SPANS_MAX          12u
 #define SPAN_KEYS          (IMPORT_PAGE_KEYS * 9 / 10)
 #define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a separate walk */
 #define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger directory saturate the connection anyway */
 #define AHEAD_MIN          8u                     /* the fewest directories that are imported together */
-/* Timeout of a listing ahead of a walk; its directories are then listed alone. */
+/* The timeout of a prefetch for a tree walk. Its directories are then listed alone. */
 #define SPAN_NS (3 * NS_PER_S)
 
 struct span {
@@ -39,7 +41,7 @@ struct span {
     struct ufs_op op;
     struct ufs_cursor cursor;
     struct flat_page *page;
-    struct buf last, key; /* the span's last directory, and the last received key */
+    struct buf last, key; /* the last directory that this prefetch covers, and the last received key */
     uint32_t pages_left, keys, children;
 };
 
@@ -118,7 +120,7 @@ static void on_span_response(struct ufs_op *op)
 {
     struct span *s = container_of(op, struct span, op);
     struct master_import *m = s->import;
-    /* A late page may lack times. */
+    /* Reject a page that arrives after its deadline, because it may lack times. */
     const bool good = op->result == 0 && !op->unordered && clock_ns() < op->deadline_ns;
     if (good && op->more && s->key.n && !is_past(s, import_text(&s->key)) && s->pages_left && span_request_page(s) == 0)
         return;
@@ -265,7 +267,7 @@ void import_walk_listed(struct listing *l)
     const struct import_directory *d = l->of;
     struct master_import *m = d->import;
     struct import_walk *w = d->prefix.n ? walk_of(m, d->attachment, parent_of(import_prefix_of(d))) : NULL;
-    /* later, the listings ahead of the walk give a better estimate. */
+    /* Estimate the keys in each subdirectory from this listing. Later, the prefetches give a better estimate. */
     if (w && w->steps < FIRST_STEPS && w->ahead.number <= w->at.number) {
         w->keys_each = (uint32_t)min(d->account.names, (uint64_t)UINT32_MAX);
         w->has_small_leaf = !l->child_count && w->keys_each <= SPAN_KEYS / 2;

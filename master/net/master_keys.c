@@ -12,7 +12,7 @@
 
 /* Determines the principal's key and rights. Without a key of its own, the principal gets the holder's newest. id_map
  * may be NULL. */
-static int settle(struct master_core *core, struct auth_principal *p, struct buf *id_map)
+static int resolve_principal(struct master_core *core, struct auth_principal *p, struct buf *id_map)
 {
     char holder[HOLDER_TEXT_SIZE];
     struct rec_record record;
@@ -33,13 +33,13 @@ static int settle(struct master_core *core, struct auth_principal *p, struct buf
 
 int master_keys_admit(struct auth_principal *p, void *net)
 {
-    return settle(((struct master_net *)net)->core, p, NULL);
+    return resolve_principal(((struct master_net *)net)->core, p, NULL);
 }
 
 int master_keys_id_map(struct master_core *core, const struct auth_principal *p, struct buf *id_map)
 {
     struct auth_principal again = *p;
-    return p->squash == SQUASH_UNMAPPED ? settle(core, &again, id_map) : 0;
+    return p->squash == SQUASH_UNMAPPED ? resolve_principal(core, &again, id_map) : 0;
 }
 
 static int principal_of(struct master_core *core, struct text id, uint64_t holder, struct auth_principal *ret)
@@ -49,7 +49,7 @@ static int principal_of(struct master_core *core, struct text id, uint64_t holde
     *ret = (struct auth_principal){.proof = AUTH_BY_CLIENT_KEY, .holder = id.n ? auth_id_holder(id) : holder};
     if (id.n)
         memcpy(ret->key, id.p, id.n);
-    return settle(core, ret, NULL);
+    return resolve_principal(core, ret, NULL);
 }
 
 static void store_mode(struct master_net *n, enum access_mode mode)
@@ -215,7 +215,7 @@ static int add_param(struct encryption *s, struct rec_attachment_param p)
 {
     struct buf clear cleanup(auth_buf_wipe) = {0}, encrypted cleanup(buf_fini) = {0};
     int r = 0;
-    /* An earlier cluster key has encrypted this secret. */
+    /* Decrypt a secret that an earlier cluster key has encrypted, to encrypt it again with the current one. */
     if (is_unencrypted(s, &p) && auth_encrypted_issuer(p.value).n) {
         r = auth_ring_decrypt(auth_process_ring(), p.name, p.value, &clear);
         p.value = (struct text){(const char *)clear.p, (uint32_t)clear.n};
@@ -257,7 +257,7 @@ int master_keys_encrypt(struct master_core *core, uint32_t attachment, struct wi
     struct encryption s = {.issuer = auth_ring_issuers(auth_process_ring(), buffer), .list = texts};
     int r = 0;
     if (auth_ring_mode(auth_process_ring()) == ACCESS_OPEN)
-        return 0; /* some daemon may lack the key */
+        return 0; /* an open cluster does not encrypt, because some daemon may lack the cluster key */
     if (!s.issuer.n)
         return -CV_NO_CLUSTER_KEY;
     s.issuer.n = AUTH_ISSUER_SIZE;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves the requests that the master handles without the namespace's core: registrations, heartbeats and status. */
+/* Serves the requests that the master handles without the namespace's core: workers' registrations and heartbeats, and
+ * the cluster's status. */
 #include "master/net/master_local.h"
 
 #include <errno.h>
@@ -57,7 +58,8 @@ static void hide_path(struct rec_node_info *n, char *subject, size_t size)
     n->detail = TEXT("for the quotas that you may see: cv quota list");
 }
 
-/* Problems name paths and stores of others. A key for a subtree gets none of them. */
+/* Removes private details from the reported problems, which name the paths and stores of others. A key for a subtree
+ * gets no problems at all. */
 static int hide_problems(struct local_request *o, bool subtree, struct wire_list *nodes)
 {
     char subject[32];
@@ -318,8 +320,9 @@ static void note_incarnation(struct master_net *n, const struct rpc_request *rpc
 }
 
 /*
- * Has this client known the leader of another cluster? Its caches and grants name that cluster's workers, and a restored cluster even
- * has its session. A client of 0.5 does not notice the change. Without a term, it has only read the id from a file. cv top keeps nothing.
+ * Returns whether to refuse a client that has known the leader of another cluster. Its caches and grants name that
+ * cluster's workers, and a restored cluster even has its session. A client of 0.5 would not notice the change. Two are
+ * exempt: a client without a term, which has only read the id from a file, and cv top, which keeps no state.
  */
 static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
 {
@@ -333,8 +336,8 @@ static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
     return true;
 }
 
-/* Returns whether to hold the query: its sender searches for a leader and knows of the last one, so this master may be
- * the next. */
+/* Returns whether to delay the response to a query for the leader. That helps if the sender searches for a leader and
+ * knows of the last one, so this master may be the next. */
 static bool may_wait(struct master_net *n, struct rpc_request *rpc)
 {
     struct msg_leader m;

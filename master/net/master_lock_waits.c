@@ -10,8 +10,8 @@
 
 #define PARKED_MS 500 /* a stopping master waits this long for a parked poll */
 
-struct question {
-    struct link link; /* key: session */
+struct lock_poll {
+    struct link link; /* link in the table of waiting polls, keyed by session */
     bool parked; /* the poll is waiting; guarded by the lock. The thread that clears this must arrange the response */
     struct master_net *net;
     struct rpc_request *rpc;
@@ -20,7 +20,7 @@ struct question {
     struct loop_job job;
 };
 
-static bool unpark(struct master_lock_waits *w, struct question *q)
+static bool unpark(struct master_lock_waits *w, struct lock_poll *q)
 {
     if (!q->parked)
         return false;
@@ -31,7 +31,7 @@ static bool unpark(struct master_lock_waits *w, struct question *q)
 
 /* Parks the poll until the applier wakes it, or its timer expires. The caller holds [R], so the applier cannot wake a
  * request between the check and the parking. */
-static void park(struct question *q)
+static void park(struct lock_poll *q)
 {
     struct master_lock_waits *w = q->net->o->lock_waits;
     loop_timer_start(q->net->loop, &q->timer, clock_ns() + PARKED_MS * NS_PER_MS);
@@ -41,7 +41,7 @@ static void park(struct question *q)
     pthread_mutex_unlock(&w->lock);
 }
 
-static void check_woken(struct question *q, bool may_park)
+static void check_woken(struct lock_poll *q, bool may_park)
 {
     struct master_net *n = q->net;
     struct buf waiter_ids cleanup(buf_fini) = {0};
@@ -64,12 +64,12 @@ static void check_woken(struct question *q, bool may_park)
 
 static void woken_run(struct loop_job *job)
 {
-    check_woken(container_of(job, struct question, job), false);
+    check_woken(container_of(job, struct lock_poll, job), false);
 }
 
 static void on_timer(struct loop_timer *timer)
 {
-    struct question *q = container_of(timer, struct question, timer);
+    struct lock_poll *q = container_of(timer, struct lock_poll, timer);
     struct master_lock_waits *w = q->net->o->lock_waits;
     pthread_mutex_lock(&w->lock);
     bool ours = unpark(w, q);
@@ -84,7 +84,7 @@ static void wake(void *arg, uint64_t session, uint64_t waiter_id)
     struct master_lock_waits *w = arg;
     pthread_mutex_lock(&w->lock);
     for (struct link *l; (l = link_table_find(&w->parked, session));) {
-        struct question *q = container_of(l, struct question, link);
+        struct lock_poll *q = container_of(l, struct lock_poll, link);
         unpark(w, q);
         loop_post(q->net->loop, &q->job);
     }
@@ -97,10 +97,10 @@ void master_lock_waits_request(struct master_net *n, struct rpc_request *rpc)
     int r = msg_locks_wait_decode(rpc->body, rpc->header.body_len, &message);
     if (r < 0 || !master_core_leads(n->core))
         return master_core_refuse(n->core, rpc, r < 0 ? r : -CV_NOT_LEADER);
-    struct question *q = malloc(sizeof(*q));
+    struct lock_poll *q = malloc(sizeof(*q));
     if (!q)
         return master_core_refuse(n->core, rpc, -ENOMEM);
-    *q = (struct question){.net = n, .rpc = rpc, .message = message, .job.run = woken_run};
+    *q = (struct lock_poll){.net = n, .rpc = rpc, .message = message, .job.run = woken_run};
     loop_timer_init(&q->timer, on_timer);
     check_woken(q, true);
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves the check-ins of processes, dynamic settings, and the queries of the history and the audit log. */
+/* Serves the requests with which daemons, mounts and cv keep track of the running cluster. Each process checks in
+ * periodically, and gets the settings of cv config in return. cv lists the processes and clients, finds the path of an
+ * inode, and reads the history and the audit log. */
 #include "master/net/master_membership.h"
 
 #include <errno.h>
@@ -46,7 +48,8 @@ static int check_administrator(const struct rpc_request *rpc, uint32_t uid)
     return master_peer_may_administer(rpc_peer_user(rpc->peer), &(struct meta_caller){.uid = uid}) ? 0 : -EPERM;
 }
 
-/* Anybody may check in, so the fields that a process cannot know itself are cleared. */
+/* Adds a reported slow operation to the history. Anybody may check in, so this clears the fields that a process cannot
+ * know itself. */
 static void add_slow(struct master_net *n, struct rec_history_entry op, uint8_t role)
 {
     op.role = role;
@@ -54,7 +57,8 @@ static void add_slow(struct master_net *n, struct rec_history_entry op, uint8_t 
     master_history_add(n->o->history, HISTORY_SLOW, &op);
 }
 
-/* Programs get no settings, so log.slow_ms is applied here. */
+/* Adds a client's slow operations to the history. Programs with an SDK get no settings, so log.slow_ms is
+ * applied here. */
 void master_membership_receive_report(struct master_net *n, struct text report)
 {
     unsigned count = 0;
@@ -90,7 +94,8 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
     const struct auth_principal *who = rpc_peer_principal(rpc->peer);
     int r = msg_check_in_decode(rpc->body, rpc->header.body_len, &m);
     m.self.proved = who->proof == AUTH_BY_CLUSTER_KEY;
-    if (m.self.role == RPC_FUSE || m.self.role == PROCESS_GATEWAY) /* only administrators' clocks vote */
+    /* Mounts and gateways get no vote on the cluster's time: only administrators' clocks do. */
+    if (m.self.role == RPC_FUSE || m.self.role == PROCESS_GATEWAY)
         m.wall_ns = 0;
     if (who->role == AUTH_DAEMON)
         master_trail_refusals(n, &m);

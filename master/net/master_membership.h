@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves check-ins, dynamic settings, and the slow and audit logs, on a network loop. Each file calls those below it:
+ * Serves the requests about the cluster's processes, on a network loop: their check-ins, the settings of cv config, and
+ * the history and audit log. Each file calls those below it:
  *
- *      master_membership.c      serves wire/messages_membership.def
- *      master_all_processes.c   the process list, and the workers and mounts that are missing from it
- *      master_trail.c           describes requests for the audit log and the slow log
- *      master_process_list.c    the processes that check in       master_audit.c   the files of the audit log
+ *      master_membership.c     serves wire/messages_membership.def
+ *      master_all_processes.c  the process list, and the workers and mounts that are missing from it
+ *      master_trail.c          describes requests for the audit log and the slow log
+ *      master_process_list.c   the processes that check in
+ *      master_audit.c          the files of the audit log
  */
 #pragma once
 
@@ -20,10 +22,10 @@ void master_membership_receive_report(struct master_net *n, struct text report);
 int master_list_all_processes(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret);
 
 /* --- master_trail.c */
-/* Saves the facts that will be gone when the response leaves: the path of the request's attachment, or its effect on a
- * job. */
+/* Saves for the audit log the facts that will be gone when the response leaves: the path of the request's attachment,
+ * or its effect on a job. */
 void master_trail_note(struct net_request *q);
-/* The callback of the RPC server for each response. */
+/* Logs a request if it is administrative or was refused. The RPC server calls this for each response. */
 void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_desc *desc, const void *response,
                         void *net);
 void master_trail_slow(const struct net_request *q, int error);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One network loop. A request is in one place at a time:
+ * Receives the requests of one network loop, runs the reads, and passes the changes to the applier. A request is in one
+ * place at a time:
  *
  *      arrived --pass--> [read lock] --> uncertain --> waiting for `released` --> answered
  *          ^   \                    \--> with the apply thread --> uncertain ----------> answered
@@ -42,7 +43,8 @@
 #define ROUNDS_MAX    16   /* a request that needs rows from the database's memory this often moves to a file thread */
 #define REQUESTED_MAX 4096 /* the most names that one request looks up in stores: a path has no more */
 
-#define AGAIN_MIN_NS (NS_PER_MS / 2) /* the least pause before an OWNED or SILENT request is retried */
+/* The least pause before the retry of a request that waits for a delegation, or renews a session that was silent. */
+#define AGAIN_MIN_NS (NS_PER_MS / 2)
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
 
 /* ---- back from the apply thread ----------------------------------------------------------------------------------------- */
@@ -94,7 +96,7 @@ static void fetch_done(struct io_op *op, int result)
 }
 
 /* Returns the error for a request that is refused without running the core, or 0. */
-static int refuse(const struct net_request *q, uint64_t now)
+static int early_error(const struct net_request *q, uint64_t now)
 {
     if (atomic_load_explicit(&q->rpc->cancelled, memory_order_relaxed))
         return -CV_CANCELLED;
@@ -102,11 +104,12 @@ static int refuse(const struct net_request *q, uint64_t now)
         return -CV_DEADLINE;
     if (!master_core_leads(q->net->core))
         return -CV_NOT_LEADER;
-    /* A client of any release then searches for the leader, and reports its handles as after every failover. */
+    /* After a missed failover, CV_NOT_LEADER makes a client of any release search for the leader and report its handles
+     * again. */
     return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
 }
 
-/* The outcome of a request says what comes next. With 0 or an error, that is its response. */
+/* The next stage of a request. An outcome of 0 or a negative error is the request's response instead. */
 enum { EXECUTE = 1, FETCH = 2, LIST = 3, DELEGATED = 4, SILENT = 5 };
 
 static void receive_report(struct net_request *q, uint64_t session, struct text report, bool last)
@@ -156,7 +159,8 @@ static bool frees_names(const struct net_request *q)
     return q->op == MASTER_OP_compare && q->base.meta.message.compare.flags & COMPARE_FORGET;
 }
 
-/* A removal needs a listing of its directory first. That listing may use the reserve of a full disk, because the removal frees space. */
+/* Returns whether the request's listing may use the reserve of a full disk. A removal may, because it needs a listing
+ * of its directory first, and then frees space. */
 static bool may_list_into_reserve(const struct net_request *q)
 {
     const bool removes = q->op == MASTER_OP_unlink || q->op == MASTER_OP_unlink_same || q->op == MASTER_OP_rmdir ||
@@ -168,7 +172,7 @@ static bool may_list_into_reserve(const struct net_request *q)
 static int run_one(struct net_request *q, uint64_t now)
 {
     struct master_core *c = q->net->core;
-    int r = refuse(q, now);
+    int r = early_error(q, now);
     q->base.certain = r < 0;
     if (r < 0)
         return r;
@@ -280,8 +284,8 @@ static void recheck(struct loop_timer *timer)
         net_schedule(q);
 }
 
-/* Without the lock: runs the request again after a pause. It holds nothing during the pause, and the retry repeats the
- * recall. */
+/* Without the lock: runs the request again after a pause. The request keeps no lock during the pause, and the retry
+ * repeats the recall of the delegation. */
 static void retry_soon(struct net_request *q, uint64_t now)
 {
     rpc_request_park(q->rpc);
@@ -296,7 +300,8 @@ static void dispatch(struct net_request *q, struct master_chain *to_applier, uin
     if (q->outcome == EXECUTE) {
         q->base.again = false;
         q->base.taken_ns = 0;
-        q->base.certain = true; /* true until the applier finds that the request commits nothing */
+        /* A change needs no proof of leadership, unless the applier finds that it commits nothing. */
+        q->base.certain = true;
         q->base.deadline_ns = q->rpc->deadline_ns;
         q->base.cancelled = &q->rpc->cancelled;
         master_chain_add(to_applier, &q->base);
@@ -384,14 +389,14 @@ static void checked_run(struct loop_job *job)
     struct net_request *q = container_of(job, struct net_request, back);
     const struct master_ufs_check *c = q->check; /* the check's remark goes into the response */
     bool emptied =
-        /* The store is attached already, so the prefix was right. */
+        /* An update accepts an empty store: the prefix was right when it was attached. */
         q->op == MASTER_OP_attachment_update && c->result == -ENOENT;
     union meta_message *m = &q->base.meta.message;
     master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
                                                                        : &m->attachment_update.params);
     master_params_fix_commit(q->check, &m->attachment_add.params);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
-    /* cv doctor changes no parameter, and must report a directory that is gone. */
+    /* An empty store is an error if no parameter changes, because cv doctor must report a directory that is gone. */
     if (c->result == 0 || (emptied && m->attachment_update.params.count))
         encrypt_and_continue(q);
     else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
@@ -422,7 +427,8 @@ static int check_of_update(struct net_request *q)
     master_core_read_lock(core);
     if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n &&
         !(m->freezes && row.flags & ATTACHMENT_WRITEBACK)) {
-        const bool writes = meta_access_writes(&row, m->flags); /* then the check writes to the store */
+        /* A writable attachment is checked with a write to the store. */
+        const bool writes = meta_access_writes(&row, m->flags);
         r = writes && row.freeze_state ? -CV_FROZEN : meta_params_merge(&row, &m->params, &texts, &params);
         r = r < 0 ? r : master_ufs_check_new(row.uri, &params, writes, &q->check);
         texts.n = 0;
@@ -436,8 +442,8 @@ static int check_of_update(struct net_request *q)
     return r;
 }
 
-/* An administrator of a subtree may not use secrets that others have encrypted, nor directories of the daemons' hosts
- * unless cluster.file_stores names some. */
+/* Checks the limits of a subtree's administrator. That key may not use secrets that others have encrypted, nor
+ * directories of the daemons' hosts unless cluster.file_stores names some. */
 static int check_confined(struct net_request *q)
 {
     const union meta_message *m = &q->base.meta.message;
@@ -454,7 +460,7 @@ static int check_confined(struct net_request *q)
 static int preflight(struct net_request *q)
 {
     const struct msg_attachment_add *m = &q->base.meta.message.attachment_add;
-    int r = refuse(q, clock_ns());
+    int r = early_error(q, clock_ns());
     if (r < 0)
         return r;
     if (q->base.meta.caller.uid != 0)
@@ -514,8 +520,8 @@ static void scope_done(struct io_op *op, int result)
     net_respond_locally(q, clock_ns());
 }
 
-/* Checks the caller's rights first. The store is queried before the core runs the request. A key for a subtree must not
- * get that far with another's attachment. */
+/* Checks the caller's rights before the store is contacted, which happens before the core runs the request. A key for a
+ * subtree must not make the master contact the store of another's attachment. */
 static int check_before_preflight(struct net_request *q)
 {
     io_work(q->net->loop, &q->fetch, scope_work, q, scope_done);
@@ -525,14 +531,15 @@ static int check_before_preflight(struct net_request *q)
 /* ---- from the network --------------------------------------------------------------------------------------------- */
 
 /* Returns whether only an administrator's key may send the request. A writer may retry and flush its files, but not
- * hold up an attachment. */
+ * pause or resume an attachment's write-back. */
 static bool needs_administrator(const struct net_request *q)
 {
     const struct msg_writeback_control *m = &q->base.meta.message.writeback_control;
     return q->op == MASTER_OP_writeback_control && (m->command == WRITEBACK_PAUSE || m->command == WRITEBACK_RESUME);
 }
 
-/* The core knows no administrator but root, so every administrator counts as root in these requests. */
+/* Returns whether an administrator counts as root in this request. That is needed because the core knows no
+ * administrator but root. */
 static bool is_administrative(const struct net_request *q)
 {
     switch (q->op) {
@@ -546,7 +553,7 @@ static bool is_administrative(const struct net_request *q)
 }
 
 /* Starts a request that is decoded, and whose caller is authorized. */
-static int begin(struct net_request *q)
+static int begin_request(struct net_request *q)
 {
     struct meta_caller *caller = &q->base.meta.caller;
     if (needs_administrator(q) && holder_is_key(q->base.meta.rights.holder) &&
@@ -594,7 +601,8 @@ static int begin(struct net_request *q)
     return 0;
 }
 
-/* Returns 1 for an administrator, 0 for others. Both messages begin alike. */
+/* Checks the sender of MSG top or top_report, which begin with the same fields. Returns 1 for an administrator, 0 for
+ * others. */
 static int top_requester_is_admin(const struct rpc_request *rpc)
 {
     const struct master_peer *peer = rpc_peer_user(rpc->peer);
@@ -645,7 +653,7 @@ static void on_request(struct rpc_request *rpc, void *user)
             r = master_peer_check_request(rpc_peer_user(rpc->peer), &q->base.meta);
     }
     if (r == 0)
-        r = begin(q);
+        r = begin_request(q);
     if (r == 0)
         return;
     q->outcome = r;

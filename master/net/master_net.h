@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal state of one network loop. Each file calls those below it:
+ * The internal state of one of the master's network loops, which serve the requests of clients and workers. Each file
+ * calls those below it:
  *
  *      master_net.c           receives and routes requests
- *      master_local.c         requests that the daemon serves itself   master_admin.c  requests for the journal
+ *      master_local.c         requests that the daemon serves itself
+ *      master_admin.c         requests for the journal
  *      master_lock_waits.c    sessions that wait for file locks
  *      master_net_response.c  completes responses, and decides when they may leave
  *      master_keys.c          keys, capabilities, encrypted secrets
  *      master_peer.c          a connection's identity and rights
  *
- * All of it belongs to the loop.
+ * Only the loop's thread uses this state.
  */
 #pragma once
 
@@ -24,7 +26,8 @@
 #include "meta/attachment/meta_changes.h"
 #include "rpc/rpc_server.h"
 
-/* Empty responses to long polls (hold_ms). They leave early when a counter of the core changes. */
+/* Empty responses to long polls, which are delayed for up to hold_ms. They leave early when a counter of the core
+ * changes. */
 struct held_responses {
     struct list requests;
     uint64_t news; /* the core's counter when these responses were last released */
@@ -41,13 +44,14 @@ struct master_net {
     struct master_metrics *metrics;
     struct rpc_metrics *rpc_metrics;
     struct loop_hook iteration_hook;
-    struct list arrived;            /* requests that are handled at the end of the iteration */
-    struct list waiting[ACK_MODES]; /* finished reads that depend on an unsafe batch, in the order of the batches */
-    struct list leader_waiters;     /* struct master_leader_waiter: held queries for the leader, oldest first */
-    struct loop_timer leader_waiters_timer; /* expires for the oldest held query */
+    struct list arrived; /* requests that are handled at the end of the iteration */
+    /* Finished reads that wait until their batch is as safe as the ack mode requires, in the order of the batches. */
+    struct list waiting[ACK_MODES];
+    struct list leader_waiters; /* delayed queries for the leader (struct master_leader_waiter), oldest first */
+    struct loop_timer leader_waiters_timer; /* expires for the oldest delayed query */
     struct list uncertain;                  /* responses that need a confirmation of the leadership, by executed_ns */
-    struct held_responses idle;             /* polls that are held until core.writeback_news changes */
-    /* Polls with awaits_counters, held until core.slot_news changes. */
+    struct held_responses idle;             /* long polls that wait until core.writeback_news changes */
+    /* Long polls with awaits_counters, which wait until core.slot_news changes. */
     struct held_responses idle_polls[MASTER_NEWS_SLOTS];
     uint64_t counter_news; /* core.counter_news when idle_polls were last checked */
     uint32_t held_count;   /* the number of responses in `idle` and `idle_polls` */
@@ -74,12 +78,12 @@ struct net_request {
     uint8_t op;           /* enum master_op */
     uint8_t rounds;       /* how often the request's rows came from the database's memory */
     bool called;          /* the request has waited for a delegated directory */
-    bool fetched;         /* some rows were not in the tree, and are worth installing */
+    bool fetched;         /* some rows came from the database, and are worth caching in memory */
     struct loop_job back; /* returns the request from the thread ufs */
     struct master_ufs_check *check;
     struct master_describe *describe;
     struct buf encrypted; /* an attachment's parameters, with their secrets encrypted */
-    struct buf id_map;    /* the id map of the key that a worker queries */
+    struct buf id_map;    /* the id map of the key whose rights a worker queries */
     struct loop_timer idle_timer;
     uint64_t news, slot_news; /* the core's counters of write-back events when the request came */
     struct master_import_wait wait;
@@ -99,7 +103,7 @@ struct net_request {
 /* Allocates a request, from the pool if possible. net_respond() drops it. Returns NULL without memory. */
 struct net_request *net_request_new(struct master_net *n);
 void net_request_drop(struct net_request *q);
-/* Queues the request for the end of this iteration. */
+/* Queues the request to be run at the end of this loop iteration. */
 void net_schedule(struct net_request *q);
 
 /* Sends the response now. With error 0, that is the core's result. */
@@ -118,7 +122,7 @@ void net_calls_run(struct loop_job *job);
 void net_calls_fired(struct loop_timer *timer);
 void net_wake_run(struct loop_job *job);
 
-/* A held query for the leader. It gets its response when this master leads, or after a short time. */
+/* A delayed query for the leader. It gets its response when this master leads, or after a short time. */
 struct master_leader_waiter {
     struct list link;
     struct rpc_request *rpc;
@@ -129,9 +133,9 @@ struct master_leader_waiter {
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
                             struct msg_leader_response *ret);
 
-/* Holds the query. After -ENOMEM or -CV_STOPPING, the caller must respond at once. */
+/* Delays the response to a query for the leader. After -ENOMEM or -CV_STOPPING, the caller must respond at once. */
 int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc);
-/* Responds to the held queries that were received before before_ns. */
+/* Responds to the delayed queries for the leader that were received before before_ns. */
 void master_net_respond_to_leader_waiters(struct master_net *n, uint64_t before_ns);
 
 int master_net_init(struct master_net *n, uint32_t number, struct master_core *core, struct master_applier *applier,
@@ -154,7 +158,8 @@ struct master_peers {
 void master_peers_init(struct master_peers *all); /* *all must be zeroed */
 void master_peers_fini(struct master_peers *all);
 struct meta_rights master_peers_rights(struct master_peers *all, const struct auth_principal *who);
-/* Appends those connections as REC stranger, and returns their number. *ret_more counts the ones left out. */
+/* Appends the connections without a key as REC stranger, and returns their number. *ret_more counts the ones
+ * left out. */
 uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint32_t *ret_more);
 
 /* Creates the state after a peer's HELLO. It takes over *id_map, which is that of the peer's key. Errors: -ENOMEM. */
@@ -178,8 +183,8 @@ struct process_list_entry **master_peer_entry(struct master_peer *p);
 
 /* Records that the peer has learnt that we serve, in the leadership that began at led_since_ns. */
 void master_peer_note_leadership(struct master_peer *p, uint64_t led_since_ns);
-/* Returns whether the leadership has left and come back since then. The peer does not know that we have lost its
- * handles. */
+/* Returns whether this master has lost and regained the leadership since the peer learnt that it serves. The peer then
+ * does not know that we have lost its handles. */
 bool master_peer_missed_failover(const struct master_peer *p, uint64_t led_since_ns);
 
 /* Checks that the peer may act for this caller. Errors: -EPERM. */

@@ -24,7 +24,7 @@
 #include "master/writeback/master_writeback.h"
 #include "wire/catalog.h"
 
-#define LEADER_WAIT_MS 100 /* how long a query for the leader is held */
+#define LEADER_WAIT_MS 100 /* the longest delay of the response to a query for the leader */
 #define CALLS_MS       10  /* interval between checks of the responses that wait for lease holders */
 #define SPARE_BYTES    (128u << 10)
 
@@ -49,7 +49,7 @@ struct net_request *net_request_new(struct master_net *n)
     return q;
 }
 
-/* Requests that long listings have enlarged are not kept for reuse. */
+/* Returns a request to the pool, or frees it if a long listing has enlarged it. */
 void net_request_drop(struct net_request *q)
 {
     struct master_net *n = q->net;
@@ -171,18 +171,19 @@ static int complete_response(struct net_request *q, struct buf *texts)
     }
 }
 
-/* Refines the error of a grant. The core knows only that no worker accepts data, but an awaited worker may have
- * space. */
+/* Refines the error of a grant. The core knows only that no worker accepts data, but a worker that has yet to register
+ * with this leader may have space. */
 static int grant_error(const struct net_request *q)
 {
     struct master_workers_stats w;
     master_workers_get_stats(q->net->o->workers, clock_ns(), &w);
-    /* If there is free space now, its worker was away when the core placed the block. */
+    /* Report CV_NO_SPACE only if the workers are full. If there is free space now, its worker was away when the core
+     * placed the block. */
     return w.capacity && !w.awaited_bytes && w.dirty >= w.capacity - w.capacity / 16 ? -CV_NO_SPACE : -CV_NO_WORKER;
 }
 
-/* The applier installs a read's fetched rows in the tree, for later requests. */
-static bool install(struct net_request *q)
+/* Passes a finished read to the applier, which caches its fetched rows for later requests. */
+static bool cache_fetched_rows(struct net_request *q)
 {
     struct master_chain one = {0};
     q->base.install = true;
@@ -191,7 +192,8 @@ static bool install(struct net_request *q)
     return master_applier_push(q->net->applier, &one) == 0;
 }
 
-/* Sends the response with its lease mark, if all its content is leased, and with the state of provisional changes. */
+/* Sends the response. It appends the lease (struct lease_mark) if all its content is leased, and the state of
+ * provisional changes. */
 static void send_response(struct net_request *q, int error, uint64_t index)
 {
     const struct lease_barrier *barrier = &q->base.meta.barrier;
@@ -231,8 +233,8 @@ static void idle_ended(struct loop_timer *timer)
     net_respond(q, 0, q->received_ns);
 }
 
-/* Holds an empty response, because its sender would poll again at once. Returns false if there have been events since
- * the request arrived. */
+/* Delays an empty response to a long poll, because its sender would poll again at once. Returns false if there have
+ * been events since the request arrived. */
 static bool hold_response(struct net_request *q, uint64_t now)
 {
     struct master_net *n = q->net;
@@ -302,7 +304,7 @@ void net_respond(struct net_request *q, int error, uint64_t now)
         master_core_refuse(n->core, q->rpc, error);
     else
         send_response(q, error, index);
-    if (!q->fetched || q->base.meta.op_class != META_READ || q->base.meta.skips_install || !install(q))
+    if (!q->fetched || q->base.meta.op_class != META_READ || q->base.meta.skips_install || !cache_fetched_rows(q))
         net_request_drop(q);
 }
 
@@ -387,8 +389,8 @@ static void respond_after_holders(struct net_request *q, uint64_t now)
         loop_timer_start(n->loop, &n->calls_timer, now + CALLS_MS * NS_PER_MS);
 }
 
-/* Sends the responses whose lease holders have acknowledged. A stopping master does not wait. The client retries at the
- * next leader, which does. */
+/* Sends the responses whose lease holders have acknowledged. A stopping master does not wait for the holders: the
+ * client retries at the next leader, which does wait. */
 static void respond_to_settled(struct master_net *n)
 {
     uint64_t now = clock_ns();
@@ -437,7 +439,7 @@ static void wait_in(struct list *waiting, struct net_request *q)
     list_insert_after(before, &q->link);
 }
 
-/* Continues with a response that is known to be the leader's. A change has already waited for its batch on the
+/* Continues with a response for which the leadership is proven. A change has already waited for its batch on the
  * applier. */
 static void settle_certain(struct net_request *q, uint64_t now)
 {
@@ -453,10 +455,10 @@ static void settle_certain(struct net_request *q, uint64_t now)
     if (m->depends > atomic_load(&c->safe[ACK_QUORUM]) && m->depends > atomic_load(&c->safe[mode]))
         wait_in(&q->net->waiting[mode], q);
     else
-        respond_after_holders(q, now); /* among reads, only a refresh has holders to wait for */
+        respond_after_holders(q, now); /* among reads, only a refresh from the store has lease holders to wait for */
 }
 
-/* Returns false if the response has to wait for a majority to confirm the leadership. */
+/* Continues with a computed response. Returns false if it has to wait for a majority to confirm the leadership. */
 static bool settle_now(struct net_request *q, uint64_t now)
 {
     struct master_request *b = &q->base;
@@ -493,7 +495,8 @@ static void confirm_some(struct master_net *n, uint64_t now)
         if (!settle_now(q, now))
             list_push_back(&n->uncertain, &q->link);
     }
-    /* One confirmation suffices for all responses, if it was requested after the last one was computed. */
+    /* Request a confirmation of the leadership, unless one was requested after the last response was computed. One
+     * suffices for all. */
     if (!list_empty(&n->uncertain) &&
         list_entry(n->uncertain.prev, struct net_request, link)->base.executed_ns > n->core->requested_ns)
         master_applier_confirm(n->applier);
@@ -517,17 +520,17 @@ static void release_some(const struct list *waiting, uint64_t released, uint64_t
 }
 
 /* All the values that a waiting response can depend on. */
-struct standing {
+struct release_state {
     uint64_t leading, lease_until_ns, confirmed_ns, safe[ACK_MODES], view, news;
 };
 
-static struct standing standing_of(const struct master_core *c)
+static struct release_state release_state_of(const struct master_core *c)
 {
-    struct standing s = {.leading = c->leading,
-                         .lease_until_ns = c->lease_until_ns,
-                         .confirmed_ns = c->confirmed_ns,
-                         .view = c->view,
-                         .news = c->writeback_news + c->counter_news};
+    struct release_state s = {.leading = c->leading,
+                              .lease_until_ns = c->lease_until_ns,
+                              .confirmed_ns = c->confirmed_ns,
+                              .view = c->view,
+                              .news = c->writeback_news + c->counter_news};
     for (int mode = 0; mode < ACK_MODES; mode++)
         s.safe[mode] = max((uint64_t)c->safe[mode], (uint64_t)c->safe[ACK_QUORUM]);
     return s;
@@ -596,9 +599,9 @@ int master_net_wait_for_leader(struct master_net *n, struct rpc_request *rpc)
 
 void net_release_waiting(struct master_net *n, uint64_t now)
 {
-    struct standing is, before;
+    struct release_state is, before;
     do {
-        before = standing_of(n->core);
+        before = release_state_of(n->core);
         if (before.leading)
             master_net_respond_to_leader_waiters(n, UINT64_MAX);
         confirm_some(n, now);
@@ -610,7 +613,7 @@ void net_release_waiting(struct master_net *n, uint64_t now)
         /* Request a wake-up, then check once more: see struct master_home. */
         int content = HOME_CONTENT;
         atomic_compare_exchange_strong(&n->home.state, &content, HOME_WAITS);
-        is = standing_of(n->core);
+        is = release_state_of(n->core);
     } while (memcmp(&is, &before, sizeof(is)) != 0);
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A connection's identity, and the users that it may act for. A key may name any user, unless it squashes or maps
- * users. So may anybody on TCP in an open cluster. On the unix socket without a key, only root and the daemon's user
- * may. All others act only for themselves (master_net.h).
+ * Records who is on the other end of each connection to the master, and checks which users it may act for. A key may
+ * name any user, unless it squashes or maps users. So may anybody on TCP in an open cluster. On the unix socket without
+ * a key, only root and the daemon's user may. All others act only for themselves (master_net.h).
  */
 #include <errno.h>
 #include <limits.h>
@@ -31,8 +31,8 @@ struct master_peer {
     uint32_t pid;
     struct process_list_entry *entry;
     uint64_t session;    /* the last session that the peer has opened */
-    uint32_t restarts;   /* as in the peer's session_resume */
-    uint64_t leadership; /* see master_peer_note_leadership(); 0: none */
+    uint32_t restarts;   /* the restart count of the mount's daemon, from its session_resume */
+    uint64_t leadership; /* the start of the leadership that the peer knows of; 0: none */
     uid_t uid;
     gid_t gid;
     uint32_t group_count;

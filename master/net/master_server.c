@@ -93,7 +93,7 @@ static int listen_on_loop(void *arg)
     if (!s->o.socket)
         return 0;
     snprintf(address, sizeof(address), "unix:%s", s->o.socket);
-    r = rpc_server_listen(first, address, 0, 0666); /* the caller is checked for each request */
+    r = rpc_server_listen(first, address, 0, 0666); /* anybody may connect, because each request's caller is checked */
     return r < 0 ? log_error(r, "listen on %s", address) : 0;
 }
 

@@ -22,7 +22,7 @@
 #include "master/core/master_core.h"
 #include "master/core/master_options.h"
 
-struct master_server; /* opaque */
+struct master_server;
 struct master_sessions;
 struct top;
 struct master_workers;
@@ -61,7 +61,7 @@ struct master_server_options {
 int master_server_new(struct master_core *core, struct master_applier *applier,
                       const struct master_server_options *options, struct master_server **ret);
 
-/* Call after master_server_end(), or if the server never started. Accepts NULL. */
+/* Frees the server. Call it after master_server_end(), or if the server never started. Accepts NULL. */
 struct master_server *master_server_free(struct master_server *s);
 DEFINE_CLEANUP(struct master_server *, master_server_free)
 

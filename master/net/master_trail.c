@@ -79,8 +79,8 @@ static uint64_t number_of(const struct wire_field *f, const void *record)
     }
 }
 
-/* A request's subject is its first inode. If that is a directory to search, the next name or path belongs to the
- * subject. */
+/* Finds the request's subject, which is its first inode. If that is a directory to search, the next name or path
+ * belongs to the subject too. */
 static void find_subject(const struct wire_field *f, const void *message, struct described *d)
 {
     struct slow_subject *s = &d->subject;
@@ -265,7 +265,7 @@ static void note_job(struct net_request *q)
 
 void master_trail_note(struct net_request *q)
 {
-    /* These messages begin with the same fields. */
+    /* The messages that name an attachment all begin with the same fields as attachment_remove. */
     const struct msg_attachment_remove *m = &q->base.meta.message.attachment_remove;
     struct meta_attachment_row row;
     if (q->rpc->header.type == MSG_job_put)
@@ -285,7 +285,8 @@ static bool changes_voters(const struct rpc_request *rpc)
     return msg_raft_admin_decode(rpc->body, rpc->header.body_len, &m) == 0 && !is_one_of(m.command, questions);
 }
 
-/* Gateways and jobs request secrets constantly, so those requests are not logged. */
+/* Returns whether a request for a key's secret belongs in the audit log. Gateways and jobs request secrets constantly,
+ * so their requests do not. */
 static bool shows_key(const struct rpc_request *rpc)
 {
     struct msg_key_secret m;
@@ -325,7 +326,8 @@ static bool is_change(const struct rpc_request *rpc)
     }
 }
 
-/* access(2) and a worker's capability request only test a right, so their denials are not logged. */
+/* Returns whether the error is a refusal to log. access(2) and a worker's capability request only test a right, so
+ * their denials are not. */
 static bool is_refusal(const struct rpc_request *rpc, int error)
 {
     return (error == -EPERM || error == -EACCES || error == -CV_READ_ONLY_MOUNT || auth_is_refusal(error)) &&

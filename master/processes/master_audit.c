@@ -84,7 +84,7 @@ static int append(const struct master_audit *a, enum audit_file file, const stru
     ssize_t n = write(fd, lines->p, lines->n);
     if (n != (ssize_t)lines->n)
         return n < 0 ? -errno : -ENOSPC;
-    /* Refusals are not synced: a flood of them would compete with the journal for the disk. */
+    /* Sync only the log of changes. A flood of refusals would compete with the journal for the disk. */
     return file == AUDIT_CHANGES && fdatasync(fd) < 0 ? -errno : 0;
 }
 

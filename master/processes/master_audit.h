@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files of a master's audit log, in the folder "audit" of its data directory: one JSON object a line. Refusals have
- * a separate file, because anybody can cause them and they must not push out the administrators' changes.
+ * Writes and reads a master's audit log, in the folder "audit" of its data directory: one JSON object a line. Refusals
+ * have a separate file, because anybody can cause them and they must not push out the administrators' changes.
  *
  * A thread writes and syncs the lines, so no request waits for the disk. Lines that find the queue full or the disk
  * failing are counted, and a later line says how many. Any thread.
@@ -13,9 +13,10 @@
 
 enum audit_file { AUDIT_CHANGES, AUDIT_REFUSED, AUDIT_FILES };
 
-struct master_audit; /* opaque */
+struct master_audit;
 
-/* options: dir and audit_bytes; borrowed. The files are made with their first line. */
+/* Starts the audit log's thread. options is borrowed, for dir and audit_bytes. Each file is created with its first
+ * line. */
 int master_audit_start(const struct master_options *options, struct master_audit **ret);
 /* Writes the queued lines, and frees the log. Accepts NULL. */
 struct master_audit *master_audit_stop(struct master_audit *a);

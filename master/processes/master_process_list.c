@@ -16,7 +16,8 @@
 #include "rpc/rpc_hello.h"
 #include "wire/membership.h"
 
-#define MS_PER_PROCESS    10u   /* check-in interval per process, so the leader gets 100 check-ins a second at most */
+/* Each process lengthens the check-in interval by this, so the leader gets at most 100 check-ins a second. */
+#define MS_PER_PROCESS    10u
 #define SILENT_AFTER_MS   5000u /* a process counts as silent when its check-in is this late */
 #define PROCESS_BYTES_MAX 16384
 
@@ -125,7 +126,7 @@ int master_process_list_processes(struct master_process_list *r, uint8_t role, u
     return result;
 }
 
-/* A check-in that was delayed looks like a slow clock, so the later of two readings counts. */
+/* Uses the reading with the later time of a process's last two, because a delayed check-in looks like a slow clock. */
 int master_process_list_clocks(struct master_process_list *r, uint64_t now_ns, struct buf *readings)
 {
     int result = 0;

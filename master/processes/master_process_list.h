@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The processes that check in with this master (settings/check_in.h). A process is listed for as long as its connection
- * lasts, so master.connections_max bounds the process list. Nothing here is replicated: a new leader learns it within a
- * second or two. Any thread.
+ * Keeps the list of the daemons and mounts that check in with this master (settings/check_in.h). A process is listed
+ * for as long as its connection lasts, so master.connections_max bounds the process list. Nothing here is replicated: a
+ * new leader learns it within a second or two. Any thread.
  */
 #pragma once
 
 #include "base/cleanup.h"
 #include "wire/message.h"
 
-struct master_process_list; /* opaque */
-struct process_list_entry;  /* opaque; a connection owns one */
+struct master_process_list;
+struct process_list_entry; /* opaque; a connection owns one */
 
 int master_process_list_new(struct master_process_list **ret);
-struct master_process_list *master_process_list_free(struct master_process_list *r); /* all entries must have left */
+/* Every entry must have left the list. */
+struct master_process_list *master_process_list_free(struct master_process_list *r);
 
 /* Records a check-in. *entry is NULL at the first one. Errors: -CV_BAD_MESSAGE if it is too large; -ENOMEM. */
 int master_process_list_check_in(struct master_process_list *r, struct process_list_entry **entry,

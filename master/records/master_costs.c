@@ -16,18 +16,20 @@
 #include "report/served.h"
 #include "ufs/ufs_meter.h"
 
-#define SAVE_NS        (30 * NS_PER_S)
-#define REPORTS_MAX    4096 /* remembered ids, to detect a repeated report */
-#define TEAMS_MAX      500  /* teams of one attachment, so that they fit its record; further ones count for no team */
-#define RECEIVED_BYTES (2u << 20) /* limit of the reports that wait to be summed, which cv top triggers each second */
+#define SAVE_NS     (30 * NS_PER_S)
+#define REPORTS_MAX 4096 /* the ids of recent reports that are kept, to detect a repeated report */
+/* The most teams counted for one attachment, so that they fit its record; further usage counts for no team. */
+#define TEAMS_MAX 500
+/* The most bytes of reports that wait to be summed; cv top triggers reports each second. */
+#define RECEIVED_BYTES (2u << 20)
 
 struct account {
     struct list link;
     uint32_t attachment;
     uint64_t created_ns;
     struct store_months months;
-    struct buf served[2];  /* as in struct master_cost */
-    uint32_t counted_from; /* as in the account's record, but never 0 */
+    struct buf served[2];  /* the reads of this month and the last: a struct rec_served for each subtree */
+    uint32_t counted_from; /* the months below this number lack reads; never 0 */
     /* An unconfirmed date has changed the account's month. The account is not saved, so its record keeps the earlier
      * months. */
     bool on_trial;
@@ -39,7 +41,7 @@ struct master_costs {
     struct loop *loop;
     struct loop_timer timer;
     pthread_mutex_t received_lock; /* guards received; taken last */
-    struct buf received;           /* struct rec_served */
+    struct buf received;           /* the clients' reports (struct rec_served) that are not summed yet */
     pthread_mutex_t lock;          /* guards all below; taken before the namespace's lock */
     uint64_t term;                 /* the term of the accounts; 0: this master does not lead */
     uint32_t month;
@@ -171,7 +173,7 @@ static bool match_uri(void *arg, const struct meta_attachment_row *row)
     return true;
 }
 
-static void book(void *arg, struct text uri, const union store_usage *usage)
+static void charge_usage(void *arg, struct text uri, const union store_usage *usage)
 {
     struct master_costs *c = arg;
     struct search s = {.uri = uri};
@@ -208,7 +210,7 @@ static void lock_and_update(struct master_costs *c)
     const struct clock_date date = master_clock_date(&c->core->clock, clock_ns());
     c->month = store_month_of(date.wall_ns);
     c->on_trial = date.on_trial;
-    ufs_meter_drain(book, c);
+    ufs_meter_drain(charge_usage, c);
     book_received(c);
 }
 
@@ -225,7 +227,7 @@ void master_costs_report(struct master_costs *c, const struct msg_usage_report *
     rec_for_each (uri_usage, store, &report->stores) {
         const union store_usage usage = store_usage_unpack(store.usage);
         if (*seen != report->id)
-            book(c, store.uri, &usage);
+            charge_usage(c, store.uri, &usage);
     }
     rec_for_each (directory_usage, directory, &report->directories)
         if (*seen != report->id)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Monthly usage of each attachment: the whole cluster's requests to its store, and the clients' reads. It covers this
- * month and the last. The leader sums the reports and its own requests in memory. It saves the sums as records every 30
- * s and at each query, so a failover loses little. Any thread may call. The timer runs on the loop that
- * master_costs_new() gets.
+ * Keeps the monthly usage of each attachment, for cost reports and budgets: the whole cluster's requests to its store,
+ * and the clients' reads. It covers this month and the last. The leader sums the reports and its own requests in
+ * memory. It saves the sums as records every 30 s and at each query, so a failover loses little. Any thread may call.
+ * The timer runs on the loop that master_costs_new() gets.
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 struct master_costs;
 struct master_gauges;
 
-/* Call before the loop and the applier start. Errors: -ENOMEM. */
+/* Creates the usage accounts. Call it before the loop and the applier start. Errors: -ENOMEM. */
 int master_costs_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                      struct master_costs **ret);
 /* Saves the sums once more. Call it before the applier stops. */

@@ -17,15 +17,17 @@
 #include "wire/check.h"
 #include "wire/freeze.h"
 
-#define REVIEW_NS (50 * NS_PER_MS) /* the review's share of each second; the search for one name may take longer */
+/* The time in each second for re-checking the records; the search for one name may take longer. */
+#define REVIEW_NS (50 * NS_PER_MS)
 #define ADVICE    "write it again from a copy, or delete it, unless its disk can come back"
 #define ADVICE_FROZEN                                                                                                  \
     "its object has changed since the freeze: put it back, or cv thaw; cv freeze --check names all such files"
 
 #define ALL_WORKERS UINT64_MAX
 
-/* An event in the inbox: a worker's report, a report about ALL_WORKERS of a block, or a truncation if worker is 0. */
-struct news {
+/* A queued event: a worker's report of a lost block, a report that ALL_WORKERS have lost it, or a truncation if worker
+ * is 0. */
+struct lost_event {
     uint64_t worker, size;
     struct rec_lost_block block;
 };
@@ -34,14 +36,14 @@ struct master_lost {
     struct master_core *core;
     struct master_records records;
     struct meta_request request;
-    uint64_t reviewed; /* the last reviewed inode */
+    uint64_t reviewed; /* the last inode whose record was re-checked */
     struct thread thread;
 
     pthread_mutex_t lock; /* guards inbox */
-    struct buf inbox;     /* struct news */
+    struct buf inbox;     /* the queued events */
 };
 
-/* A copy of a record. */
+/* A copy of a lost file's record. */
 struct file {
     uint64_t inode, revision;
     uint32_t block;
@@ -150,7 +152,7 @@ static bool is_path_current(struct master_lost *l, const struct file *f)
 /* ---- the thread ---------------------------------------------------------------------------------------------------- */
 
 /* Updates or deletes a record. `reported` means that *was already differs from the stored record. */
-static void review(struct master_lost *l, const struct file *was, bool reported)
+static void recheck_record(struct master_lost *l, const struct file *was, bool reported)
 {
     struct file f = *was;
     struct rec_fsck_inode i;
@@ -172,7 +174,7 @@ static void review(struct master_lost *l, const struct file *was, bool reported)
 
 /* Returns whether a report is about a block that the file has now, since a reader with an old layout may miss blocks
  * that are not lost. A worker reports a frozen block only after it has tried the store and all other workers. */
-static bool is_report_current(struct master_lost *l, const struct news *n)
+static bool is_report_current(struct master_lost *l, const struct lost_event *n)
 {
     struct rec_extent e;
     const int r = read_extent(l, n->block.inode, n->block.index, &e);
@@ -182,7 +184,7 @@ static bool is_report_current(struct master_lost *l, const struct news *n)
            (n->block.version >= e.version && e.replicas.n == sizeof(uint64_t) && get_le64(e.replicas.p) == n->worker);
 }
 
-static void take_report(struct master_lost *l, const struct news *n)
+static void take_report(struct master_lost *l, const struct lost_event *n)
 {
     struct file f;
     if (!find_file(l, n->block.inode, &f))
@@ -190,10 +192,10 @@ static void take_report(struct master_lost *l, const struct news *n)
     if (f.block <= n->block.index || !is_report_current(l, n))
         return;
     f.block = n->block.index;
-    review(l, &f, true);
+    recheck_record(l, &f, true);
 }
 
-static void take_truncation(struct master_lost *l, const struct news *n)
+static void take_truncation(struct master_lost *l, const struct lost_event *n)
 {
     struct file f;
     if (find_file(l, n->block.inode, &f) &&
@@ -205,8 +207,8 @@ static void take_truncation(struct master_lost *l, const struct news *n)
 static void tick(struct master_lost *l, const struct buf *inbox)
 {
     struct file f;
-    for (size_t at = 0; at < inbox->n; at += sizeof(struct news)) {
-        const struct news *n = (const void *)(inbox->p + at);
+    for (size_t at = 0; at < inbox->n; at += sizeof(struct lost_event)) {
+        const struct lost_event *n = (const void *)(inbox->p + at);
         (n->worker ? take_report : take_truncation)(l, n);
     }
     for (uint64_t until_ns = clock_ns() + REVIEW_NS; clock_ns() < until_ns; l->reviewed = f.inode) {
@@ -214,7 +216,7 @@ static void tick(struct master_lost *l, const struct buf *inbox)
             l->reviewed = 0;
             return;
         }
-        review(l, &f, false);
+        recheck_record(l, &f, false);
     }
 }
 
@@ -233,7 +235,7 @@ static void *watch(void *arg)
     return NULL;
 }
 
-static void post(struct master_lost *l, const struct news *n)
+static void post(struct master_lost *l, const struct lost_event *n)
 {
     pthread_mutex_lock(&l->lock);
     if (l->inbox.n / sizeof(*n) < bound(master_lost_news))
@@ -244,17 +246,17 @@ static void post(struct master_lost *l, const struct news *n)
 void master_lost_receive(struct master_lost *l, const struct msg_worker_heartbeat *m)
 {
     rec_for_each (lost_block, b, &m->lost)
-        post(l, &(struct news){.worker = m->worker, .block = b});
+        post(l, &(struct lost_event){.worker = m->worker, .block = b});
 }
 
 void master_lost_found(struct master_lost *l, uint64_t inode, uint32_t block)
 {
-    post(l, &(struct news){.worker = ALL_WORKERS, .block = {inode, block}});
+    post(l, &(struct lost_event){.worker = ALL_WORKERS, .block = {inode, block}});
 }
 
 void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size)
 {
-    post(lost, &(struct news){.size = size, .block.inode = inode});
+    post(lost, &(struct lost_event){.size = size, .block.inode = inode});
 }
 
 /* ---- reporting --------------------------------------------------------------------------------------------------- */
@@ -276,7 +278,8 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     struct file *f = arg;
     if (!is_below(f, row))
         return true;
-    f->removed = eviction_limit_of(row); /* in an attachment that evicts, a worker is about to delete the file */
+    /* Count the file as removed if its attachment evicts, since a worker is about to delete it. */
+    f->removed = eviction_limit_of(row);
     f->is_frozen = row->freeze_state;
     return false;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files that have lost written or frozen data (health code DATA_LOST). Each has a record of the kind LOST, so it is
- * still shown after restarts and failovers.
+ * Tracks the files that have lost written or frozen data, for the health code DATA_LOST. Each has a record of the kind
+ * LOST, so it is still shown after restarts and failovers.
  *
  *      a record begins   a worker reports a block that the file still has, and no other worker holds
  *                        a worker finds a frozen block neither in its store nor on any worker
@@ -22,12 +22,12 @@ struct master_lost;
 struct master_applier;
 struct loop;
 
-/* Errors: -ENOMEM. */
+/* Creates the tracker of lost files. Errors: -ENOMEM. */
 int master_lost_new(struct master_core *core, struct master_lost **ret);
-/* Call before the applier starts. loop is as for master_records_init(). Errors: those of that function and of
- * thread_start(). */
+/* Starts the tracker's thread. Call it before the applier starts. loop is as for master_records_init(). Errors: those
+ * of that function and of thread_start(). */
 int master_lost_start(struct master_lost *l, struct master_applier *applier, struct loop *loop);
-/* Call before the applier stops. It accepts NULL, and may be repeated. */
+/* Stops the tracker's thread. Call it before the applier stops. It accepts NULL, and may be repeated. */
 void master_lost_stop(struct master_lost *l);
 struct master_lost *master_lost_free(struct master_lost *l);
 

@@ -15,7 +15,8 @@ struct master_records {
     struct master_home home;
 };
 
-/* Call before the apply thread starts. There is nothing to free. Errors: as master_applier_add_home(). */
+/* Prepares to submit changes of records. Call it before the applier starts. There is nothing to free. Errors: as
+ * master_applier_add_home(). */
 int master_records_init(struct master_records *r, struct master_applier *applier, struct loop *loop);
 
 /* Stores or deletes a record. The message is copied; leave its head zero. done may be NULL. It gets the message's

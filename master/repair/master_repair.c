@@ -21,7 +21,7 @@
 #define IDLE_NS (100 * NS_PER_MS)
 /* Delay before a changed file is checked: most files that are being written are closed by then. */
 #define NOTED_NS   (200 * NS_PER_MS)
-#define AGAIN_NS   (30 * NS_PER_S) /* interval between scans for files that the queue had to forget */
+#define AGAIN_NS   (30 * NS_PER_S) /* the interval between scans for files that were evicted from the full queue */
 #define CHECKS_MAX 256u            /* files checked in one step */
 
 /* A pass over the extent rows. If the queue cannot hold all files that the pass finds, the pass only counts the rest,
@@ -90,14 +90,14 @@ static void on_noted(void *arg, uint64_t inode)
     pthread_mutex_unlock(&r->lock);
 }
 
-struct wishes {
+struct replica_settings {
     uint32_t cluster, most;
     uint64_t hash;
 };
 
 static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
-    struct wishes *w = arg;
+    struct replica_settings *w = arg;
     struct attachment_replicas wish = {0};
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
         attachment_replicas_set(&wish, name, value);
@@ -106,10 +106,10 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     return true;
 }
 
-static struct wishes wishes_of(struct master_repair *r)
+static struct replica_settings replica_settings_of(struct master_repair *r)
 {
     master_core_read_lock(r->core);
-    struct wishes w = {.cluster = on_wanted(r)};
+    struct replica_settings w = {.cluster = on_wanted(r)};
     w.most = w.cluster;
     w.hash = hash_u64(w.cluster);
     meta_attachments(r->core->meta, visit_attachment, &w);
@@ -128,8 +128,8 @@ static int scan_page(struct master_repair *r, struct rec_block_id *at, bool one_
     return e;
 }
 
-/* Returns whether the owner has deleted a lost file, as cv health advises. Such a file must not keep the cluster
- * degraded from the trash. */
+/* Returns whether the owner has deleted a lost file, as cv health advises. While such a file is in the trash, it must
+ * not keep the cluster degraded. */
 static bool is_lost_and_removed(struct master_repair *r, uint64_t inode)
 {
     struct rec_repair_failure failure;
@@ -193,8 +193,8 @@ static void pass_take(struct master_repair *r, const struct rec_repair_row *row)
     }
 }
 
-/* Begins a pass if one is due. The caller holds the lock. A whole scan waits until the rest of the last one is in the
- * queue, or it would never get that far. */
+/* Begins a pass over the extent rows if one is due. The caller holds the lock. A new whole scan waits until all files
+ * that the last one found have been queued. Otherwise the later files would never be reached. */
 static void pass_begin(struct master_repair *r, uint64_t now)
 {
     if (r->rest_inode && r->queue.files.count > bound(master_repair_files) / 2)
@@ -240,7 +240,8 @@ static bool is_up(void *arg, uint64_t worker)
 static void note_changes(struct master_repair *r, uint64_t now)
 {
     const struct master_hosts hosts = master_workers_hosts(r->workers);
-    uint64_t term = r->core->leading, signature = term ? hash_u64(hosts.signature + term) ^ wishes_of(r).hash : 0;
+    uint64_t term = r->core->leading,
+             signature = term ? hash_u64(hosts.signature + term) ^ replica_settings_of(r).hash : 0;
     if (signature == r->signature)
         return;
     r->signature = signature;
@@ -337,7 +338,7 @@ static struct msg_repair_status_response counts_of(struct master_repair *r)
     struct msg_repair_status_response a = {0};
     if (!master_core_leads(r->core))
         return a;
-    a.replicas = (uint8_t)wishes_of(r).most;
+    a.replicas = (uint8_t)replica_settings_of(r).most;
     a.hosts = on_hosts(r);
     pthread_mutex_lock(&r->lock);
     a.blocks = r->queue.count.blocks + r->rest.blocks + r->evicted.blocks;

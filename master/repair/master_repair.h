@@ -17,11 +17,11 @@ struct master_repair;
 struct master_workers;
 struct master_lost;
 
-/* Also configures the namespace with the number and placement of replicas. All arguments are borrowed. Errors: -ENOMEM;
- * those of thread_start(). */
+/* Starts the repair thread, and configures the namespace with the number and placement of replicas. All arguments are
+ * borrowed. Errors: -ENOMEM; those of thread_start(). */
 int master_repair_start(struct master_core *core, const struct master_options *options, struct master_workers *workers,
                         struct master_lost *lost, struct master_repair **ret);
-/* Call before the applier stops. It accepts NULL, and may be repeated. */
+/* Stops the repair thread. Call it before the applier stops. It accepts NULL, and may be repeated. */
 void master_repair_stop(struct master_repair *r);
 struct master_repair *master_repair_free(struct master_repair *r);
 
@@ -30,7 +30,7 @@ uint32_t master_repair_copies(struct master_repair *r);
 
 /* Fills in the repair's fields in the response to a heartbeat. */
 void master_repair_heartbeat(struct master_repair *r, uint64_t worker, struct msg_worker_heartbeat_response *a);
-/* These functions serve the repair's messages. Responses borrow from texts. Errors: -ENOMEM. */
+/* Serve MSG repair_take and MSG repair_status. The responses borrow from texts. Errors: -ENOMEM. */
 int master_repair_take(struct master_repair *r, const struct msg_repair_take *m, struct msg_repair_take_response *ret,
                        struct buf *texts);
 int master_repair_status(struct master_repair *r, struct text inodes, struct msg_repair_status_response *ret,

@@ -15,7 +15,8 @@
 
 #define BATCH_BYTES (64u << 20)
 #define PAUSE_NS    (100 * NS_PER_MS)
-/* The longest pause for an open file: no event reports a closed file or freed space. */
+/* The longest pause before an open file is checked again. Polling is needed because no event reports a closed file or
+ * freed space. */
 #define OPEN_MAX_NS   (3 * NS_PER_S)
 #define FAILED_MAX_NS (60 * NS_PER_S)
 
@@ -25,8 +26,8 @@ struct file {
     uint64_t due_ns;
     uint32_t tasks, tries; /* tries: checks since one of the file's blocks was last repaired */
     struct repair_count count;
-    uint32_t index; /* the index of the block whose repair is held up */
-    int error;      /* why the repair is held up; 0: it is not */
+    uint32_t index; /* the index of the block whose repair is blocked */
+    int error;      /* why the repair is blocked; 0: it is not */
     char *why;
     bool failed; /* a task has failed since the last check */
 };
@@ -117,7 +118,7 @@ uint32_t repair_queue_due(struct repair_queue *q, uint64_t now_ns, uint64_t *ino
         list_push_back(&passed, e);
         if (f->tasks || f->due_ns > now_ns)
             continue;
-        f->due_ns = UINT64_MAX; /* adding the file during its check makes it due again */
+        f->due_ns = UINT64_MAX; /* not due during its check, unless repair_queue_add() schedules the file again */
         inodes[n++] = f->link.key;
     }
     list_append_all(&q->all, &passed);
@@ -132,7 +133,7 @@ static struct runner *runner_find(const struct repair_queue *q, uint64_t worker)
     return l ? container_of(l, struct runner, link) : NULL;
 }
 
-/* Blocks with one replica left go first. */
+/* Queues a block's repair for its worker. Blocks with only one replica left go first. */
 static void task_add(struct repair_queue *q, struct file *f, const struct rec_repair_row *row)
 {
     struct runner *r = runner_find(q, row->runner);
@@ -286,16 +287,16 @@ void repair_queue_fini(struct repair_queue *q)
 
 /* ---- workers ----------------------------------------------------------------------------------------------------------- */
 
-/* Taken tasks count too, because a restarted worker has forgotten them. */
+/* Counts the tasks that the worker has already taken too, because a restarted worker has forgotten them. */
 bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker)
 {
     const struct runner *r = runner_find(q, worker);
     return r && (!list_empty(&r->waiting) || !list_empty(&r->taken));
 }
 
-/* Returns whether the task may join the batch. The writers of an open file wait for its whole batch, so it shares that
- * with no other file. */
-static bool joins(const struct task *t, const struct task *first, uint64_t bytes)
+/* Returns whether the task may join the batch. The writers of an open file wait for the whole batch, so an open file
+ * shares its batch with no other file. */
+static bool may_join_batch(const struct task *t, const struct task *first, uint64_t bytes)
 {
     return bytes + t->length <= BATCH_BYTES && (t->file == first->file || (!t->open && !first->open));
 }
@@ -318,7 +319,7 @@ int repair_queue_take(struct repair_queue *q, const struct msg_repair_take *m, u
         tasks_end(q, &r->taken, now_ns);
     for (; r && !list_empty(&r->waiting) && n < bound(master_repair_batch); n++) {
         struct task *t = list_entry(r->waiting.next, struct task, link);
-        if (first && !joins(t, first, bytes))
+        if (first && !may_join_batch(t, first, bytes))
             break;
         if (rec_block_id_append(texts, &(struct rec_block_id){t->file->link.key, t->index}) < 0)
             return -ENOMEM;
@@ -331,7 +332,7 @@ int repair_queue_take(struct repair_queue *q, const struct msg_repair_take *m, u
     return 0;
 }
 
-/* A failure is reported only after three checks, because a worker may just have been restarting. */
+/* Reports a failure only after three checks, because a worker may just have been restarting. */
 bool repair_queue_failure(const struct repair_queue *q, uint64_t inode, struct rec_repair_failure *ret)
 {
     const struct file *f = file_find(q, inode);

@@ -41,7 +41,7 @@ static uint32_t add_node(struct buf *list, const struct rec_node_info *node)
 }
 
 /* Returns the master's problem as a sentence: what is wrong, with which disk, and what that means now. */
-static struct text trouble(const struct master_core *c)
+static struct text problem_text(const struct master_core *c)
 {
     bool own = c->disks_low & MASTER_DISK_OWN;
     if (c->left)
@@ -61,7 +61,7 @@ static struct text trouble(const struct master_core *c)
 static uint32_t add_self(const struct master_status *s, const struct master_applier_status *applier, struct buf *list)
 {
     const bool slow = applier->disk_is_slow;
-    const struct text worse = trouble(s->core);
+    const struct text worse = problem_text(s->core);
     const struct rec_node_info node = {
         .node = s->master,
         .role = TEXT("master"),
@@ -97,7 +97,7 @@ static uint32_t add_journal(const struct master_status *s, const struct master_a
     return add_node(list, &node);
 }
 
-/* Everybody may know what is muted, though only administrators may read records. */
+/* Adds the muted health codes to the status. Everybody may see them, though only administrators may read records. */
 static uint32_t add_mutes(const struct master_status *s, struct buf *list)
 {
     uint32_t n = 0;
@@ -151,8 +151,8 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
     return silent;
 }
 
-/* Adds the attachments whose unsaved data fills workers. */
-static uint32_t add_fillers(const struct master_status *s, struct buf *list)
+/* Adds a problem for each attachment whose unsaved data fills workers. */
+static uint32_t add_filling_attachments(const struct master_status *s, struct buf *list)
 {
     struct buf texts cleanup(buf_fini) = {0}, words cleanup(buf_fini) = {0};
     struct master_workers_stats workers;
@@ -189,7 +189,8 @@ struct failing_reads {
     uint32_t count;
 };
 
-/* Reports an attachment whose store the workers cannot read. BUCKET_SILENT says more, if the master fails too. */
+/* Reports an attachment whose store the workers cannot read. It is skipped if the master fails too, because
+ * BUCKET_SILENT then says more. */
 static bool visit_reads(void *arg, const struct meta_attachment_row *row)
 {
     struct failing_reads *f = arg;
@@ -240,7 +241,8 @@ static uint32_t add_nodes(const struct master_status *s, const struct master_app
 {
     return add_self(s, applier, list) + add_journal(s, applier, list) +
            master_workers_nodes(s->workers, clock_ns(), list) + master_attachments_silent(s->core, s->ufs, list) +
-           master_costs_problems(s->costs, list) + master_repair_problems(s->repair, list) + add_fillers(s, list);
+           master_costs_problems(s->costs, list) + master_repair_problems(s->repair, list) +
+           add_filling_attachments(s, list);
 }
 
 void master_status_fill_response(void *arg, struct msg_cluster_status_response *ret, struct buf *texts)

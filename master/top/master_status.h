@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A master's status: for clients (cluster_status), for metrics, and for /readyz and /status. */
+/* Builds a master's status for clients (cluster_status), for metrics, and for /readyz and /status. */
 #pragma once
 
 #include "base/uuid.h"

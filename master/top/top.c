@@ -13,11 +13,11 @@
 #include "rpc/rpc_server.h"
 
 #define TICK_NS     NS_PER_S
-#define WATCHED_NS  (15 * NS_PER_S) /* longer than the longest interval of cv top */
+#define WATCHED_NS  (15 * NS_PER_S) /* longer than the longest interval between cv top's requests */
 #define PATIENCE_NS NS_PER_S        /* how long the first request waits for the other masters */
 
-/* The header of a report in the inbox. */
-struct letter {
+/* The header of a queued report. */
+struct report_header {
     uint64_t id, at_ns;
     uint32_t bytes;
     uint8_t kind;
@@ -40,10 +40,11 @@ struct requester {
 
 void top_post(struct top *t, enum row_kind kind, uint64_t id, struct text report, bool last)
 {
-    struct letter l = {id, clock_ns(), report.n, (uint8_t)kind, last};
+    struct report_header l = {id, clock_ns(), report.n, (uint8_t)kind, last};
     pthread_mutex_lock(&t->lock);
     if (l.bytes > REPORT_BYTES_MAX || t->inbox.n + l.bytes > bound(top_inbox_bytes) / 4 * 3)
-        l.bytes = 0; /* the rest of the inbox is reserved for empty reports, which show that a node is alive */
+        /* Drop the content: the rest of the queue is reserved for empty reports, which show that a node is alive. */
+        l.bytes = 0;
     if (t->inbox.n < bound(top_inbox_bytes) && buf_reserve(&t->inbox, sizeof(l) + l.bytes) == 0) {
         (void)buf_append(&t->inbox, &l, sizeof(l));
         (void)buf_append(&t->inbox, l.bytes ? report.p : "", l.bytes);
@@ -54,7 +55,7 @@ void top_post(struct top *t, enum row_kind kind, uint64_t id, struct text report
 static void empty_inbox(struct top *t)
 {
     struct buf empty = {t->taken.p, 0, t->taken.capacity};
-    struct letter l;
+    struct report_header l;
     pthread_mutex_lock(&t->lock);
     t->taken = t->inbox;
     t->inbox = empty;
@@ -93,8 +94,8 @@ static void begin_term(struct top *t, uint64_t term, uint64_t now_ns)
     top_nodes_fini(&t->nodes);
     top_nodes_init(&t->nodes, now_ns);
     t->term = term;
-    /* cv top keeps the events of earlier leaders. The term does not distinguish leaderships, because a restarted master
-     * may keep it. */
+    /* Give this leadership a random id, because cv top keeps the events of earlier leaders. The term would not do,
+     * because a restarted master may keep it. */
     t->leadership = (uint32_t)hash_u64(term + now_ns);
     t->nodes.events.serial = (uint64_t)t->leadership << 32;
     t->nodes.events.on_event = keep_event;
@@ -121,7 +122,7 @@ static bool catch_up(struct top *t, uint64_t now_ns)
         top_buckets_collect(t, now_ns);
         top_jobs_collect(t, now_ns);
     }
-    empty_inbox(t); /* this must follow the creation of new nodes' rows, and precede the removal of closed ones */
+    empty_inbox(t); /* apply the reports after new nodes got their rows, and before closed ones are removed */
     top_nodes_sweep(&t->nodes, ROW_CLIENT, now_ns);
     top_nodes_sweep(&t->nodes, ROW_WORKER, now_ns);
     top_nodes_sweep(&t->nodes, ROW_BUCKET, now_ns);
@@ -210,7 +211,7 @@ static void on_request(struct loop_job *job)
         return send_back(a, 0);
     }
     if (is_watched(t, now) && t->term == t->status->core->leading)
-        empty_inbox(t); /* the tick finds the nodes that joined or left */
+        empty_inbox(t); /* only apply the reports; the periodic tick finds the nodes that joined or left */
     else if (!catch_up(t, now))
         return send_back(a, -CV_NOT_LEADER);
     list_push_back(&t->requesters, &a->link);

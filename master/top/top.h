@@ -12,12 +12,13 @@
 #include "conf/metrics.h"
 #include "report/rows.h"
 
-struct top; /* opaque: top_internal.h */
+struct top;
 struct loop;
 struct master_status;
 struct rpc_request;
 
-/* status is borrowed, and complete by top_start(); metrics may be NULL. Errors: those of loop_new(). */
+/* Creates the state of the thread "top". status is borrowed, and must be complete by top_start(). metrics may be NULL.
+ * Errors: those of loop_new(). */
 int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_backend, struct top **ret);
 struct top *top_free(struct top *t); /* call it after the network loops have ended */
 

@@ -8,7 +8,8 @@
 
 #define S_PER_HOUR 3600
 
-/* A request counts when it ends, and a large one takes seconds. So rates are averaged over the whole window. */
+/* The recent usage of one bucket. Its rates are averaged over the whole window, because a request counts when it ends,
+ * and a large one takes seconds. */
 struct bucket {
     struct sample {
         uint64_t at_ns;
@@ -131,7 +132,7 @@ static void visit_cost(void *arg, const struct master_cost *cost)
     for (uint32_t i = 0; i < TOP_WINDOW && !b->samples[i].at_ns; i++)
         b->samples[i] = now;
     struct sample *before = &b->samples[b->oldest];
-    for (uint32_t i = 0; i < USAGE_WORDS; i++) /* totals restart each month */
+    for (uint32_t i = 0; i < USAGE_WORDS; i++) /* do not go below 0, because the totals restart each month */
         news.words[i] -= min(before->usage.words[i], news.words[i]);
     write_rates(&news, &cost->prices, now.at_ns - before->at_ns, &n->figures);
     *before = now;
@@ -156,7 +157,8 @@ void top_buckets_write_sums(const struct top *t, struct rows *w)
             sums[i].number += row_number(top_half(&n->figures), sums[i].field);
     }
     for (size_t i = 0; i < array_size(sums); i++)
-        if (sums[i].number || sums[i].field != F_cost) /* most attachments have no prices */
+        /* Leave out a cost of 0, because most attachments have no prices. */
+        if (sums[i].number || sums[i].field != F_cost)
             rows_cell(w, &sums[i]);
     if (oldest_ms)
         rows_number(w, F_oldest, oldest_ms);

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal state of the thread "top". Each file calls those below it:
+ * The internal state of the thread "top", which gathers the cluster's live figures for cv top. Each file calls those
+ * below it:
  *
- *      top.c           the thread: inbox, tick, requests
+ *      top.c           the thread: queued reports, the periodic tick, requests
  *      top_view.c      the response: the cluster's row, hot paths with their names
- *      top_sources.c   sessions, workers, our own report        top_buckets.c   buckets        top_jobs.c   jobs
+ *      top_sources.c   sessions, workers, our own report
+ *      top_buckets.c   buckets
+ *      top_jobs.c      jobs
  *      top_masters.c   the other masters and the journal, queried only while cv top runs
  *      top_nodes.c     one row for each client, worker, master, bucket and job; takes their reports
  *      top_window.c    latencies and hot inodes of the last seconds
@@ -79,7 +82,7 @@ struct top_collection {
 /* top_buckets.c */
 void top_buckets_collect(struct top *t, uint64_t now_ns);
 void top_buckets_tick(struct top *t, uint64_t now_ns);
-void top_buckets_write_sums(const struct top *t, struct rows *w); /* cells of the cluster's row */
+void top_buckets_write_sums(const struct top *t, struct rows *w); /* writes the buckets' sums into the cluster's row */
 
 /* top_jobs.c */
 void top_jobs_collect(struct top *t, uint64_t now_ns);

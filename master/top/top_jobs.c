@@ -59,7 +59,7 @@ static void visit_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
     top_nodes_set_state(&t->nodes, n, job_state_name(j->state), level, TEXT(""), now_ns);
 }
 
-/* The repair of replicas is not a job, but users expect it among them. */
+/* Adds a row for the repair of replicas. That is not a job, but users expect it among the jobs. */
 static void add_repair_row(struct top *t, uint64_t now_ns)
 {
     struct master_gauges g = {0};
@@ -79,7 +79,7 @@ static void add_repair_row(struct top *t, uint64_t now_ns)
     top_nodes_set_state(&t->nodes, n, "repairing", g.repair_short_blocks ? LEVEL_WARN : LEVEL_OK, TEXT(""), now_ns);
 }
 
-/* The scrub is not a job either. It has a row while some worker runs a pass. */
+/* Adds a row for the checksum scrub while some worker runs it, although it is not a job. */
 static void add_scrub_row(struct top *t, uint64_t now_ns)
 {
     struct buf texts cleanup(buf_fini) = {0};

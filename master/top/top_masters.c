@@ -27,7 +27,8 @@ struct top_node *top_masters_self(struct top *t, uint64_t now_ns)
     struct msg_leader_response us;
     if (n && !n->name[0]) {
         master_core_leader(t->status->core, address, &us);
-        bool fixed = us.address.n && t->status->options->port; /* otherwise the journal does not know our port */
+        /* If the kernel chose our port, the journal does not know it. */
+        bool fixed = us.address.n && t->status->options->port;
         top_node_describe(n, fixed ? us.address : text_of(t->status->address));
         top_nodes_set_state(&t->nodes, n, "leader", LEVEL_OK, TEXT(""), now_ns);
     }
@@ -120,7 +121,7 @@ static void describe_other(struct top *t, struct top_node *n, const json_t *memb
 {
     const char *address = string_of(member, "client_address");
     uint64_t led_ms = (now_ns - t->nodes.began_ns) / NS_PER_MS;
-    /* heard_ago_ms is -1 if there was never a contact. */
+    /* heard_ago_ms is -1 if there was never a contact, so limit it to the time that we have led. */
     uint64_t silent_ms = min(number_of(progress, "heard_ago_ms"), led_ms);
     struct rows *w = top_node_describe(n, text_of(*address ? address : string_of(member, "address")));
     bool alone = json_is_true(json_object_get(member, "journal_only"));

@@ -73,7 +73,8 @@ struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t
     if (!n) {
         if ((counts && t->clients >= bound(top_nodes)) || !(n = malloc(sizeof(*n))))
             return NULL;
-        /* The nodes that a new leader finds get no event JOINED. It finds the masters only when cv top runs. */
+        /* Add no event JOINED for the nodes that a new leader finds at once, nor for masters, which it finds only when
+         * cv top runs. */
         bool old = now_ns == t->began_ns || kind == ROW_MASTER;
         *n = (struct top_node){.next = *bucket, .kind = kind, .id = id, .last_contact_ns = now_ns, .announced = old};
         *bucket = n;
@@ -149,7 +150,8 @@ static void sweep_one(struct top_nodes *t, struct top_node *n, uint64_t now_ns)
     }
     if (!n->announced && is_notable(n))
         add_event(t, n, LEVEL_OK, "JOINED", "joined", now_ns);
-    /* master.worker_down_ms decides about workers, as it does for their health code. */
+    /* A worker is lost after master.worker_down_ms, as for its health code. Other nodes are lost when their reports
+     * stop. */
     bool lost = n->kind == ROW_WORKER ? n->down : quiet_for(n, LOST_PERIODS, now_ns);
     if (lost && !n->lost)
         add_event(t, n, LEVEL_BAD, "LOST", "does not answer", now_ns);

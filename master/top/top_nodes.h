@@ -30,13 +30,13 @@ struct top_node {
     char name[TOP_NAME_BYTES];
     char state[16];       /* the node's state while it reports; "": ok */
     enum row_level level; /* the severity of `state` */
-    bool down, seen;      /* seen: since the last sweep */
+    bool down, seen;      /* seen: a source has listed the node since the last top_nodes_sweep() */
     uint32_t open;        /* the files that a client has open */
     uint64_t period_ms;   /* the interval between the node's reports */
     uint64_t started_wall_ns;
     uint64_t version;  /* the version of a job's record */
-    struct rows about; /* one row of further cells */
-    void *past;        /* private to the node's source; freed with the node */
+    struct rows about; /* the leader's further facts about the node, as one row of cells */
+    void *past;        /* earlier figures that the node's source keeps; freed with the node */
 
     /* The following fields come from the node's reports. */
     uint64_t last_contact_ns;
@@ -50,7 +50,7 @@ struct top_nodes {
     struct top_node *buckets[TOP_NODE_BUCKETS];
     struct list all;
     uint32_t clients;
-    uint64_t others[FIELDS_MAX]; /* amounts of clients without a row, since the last tick */
+    uint64_t others[FIELDS_MAX]; /* the summed figures of the clients without a row, since the last tick */
     uint64_t began_ns, tick_ns;
     struct top_window window;
     struct top_events events;
@@ -68,8 +68,8 @@ struct rows *top_node_describe(struct top_node *n, struct text name);
  * state. */
 void top_nodes_set_state(struct top_nodes *t, struct top_node *n, const char *state, enum row_level level,
                          struct text why, uint64_t now_ns);
-/* Drops the nodes of this kind that were not seen since the last sweep. Adds events for nodes that joined, left, were
- * lost or are back. */
+/* Drops the nodes of this kind that no source has listed since the last call. Adds events for nodes that joined, left,
+ * were lost or are back. */
 void top_nodes_sweep(struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 
 /* Takes a node's report, which is empty for older programs. */
@@ -87,7 +87,7 @@ struct top_sums {
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 void top_nodes_write(const struct top_nodes *t, uint64_t now_ns, uint64_t wall_ns, struct rows *w);
 
-/* Returns the single row in `about` or `figures`. */
+/* Returns the single row in a node's `about` or `figures`. */
 static inline struct row top_half(const struct rows *half)
 {
     return row_first(rows_bytes(half), ROW_SELF);

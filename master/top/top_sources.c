@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The sources of cv top that need no report: the leader's sessions and workers, and its own figures. */
+/* Fills cv top's rows from what the leader knows without a report: its sessions, its workers, and its own figures. */
 #include <stdio.h>
 
 #include "base/clock.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The response to cv top: the rows of all aggregates. */
+/* Builds the response to cv top from the rows of all aggregates. */
 #include <inttypes.h>
 
 #include "base/clock.h"
@@ -9,7 +9,8 @@
 
 #define HOT_SHOWN     100
 #define PATH_CACHE_MS 10000 /* a cached path expires after this, so a rename shows by then */
-/* Names compared for one response, which delays the applier by about a millisecond at most. */
+/* The most names that path searches compare for one response. That delays the applier by about a millisecond
+ * at most. */
 #define NAMES_BUDGET 32768
 
 static struct row own_figures(struct top *t, uint64_t now_ns)
@@ -97,9 +98,9 @@ static const struct top_path *path_of(struct top *t, uint64_t inode, uint32_t *b
     master_core_read_lock(t->status->core);
     struct text path = meta_path(t->status->core->meta, inode, buffer, sizeof(buffer), budget, &whole);
     master_core_unlock(t->status->core);
-    /* If others used up the budget, the next response tries again. */
+    /* Cache the path, unless earlier searches had used up the budget. The next response then tries again. */
     p->until_ns = whole || *budget || first_try ? now_ns + PATH_CACHE_MS * NS_PER_MS : 0;
-    if (p->inode == inode && p->whole && !whole) /* the last known name says more than a number */
+    if (p->inode == inode && p->whole && !whole) /* keep the last known path, which says more than an inode number */
         return p;
     p->inode = inode;
     p->whole = whole;

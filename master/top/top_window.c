@@ -98,7 +98,7 @@ void top_window_tick(struct top_window *win, uint64_t now_ns)
 
 uint64_t top_window_span_ns(const struct top_window *win)
 {
-    /* A report covers a second, however young the window is. */
+    /* Return at least a second, because one report covers that much however young the window is. */
     return max(win->began_ns[win->filling] - win->began_ns[(win->filling + 1) % TOP_SLOTS], (uint64_t)NS_PER_S);
 }
 
@@ -121,7 +121,8 @@ static uint64_t *spent_in(struct layer layers[LAYERS_MAX], struct text name)
     return &l->spent_ns;
 }
 
-/* An operation passes several layers, so its share is that of its layer's time. */
+/* Writes a row for each operation. Its share of the time refers to its own layer, because one request passes several
+ * layers. */
 void top_window_write_ops(const struct top_window *win, uint64_t now_ns, struct rows *w)
 {
     struct layer layers[LAYERS_MAX] = {0};

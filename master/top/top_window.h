@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Latencies by operation and the busiest inodes of the whole cluster, over the last TOP_WINDOW ticks. Reports count
- * into one more slot, which joins the window at the next tick.
+ * Aggregates for cv top the latencies by operation and the busiest inodes of the whole cluster, over the last
+ * TOP_WINDOW ticks. New reports are added to an extra slot, which joins the window at the next tick.
  */
 #pragma once
 
@@ -16,13 +16,13 @@ struct top_window {
     uint64_t began_ns[TOP_SLOTS];
     struct top_op *ops[TOP_OP_BUCKETS];
     uint32_t op_count;
-    struct heat *heat; /* bound(top_hot) for each slot, and once more for their sum; NULL: none yet */
+    struct heat *heat; /* the busiest inodes: bound(top_hot) for each slot, and as many for their sum; NULL: none yet */
 };
 
 void top_window_init(struct top_window *win, uint64_t now_ns);
 void top_window_fini(struct top_window *win);
 
-/* These functions add one row of a report. */
+/* Add one row of a report to the window: an operation's latencies, or an inode's load. */
 void top_window_op(struct top_window *win, struct row row);
 void top_window_heat(struct top_window *win, struct row row);
 

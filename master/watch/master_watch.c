@@ -9,7 +9,8 @@
 
 #define TICK_MS 250
 
-/* After each check, a part pauses for every_ms, or for rest_times the check's duration if that is longer. */
+/* The periodic checks. After each run, a check pauses for every_ms, or for rest_times its duration if that
+ * is longer. */
 static const struct {
     void (*check)(struct master_watch *w, struct findings *f);
     uint64_t every_ms, rest_times;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's periodic checks for things that can expire or fill up, and its schedule of backups. One thread runs
- * them, so a status or a scrape only copies the last findings. State that must outlast a leader is in records
+ * Runs the leader's periodic health checks for things that can expire or fill up, and its scheduled backups. One thread
+ * runs them, so a status or a scrape only copies the last findings. State that must outlast a leader is in records
  * (wire/operate.h). Any thread may call the functions.
  */
 #pragma once
@@ -20,17 +20,18 @@ struct master_watch_options {
     const char *socket; /* the path of this master's unix socket */
 };
 
-/* Call before the applier starts. loop is as for master_records_init(). Errors: -ENOMEM; those of thread_start(). */
+/* Starts the thread of the periodic checks. Call it before the applier starts. loop is as for master_records_init().
+ * Errors: -ENOMEM; those of thread_start(). */
 int master_watch_start(const struct master_watch_options *o, struct master_applier *applier, struct loop *loop,
                        struct master_watch **ret);
-/* Call before the applier stops. It accepts NULL, and may be repeated. */
+/* Stops the thread of the periodic checks. Call it before the applier stops. It accepts NULL, and may be repeated. */
 void master_watch_stop(struct master_watch *w);
 struct master_watch *master_watch_free(struct master_watch *w);
 
-/* Appends nodes (MSG cluster_status) of the roles "problem" and "gateway", and of these three. Returns how many.
+/* Appends the findings as nodes of MSG cluster_status, and returns how many. Their role is "problem", "gateway", or:
  *      "maintenance"   `node` is in maintenance until started_ns
  *      "backup"        there is a schedule; the last good backup began at started_ns, or 0
- *      "drill"         the same for the last drill that succeeded */
+ *      "drill"         the same for the last successful test restore (cv restore --drill) */
 uint32_t master_watch_nodes(struct master_watch *w, struct buf *list);
 void master_watch_gauges(struct master_watch *w, struct master_gauges *g);
 uint64_t master_watch_down_blocks(struct master_watch *w);

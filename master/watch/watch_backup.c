@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader runs `cv backup --scheduled`, and `cv restore --drill` after the first backup and then daily. The two
- * alternate, because a backup deletes older ones.
+ * Schedules the leader's backups (`cv backup --scheduled`). It tests them with `cv restore --drill` after the first
+ * backup and then daily. The two never run at the same time, because a backup deletes older ones.
  */
 #include "base/hash.h"
 #include "master/watch/watch_internal.h"
@@ -15,7 +15,7 @@ static const struct watch_command drill_command = {"restore", "--drill", "drill"
 
 struct schedule {
     uint64_t revision, every_ns; /* 0: there is no schedule */
-    uint64_t stamp;              /* changes when a key is revoked, which must leave the newest backup at once */
+    uint64_t stamp;              /* changes when a key is revoked, which needs a new backup without that key at once */
     bool in_directory;           /* backups go to a local directory, so each leader finds only its own */
     struct rec_backup_made last, drill;
 };
@@ -43,7 +43,7 @@ static struct schedule schedule_of(struct master_core *core)
             s.stamp = hash_u64(s.stamp) + r.revision;
     }
     master_core_unlock(core);
-    if (s.drill.plan_revision != s.revision) /* the last drill used another place, or other credentials */
+    if (s.drill.plan_revision != s.revision) /* ignore a test restore that used another place, or other credentials */
         s.drill.began_ns = 0;
     return s;
 }
@@ -74,7 +74,7 @@ static void watch_backups(struct master_watch *w, const struct schedule *s, stru
     const bool ran = run->pid;
     if (ran && watch_run_follow(run, &backup_command))
         note_success(w);
-    /* The record of a success comes a moment later. */
+    /* Use our own time of a backup that has just succeeded, because its record is committed a moment later. */
     const uint64_t good_ns = (run->pid || run->failures ? 0 : b->made.began_ns) ?: s->last.began_ns;
     const uint64_t now_ns = master_clock_wall_ns(&w->o.core->clock),
                    age_ns = now_ns - min(good_ns ?: s->revision, now_ns);
@@ -98,7 +98,8 @@ static void watch_backups(struct master_watch *w, const struct schedule *s, stru
                          "look at its destination, which cv backup --status shows");
 }
 
-/* cv writes the record of a success. So an administrator's drill ends the problem, too. */
+/* Runs the test restores, and reports their failures. cv itself records a success, so an administrator's cv restore
+ * --drill ends the problem too. */
 static void watch_drills(struct master_watch *w, const struct schedule *s, struct findings *f)
 {
     struct backup_runs *b = &w->backup;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets the daemons' clocks vote on the cluster's time. */
+/* A periodic check that passes the daemons' clock readings to the majority vote on the cluster's time. */
 #include "master/processes/master_process_list.h"
 #include "master/watch/watch_internal.h"
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal state of the thread "watch". Its files are:
+ * The internal state of the thread "watch", which runs the leader's periodic health checks and backups. Its files are:
  *
  *      master_watch.c     the thread, and the queries of its findings
  *      watch_nodes.c      maintenance, gateways, replicas that are down
  *      watch_clocks.c     which time most hosts have
  *      watch_temporary.c  forgets temporary workers that have gone
  *      watch_limits.c     keys, quotas and tables
- *      watch_backup.c     the schedule of backups, and their drills
+ *      watch_backup.c     the schedule of backups, and their test restores (drills)
  *      watch_run.c        runs cv for backups and drills
  *      watch_traffic.c    the bytes that teams read and write
  *      watch_requests.c   each team's requests to the stores
@@ -46,7 +46,7 @@ void findings_problem(struct findings *f, const char *code, struct text subject,
 
 enum watch_part { WATCH_NODES, WATCH_BACKUP, WATCH_LIMITS, WATCH_TRAFFIC, WATCH_CLOCKS, WATCH_TEMPORARY, WATCH_PARTS };
 
-/* A pass over all extent rows, while a worker is down. */
+/* A pass over all extent rows that counts the replicas on workers that are down. */
 struct down_count {
     uint64_t signature, again_ns, so_far, blocks;
     struct rec_block_id at;
@@ -75,9 +75,9 @@ struct watch_command {
 };
 
 void watch_run_start(struct watch_run *run, const struct watch_command *command, const char *socket);
-/* Polls a run that has a pid. Returns whether it has just succeeded. */
+/* Polls a running cv command. Returns whether it has just succeeded. */
 bool watch_run_follow(struct watch_run *run, const struct watch_command *command);
-/* Kills the run, without counting a failure. */
+/* Kills the running cv command, without counting a failure. */
 void watch_run_stop(struct watch_run *run);
 
 struct backup_runs {
@@ -85,7 +85,7 @@ struct backup_runs {
     struct watch_run backup, drill;
     struct rec_backup_made made; /* the record to store if the backup succeeds */
     bool made_here;              /* this master has made a backup in this term */
-    uint64_t drill_seen_ns;      /* the time in the drill's record when the last drill began */
+    uint64_t drill_seen_ns;      /* the time in the record of test restores when the last test restore began */
 };
 
 struct master_watch {

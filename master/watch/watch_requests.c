@@ -22,7 +22,7 @@ static bool is_below(struct text path, struct text top)
     return path.n > top.n && memcmp(path.p, top.p, top.n) == 0 && path.p[top.n] == '/';
 }
 
-/* The place of a namespace directory in its store. */
+/* The location of a namespace directory in its store. */
 struct location {
     struct text path, key;
     struct buf *uri;

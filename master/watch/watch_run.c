@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The leader runs cv for backups and drills. So there is one way to do each, and a store that hangs holds up no thread of the master. */
+/* Runs cv as a child process of the leader, for backups and test restores. So there is one way to do each, and a store
+ * that hangs blocks no thread of the master. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -121,7 +122,8 @@ bool watch_run_follow(struct watch_run *run, const struct watch_command *command
     return status == 0;
 }
 
-/* The next run removes this run's leftovers. The wait is bounded, because the process may hang in a file system. */
+/* Kills the command, and leaves its leftovers to the next run. The wait is bounded, because the process may hang in a
+ * file system. */
 void watch_run_stop(struct watch_run *run)
 {
     enum { PATIENCE_MS = 1000 };

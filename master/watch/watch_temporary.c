@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Forgets temporary workers that have vanished, if no written block names them. Otherwise they count as down like any other, until their
- * blocks are repaired or deleted. A record remembers which workers are temporary, for the next leader.
+ * Removes vanished workers that were marked as temporary (worker.temporary), if no written block names them. Otherwise
+ * they count as down like any other, until their blocks are repaired or deleted. A record remembers which workers are
+ * temporary, for the next leader.
  */
 #include <errno.h>
 #include <string.h>
@@ -21,8 +22,8 @@ static bool is_recorded(const struct master_watch *w, uint64_t worker)
                               &r);
 }
 
-/* [R] Reconciles the records of temporary workers with the table of workers. Workers that have registered with us
- * decide what the records say. The records decide about the others. */
+/* [R] Reconciles the records of temporary workers with the table of workers. For a worker that has registered with us,
+ * the record follows the registration. For the others, the table follows the record. */
 static void match_records(struct master_watch *w, const struct buf *temporary)
 {
     uint8_t key[WORKER_KEY_BYTES];
@@ -69,7 +70,8 @@ void watch_temporary(struct master_watch *w, struct findings *f)
     struct rec_record pin;
     master_core_read_lock(w->o.core);
     bool has_pins = meta_record_next(w->o.core->meta, RECORD_PIN, TEXT(""), &pin);
-    /* A client may yet bring grants that the last leader did not store. */
+    /* Wait until the clients have reported after a failover: they may replay grants that the last leader did
+     * not store. */
     const bool settled = meta_all_reported(w->o.core->meta) ||
                          clock_ns() > w->o.core->led_since_ns + 2 * w->o.options->lease_ms * NS_PER_MS;
     if (master_workers_temporary(w->o.workers, &temporary) == 0)
@@ -81,7 +83,8 @@ void watch_temporary(struct master_watch *w, struct findings *f)
         const struct master_vanished v = master_workers_next_vanished(w->o.workers, w->vanished.worker, clock_ns());
         if (v.worker != w->vanished.worker || v.last_contact_ns != w->vanished.last_contact_ns)
             w->vanished = (struct vanished_search){v.worker, v.last_contact_ns};
-        /* Pinned blocks are spread over all workers, and nobody records where. */
+        /* With any pinned data, keep a worker that is still in: pinned blocks are spread over all workers, and nobody
+         * records where. */
         const int needed = !v.worker ? -ENOENT : has_pins && v.in ? 1 : search(w, &w->vanished);
         if (needed < 0)
             return;

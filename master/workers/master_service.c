@@ -14,11 +14,12 @@
 #define SCORE_STANDS 6
 #define SCORE_MAX    8
 #define STANDS_NS    (4 * NS_PER_S) /* bad reports must last this long to count: longer than a restart */
-/* Lifetime of a client's complaint; a client retests an avoided worker more often. */
+/* The lifetime of a client's complaint about a worker. A client retests an avoided worker more often than this. */
 #define WITNESS_NS (12 * NS_PER_S)
-#define PEER_NS    (120 * NS_PER_S) /* lifetime of a worker's complaint; a worker does not retest a blamed peer */
+#define PEER_NS    (120 * NS_PER_S) /* the lifetime of a worker's complaint about a peer, which it does not retest */
 #define STORE_NS   (20 * NS_PER_S)
-/* After this time, readers try this worker's path to the store again, since nothing else tests it. */
+/* After this time, readers use a worker with a slow store again, since nothing else would test its path to
+ * the store. */
 #define AVOID_SLOW_NS (10 * NS_PER_S)
 #define TOGETHER_NS   (2 * NS_PER_S) /* reports about one moment arrive within this */
 #define DISK_SLOW_MS  2000
@@ -46,7 +47,7 @@ static struct complaint *find(struct complaint *all, size_t count, uint64_t key,
 
 /* Applies one report to a complaint's score. A good report weighs less than a bad one, so that an intermittent fault
  * keeps its complaint. */
-static void weigh(struct master_service *s, struct complaint *c, const struct outcomes *o, uint64_t now_ns)
+static void apply_report(struct master_service *s, struct complaint *c, const struct outcomes *o, uint64_t now_ns)
 {
     if (!is_bad(o)) {
         c->score -= c->score > 0;
@@ -77,7 +78,7 @@ void master_service_witness(struct master_service *s, struct text name, bool is_
     struct complaint *c = is_bad(o) || s->bad_ns ? find(s->witnesses, SERVICE_WITNESSES, key, is_bad(o)) : NULL;
     struct success *slot = slot_of(s->content, SERVICE_WITNESSES, key);
     if (c) {
-        weigh(s, c, o, now_ns);
+        apply_report(s, c, o, now_ns);
         c->of_worker = is_worker;
         snprintf(c->name, sizeof(c->name), TEXT_FMT, TEXT_ARG(name));
     }
@@ -92,7 +93,7 @@ void master_service_store(struct master_service *s, struct store_successes *succ
 {
     struct complaint *c = find(s->stores, SERVICE_STORES, attachment, is_bad(o));
     if (c)
-        weigh(s, c, o, now_ns);
+        apply_report(s, c, o, now_ns);
     if (!is_bad(o) && !(c && c->score))
         *slot_of(successes->all, array_size(successes->all), attachment) = (struct success){attachment, now_ns};
 }
@@ -100,7 +101,7 @@ void master_service_store(struct master_service *s, struct store_successes *succ
 void master_service_disk(struct master_service *s, uint64_t wait_ms, uint64_t now_ns)
 {
     const struct outcomes probe = {.count = 1, .slow = wait_ms >= DISK_SLOW_MS};
-    weigh(s, &s->disk, &probe, now_ns);
+    apply_report(s, &s->disk, &probe, now_ns);
     if (probe.slow)
         s->disk_wait_ms = wait_ms;
 }
@@ -112,8 +113,9 @@ static void age(struct complaint *all, size_t count, uint64_t life_ns, uint64_t 
             *c = (struct complaint){0};
 }
 
-/* Workers cannot renew their complaints about a blamed peer. So these last while a client's does. Otherwise the verdict would end every
- * few seconds, and readers would wait for copies from that peer until it is back. */
+/* Expires the complaints about a worker. Other workers cannot renew theirs, because they avoid a blamed peer. So theirs
+ * last longer while a client's complaint stands. Otherwise the verdict would end every few seconds, and readers would
+ * wait for copies from that peer until it is back. */
 static void age_witnesses(struct master_service *s, uint64_t now_ns)
 {
     bool backed = false;
@@ -134,8 +136,8 @@ void master_service_age(struct master_service *s, uint64_t now_ns)
         s->bad_ns = 0;
 }
 
-/* Returns the first complaint that justifies a verdict. A worker that finds another one slow has nothing to compare
- * with. So that alone is no reason for an alarm. */
+/* Returns the first complaint that justifies a verdict. Another worker's complaint of slowness alone does not, because
+ * that worker has nothing to compare with. */
 static const struct complaint *first_reason(const struct master_service *s)
 {
     for (const struct complaint *c = s->witnesses; c < s->witnesses + SERVICE_WITNESSES; c++)

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's budget for the sweeps of all workers (wire/sweep.h). A request reserves the next free time in a queue, and the first
- * heartbeat from that time on gets the grant. So each worker is served, and more workers only wait longer. Written blocks have their own
- * queue, because writers may wait for their space.
+ * Rate-limits the workers' *sweeps*, in which they check their blocks with the leader (wire/sweep.h). A worker's
+ * request reserves the next free time in a queue, and its first heartbeat from that time on gets the permission. So
+ * each worker is served, and more workers only wait longer. Written blocks have their own queue, because writers may
+ * wait for their space.
  *
- * A page takes more of the budget while the leader responds slowly. So sweeps yield to clients. The owner does the locking.
+ * A page of blocks takes more of the budget while the leader responds slowly. So sweeps yield to clients. The owner
+ * does the locking.
  */
 #pragma once
 
@@ -17,7 +19,7 @@
 
 enum { MASTER_SWEEP_QUEUES = 2 };
 
-/* A zeroed struct is an unused budget. */
+/* The leader's time budget for the workers' checks of their blocks. A zeroed struct is unused. */
 struct master_sweeps {
     uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* all time before this is reserved */
     uint64_t check_ns;                     /* the recent duration of a blocks_check */
@@ -26,11 +28,11 @@ struct master_sweeps {
 /* The reservations of one worker. */
 struct master_sweeps_place {
     uint64_t due_ns[MASTER_SWEEP_QUEUES];
-    uint32_t pages[MASTER_SWEEP_QUEUES]; /* the pages reserved in each queue; 0: none */
+    uint32_t pages[MASTER_SWEEP_QUEUES]; /* the pages of blocks reserved in each queue; 0: none */
 };
 
 void master_sweeps_note_duration(struct master_sweeps *s, uint64_t check_ns);
 
-/* Returns the pages that the worker may check now. heartbeat_ns is the time until its next request. */
+/* Returns how many pages of blocks the worker may check now. heartbeat_ns is the time until its next request. */
 uint32_t master_sweeps_grant(struct master_sweeps *s, struct master_sweeps_place *p, enum sweep_request request,
                              uint64_t now_ns, uint64_t heartbeat_ns);

@@ -9,8 +9,9 @@
 #include "base/clock.h"
 #include "wire/clock_skew.h"
 
-#define FULL_PERCENT  85
-#define CLONE_FOR_NS  (3 * NS_PER_S) /* a clone retries every second */
+#define FULL_PERCENT 85
+/* A cloned worker is reported for this long after its last attempt; it retries every second. */
+#define CLONE_FOR_NS  (3 * NS_PER_S)
 #define ERRORS_FOR_NS (3600 * NS_PER_S)
 
 void master_symptoms_receive(struct master_symptoms *s, const struct msg_worker_heartbeat *m, uint64_t now_ns,
@@ -76,7 +77,7 @@ static __attribute__((format(printf, 4, 5))) uint32_t add(struct buf *list, cons
     return rec_node_info_append(list, &problem) == 0;
 }
 
-/* Trouble and versions are omitted, because cv finds them in the worker's node. */
+/* Leaves out disk trouble and versions, because cv finds those in the worker's own node. */
 uint32_t master_symptoms_list(const struct master_symptoms *s, const struct rec_node_info *worker, bool up,
                               uint64_t now_ns, struct buf *list)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The problems that the leader detects in one worker's heartbeats. Each symptom has a health code
+ * Detects one worker's problems in its heartbeats, for cv health. Each symptom has a health code
  * (cli/cluster/health.def) and a gauge. Owner: the table of workers, under its lock. now_ns is clock_ns().
  */
 #pragma once
@@ -9,7 +9,7 @@
 
 #define SYMPTOM_CLOCK_SAMPLES 3
 
-/* Another process that claims the worker's id. */
+/* A second process that registers under the worker's id. */
 struct master_rival {
     uint64_t started_ns;               /* the start time that the other process reports */
     uint64_t requested_ns, refused_ns; /* the other process's first request, and its last refusal */

@@ -20,7 +20,7 @@
 #include "base/search.h"
 #include "attachment/tier.h"
 
-/* The least time between refreshes, since each renewal of a session reads the version. */
+/* The least time between refreshes of the workers' states, since each renewal of a session reads the map's version. */
 #define REFRESH_NS (10 * NS_PER_MS)
 
 int master_workers_new(const struct master_options *options, struct master_workers **ret)
@@ -102,8 +102,8 @@ static void row_changed(struct master_workers *w, struct worker *k)
     w->to_store = true;
 }
 
-/* Returns whether a store is slow for this worker alone, as far as is known. Soon all of a job's readers wait at such a
- * worker. Only when they move do we learn whether the others reach the store. */
+/* Returns whether a store is slow for this worker alone, as far as is known. All readers of a job soon wait at such a
+ * worker, so we learn whether the other workers reach the store only when the readers move. */
 static bool waits_alone(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
 {
     const uint64_t attachment = master_service_slow_store(&k->service, now_ns);
@@ -271,8 +271,8 @@ static void take_dirs(struct worker *k, const struct wire_list *dirs)
 }
 
 /* Checks whether a second process uses the id of a running worker. A worker that has rebooted or moved looks the same,
- * until the first process either makes contact again or stays silent. Foreign disks wait without a time limit, because
- * they may lack what was written since the copy. */
+ * until the first process either makes contact again or stays silent. A process whose disks last served on another host
+ * waits without a time limit, because they may be a copy that lacks later writes. */
 static int check_clone(const struct master_workers *w, struct worker *k, const struct msg_worker_register *m,
                        uint64_t now_ns)
 {
@@ -472,13 +472,14 @@ void master_workers_drop(struct master_workers *w, uint64_t inode, uint64_t size
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = size, .epoch = epoch});
 }
 
-/* To a worker of an older release, this notice is a truncation that takes nothing away. */
+/* Encodes the notice so that a worker of an older release takes it for a truncation that removes nothing. */
 void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t base_version)
 {
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = INT64_MAX, .saved = base_version});
 }
 
-/* To a worker of an older release, a fence is a truncation that takes nothing away. */
+/* Orders all workers to reject writes under these epochs. A worker of an older release takes that for a truncation that
+ * removes nothing. */
 void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t from_epoch, uint64_t to_epoch)
 {
     push_to_all(w, (struct rec_worker_drop){

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The workers as the leader sees them: which there are, which respond, which take part in placement, and what each has
- * to drop.
+ * The leader's table of workers: which there are, which respond, which take part in placement, and which blocks each
+ * has to delete. The terms are:
  *
  *      register   a worker says who it is, to each new leader again; a worker known from stored rows counts as seen
  *                 when we began to lead, so a change of leader takes nobody's blocks away
@@ -32,11 +32,12 @@
 #include "wire/message.h"
 #include "wire/meta_flags.h"
 
-struct master_workers; /* opaque */
+struct master_workers;
 
 #define MASTER_WORKERS_MAX 4096
 
-/* options: worker_heartbeat_ms, worker_down_ms, worker_out_ms; borrowed. Errors: -ENOMEM. */
+/* Creates the table. options is borrowed, for worker_heartbeat_ms, worker_down_ms and worker_out_ms.
+ * Errors: -ENOMEM. */
 int master_workers_new(const struct master_options *options, struct master_workers **ret);
 struct master_workers *master_workers_free(struct master_workers *w);
 DEFINE_CLEANUP(struct master_workers *, master_workers_free)
@@ -52,7 +53,8 @@ void master_workers_lead(struct master_workers *w, uint64_t term);
 /* Notes that this master no longer leads, so the workers' silence means nothing. */
 void master_workers_follow(struct master_workers *w);
 
-/* Sets which workers (REC node_info) are in maintenance: they do not go out, and readers and new data avoid them. */
+/* Sets which workers (REC node_info) are in maintenance. They stay in the placement however long they are down, but
+ * readers and new data avoid them. */
 void master_workers_set_absent(struct master_workers *w, const struct wire_list *nodes);
 
 /* Adds a worker from its stored row, after master_workers_lead(). It counts as if it had registered, without contact
@@ -82,11 +84,11 @@ struct master_vanished {
 /* Returns a temporary worker that is down, and whose blocks must be searched for. The last workers of a cluster are
  * never forgotten. */
 struct master_vanished master_workers_next_vanished(struct master_workers *w, uint64_t preferred, uint64_t now_ns);
-/* Records the result of that search. needed: the worker has written or pinned data. Otherwise its row is deleted next.
- * Nothing happens if the worker has made contact since. */
+/* Records the result of the search for a vanished worker's blocks. needed: the worker has written or pinned data.
+ * Otherwise its row is deleted next. Nothing happens if the worker has made contact since. */
 void master_workers_judge_vanished(struct master_workers *w, struct master_vanished v, bool needed, uint64_t now_ns);
 
-/* --- rows to be stored: who it is, weight, in; the duty WORKER_REMOVED deletes the row --- */
+/* --- the workers' rows to be stored; the duty WORKER_REMOVED deletes the row --- */
 struct master_worker_row {
     struct meta_worker_row row; /* the row's strings point into this struct */
     char address[256], socket[256], host[256], boot[256];
@@ -109,7 +111,8 @@ void master_workers_receive_client_report(struct master_workers *w, const char *
 void master_workers_receive_worker_report(struct master_workers *w, uint64_t worker, struct text report,
                                           uint64_t now_ns);
 
-/* Do workers fail to read from this attachment's store, while none succeeds? Then out says how, and what to do. */
+/* Returns whether workers fail to read from this attachment's store while none succeeds. `out` then says how, and what
+ * to do. */
 bool master_workers_store_fails(struct master_workers *w, uint32_t attachment, char *out, size_t size);
 
 /* Returns whether the worker has reported, since it registered, that it has checked all its blocks in this incarnation.
@@ -130,14 +133,15 @@ void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t bas
 void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t from_epoch, uint64_t to_epoch);
 
 /* Chooses up to max workers for a block, best first, among those that are in, are up and have free space. `near` comes
- * first if it qualifies. Returns how many; 0 if no worker takes data, or if fewer than max do and another one is
- * awaited. */
+ * first if it qualifies. Returns how many; 0 if no worker takes data, or if fewer than max do and another one has yet
+ * to register with this leader. */
 uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t block, uint64_t near, uint32_t max,
                               uint64_t now_ns, uint64_t *ret);
 
 /* --- for replicas (struct meta_replicas). These do not refresh which workers are up. --- */
 
-/* Awaited workers take further replicas: a block would lack one otherwise. */
+/* Chooses the workers for further replicas. Workers that have yet to register with this leader count too, because a
+ * block would otherwise lack a replica. */
 void master_workers_spread(struct master_workers *w, struct meta_spread *s);
 unsigned master_workers_state(struct master_workers *w, uint64_t worker);
 struct master_hosts {
@@ -147,15 +151,15 @@ struct master_hosts {
     uint64_t signature; /* changes when a worker comes, goes or begins to drain */
 };
 struct master_hosts master_workers_hosts(struct master_workers *w);
-/* Records that every written block has a replica on a worker that is up, for as long as the signature stays the
- * same. */
+/* Records that every written block has a replica on a worker that is up. That holds until master_hosts.signature
+ * changes. */
 void master_workers_set_covered(struct master_workers *w, uint64_t signature);
 /* Appends a scrub_worker for each worker. Returns how many. */
 uint32_t master_workers_scrubs(struct master_workers *w, struct buf *list);
 
-/* Workers and their problems as nodes of cluster_status, appended to list. Returns how many. */
+/* Appends the workers and their problems to list, as nodes of cluster_status. Returns how many. */
 uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct buf *list);
-/* How many workers are nearly full, and have more unsaved data of this attachment than of any other? */
+/* Counts the workers that are nearly full, and have more unsaved data of this attachment than of any other. */
 uint32_t master_workers_filled_by(struct master_workers *w, uint32_t attachment, uint64_t now_ns);
 
 struct master_workers_stats {
@@ -167,11 +171,13 @@ struct master_workers_stats {
     uint64_t free_space;                     /* bytes that can still be written */
     uint64_t disk_capacity, disk_free_space; /* without the memory tiers of workers that have disks */
     uint32_t disks_full;                     /* workers whose disks have little space for written data */
-    uint64_t awaited_bytes;                  /* about the capacity of awaited workers, which the sums above lack */
+    /* The approximate capacity of the workers that have yet to register with this leader, which the sums above lack. */
+    uint64_t awaited_bytes;
     uint64_t damaged_chunks, lost_blocks;
     struct master_symptom_counts symptoms;
     uint32_t verdicts[SERVICE_FAILING + 1]; /* workers, by enum service_verdict */
-    /* Workers that alone cannot read from a store; those that cannot, like all others. */
+    /* The workers that cannot read from a store which others can read; and those that cannot read a store which nobody
+     * can. */
     uint32_t without_store, failing_reads;
     uint64_t drops_waiting;            /* deletions that all workers together have yet to carry out */
     uint64_t drops_queued, drops_lost; /* deletions since the start; lost: the queue was full */

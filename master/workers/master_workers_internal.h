@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the files of master_workers.h share. Calls go down this list:
+ * The internal state of the leader's table of workers (master_workers.h). Each file calls those below it:
  *
  *      master_workers_status.c   lists and sums for status, health and metrics
  *      master_workers_reports.c  takes what clients and workers say of workers and stores
@@ -19,7 +19,7 @@
 #include "master/workers/master_workers.h"
 #include "wire/worker_map.h"
 
-#define WEIGHT_SHIFT 30 /* a weight counts GiB */
+#define WEIGHT_SHIFT 30 /* a worker's weight is its size in GiB */
 
 struct worker {
     uint64_t id;
@@ -40,9 +40,11 @@ struct worker {
     uint32_t checked; /* the incarnation in which the worker has checked all its blocks; 0: none */
     uint64_t last_contact_ns;
     uint64_t started_ns; /* the worker's start, by its own wall clock */
-    /* The configured size. The weight follows it, so that other data on a disk moves no cached data. */
+    /* The worker's configured size. Its weight follows this, so that other data on a disk does not move cached data
+     * between workers. */
     uint64_t size;
-    /* The capacity of the worker's block stores, which lower it when a disk is full. Placement follows it. */
+    /* The capacity of the worker's block stores, which shrinks when a disk is full. Placement uses it to find free
+     * space. */
     uint64_t capacity;
     uint64_t usable;   /* the capacity that users see: without other data and the reserve */
     uint64_t writable; /* `usable`, plus the reserve that written data may take */
@@ -72,7 +74,7 @@ struct master_workers {
     uint32_t count;
     uint64_t version;
     bool following;
-    uint64_t fresh_until_ns; /* the states up and in need no refresh before this time */
+    uint64_t fresh_until_ns; /* the workers' states (up, in) need no refresh before this time */
     uint8_t digests[WORKER_MAP_DIGEST_BYTES];
     uint64_t digests_version;
     struct store_successes successes;
@@ -106,12 +108,13 @@ static inline bool worker_is_awaited(const struct worker *k)
     return k->in && k->up && !k->registered;
 }
 
-/* Decides which workers are up and in at this time. */
+/* Updates which workers are up, and which take part in placement, for this time. */
 void workers_refresh(struct master_workers *w, uint64_t now_ns);
 /* The index of the worker in the list, or the index at which it belongs. */
 uint32_t workers_position(const struct master_workers *w, uint64_t id);
 struct worker *workers_find(const struct master_workers *w, uint64_t id);
-/* Decides which members take written data. It does the work after news from a worker, not for each block. */
+/* Recomputes which workers take written data. It does the work only after a worker's state has changed, not for each
+ * block. */
 void workers_update_members(struct master_workers *w);
 /* Returns whether the worker is temporary and down, while another worker is up. It does not check whether the worker
  * has data. */

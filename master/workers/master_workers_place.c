@@ -14,7 +14,7 @@ static bool is_nearly_full(const struct worker *k)
     return worker_disk_free_space(k) < min((k->disk_capacity ?: k->capacity) / 10, (uint64_t)4 << 30);
 }
 
-/* A worker without a working disk is out at once. */
+/* Returns the worker's state for the namespace. A worker without a working disk counts as out at once. */
 static unsigned state_of(const struct worker *k)
 {
     bool up = k->in && k->up;
@@ -111,7 +111,8 @@ uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t
         for (uint32_t i = 0; i < found && n < max; i++)
             n = append_new(ret, n, order[i]);
     }
-    if (n < max && more_may_come(w)) /* the block would lack a replica permanently */
+    /* Place nothing until the missing workers register, or the block would lack a replica permanently. */
+    if (n < max && more_may_come(w))
         n = 0;
     pthread_mutex_unlock(&w->lock);
     return n;

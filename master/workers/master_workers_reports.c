@@ -8,8 +8,8 @@
 
 #define ROWS_MAX 256 /* the most rows taken from one report, because the lock is held while they are processed */
 
-/* Complaints count only about a worker with recent heartbeats. That a dead or restarting one is unreachable is already
- * known. */
+/* Returns whether the worker has sent heartbeats recently. Only then do complaints about it count, since a dead or
+ * restarting worker is known to be unreachable. */
 static bool is_beating(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
 {
     return k->up && k->registered &&
@@ -36,7 +36,7 @@ static void receive_report(struct master_workers *w, struct worker *sender, stru
     }
 }
 
-/* Returns the id under which a client's reports count. All sessions from one address are one witness. */
+/* Returns the id under which a client's reports count. All sessions from one address count as one reporter. */
 static struct text witness_of(const char *peer)
 {
     const char *port = strrchr(peer, ':');

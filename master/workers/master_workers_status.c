@@ -34,9 +34,9 @@ static struct rec_node_info node_of(const struct worker *k)
     };
 }
 
-/* Describes the worker for the check of its symptoms. The written data of a worker that is down is out of reach, unless
- * others have replicas of all of it. */
-static struct rec_node_info patient_of(struct master_workers *w, const struct worker *k)
+/* Describes the worker for the check of its symptoms. The written data of a worker that is down counts as unreachable,
+ * unless others have replicas of all of it. */
+static struct rec_node_info node_for_symptoms(struct master_workers *w, const struct worker *k)
 {
     struct rec_node_info node = node_of(k);
     workers_update_members(w);
@@ -67,7 +67,8 @@ static enum service_verdict verdict_of(const struct worker *k, uint64_t now_ns)
     return k->up ? master_service_verdict(&k->service, now_ns) : SERVICE_GOOD;
 }
 
-/* Returns the first standing complaint about a store that others can read, or that nobody can. attachment 0: any. */
+/* Returns the worker's first lasting complaint about a store. With `alone`, other workers can read that store;
+ * otherwise none can. attachment 0: any. */
 static const struct complaint *store_complaint(const struct master_workers *w, const struct worker *k,
                                                uint32_t attachment, bool alone)
 {
@@ -138,7 +139,7 @@ uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct 
         const struct worker *k = w->list[i];
         if (is_leaving_quietly(w, k))
             continue;
-        const struct rec_node_info node = node_of(k), patient = patient_of(w, k);
+        const struct rec_node_info node = node_of(k), patient = node_for_symptoms(w, k);
         n += rec_node_info_append(list, &node) == 0;
         n += master_symptoms_list(&k->symptoms, &patient, k->up, now_ns, list);
         n += add_service(w, k, now_ns, list);
@@ -163,7 +164,7 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->down_on_purpose += k->in && !k->up && k->absent;
         ret->uncounted += !k->counted;
         ret->drops_waiting += w->drops.last - k->drops.done;
-        const struct rec_node_info node = patient_of(w, k);
+        const struct rec_node_info node = node_for_symptoms(w, k);
         master_symptoms_count(&k->symptoms, &node, k->up, now_ns, &ret->symptoms);
         if (!k->up)
             continue;
@@ -177,7 +178,8 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->free_space += worker_free_space_within(k, k->writable);
         ret->disk_capacity += k->disk_capacity ?: k->capacity;
         ret->disk_free_space += worker_disk_free_space(k);
-        /* The trash gives way to this count, so it must not follow the usable capacity: writers may take the reserve. */
+        /* This count triggers purges of the trash. So it uses the whole capacity, not the usable one: writers may take
+         * the reserve. */
         ret->disks_full += k->disk_dirty > k->disk_capacity / 5 * 4 || k->dirty > k->capacity / 20 * 17;
         ret->awaited_bytes += worker_is_awaited(k) ? (uint64_t)k->weight << WEIGHT_SHIFT : 0;
         ret->damaged_chunks += k->damaged_chunks;
