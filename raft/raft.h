@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Raft: the consensus core, one replica as a pure state machine. No I/O, no clock, no threads, no payloads: the
- * driver (journal_* in production, tests/sim in simulation) hands in one input at a time with the time, and carries
- * out what comes back. A run is a function of its inputs. Algorithm: D. Ongaro, "Consensus: Bridging Theory and
- * Practice" (2014); section numbers in comments are of that text.
+ * The Raft consensus algorithm for cv-journal: one replica as a pure state machine. No I/O, no clock, no threads, no
+ * payloads: the driver (journal_* in production, tests/sim in simulation) passes in one input at a time with the time,
+ * and carries out what comes back. The same inputs always give the same outputs. Algorithm: D. Ongaro, "Consensus:
+ * Bridging Theory and Practice" (2014); section numbers in comments are of that text.
  *
  *                     tick, message, proposal, written, read, ...
  *                                       |
@@ -70,11 +70,11 @@ enum {
     RAFT_APPEND_ENTRIES_MAX = 64, /* entries in one message, and in one proposal */
     RAFT_SENDS_MAX = 128,         /* messages that one step may send */
     RAFT_READS_MAX = 1024,        /* reads waiting for confirmation */
-    RAFT_WRITES_MAX = 1024,       /* write units not yet reported durable */
+    RAFT_WRITES_MAX = 1024,       /* writes that the driver has not yet reported as durable */
     RAFT_CONF_ENCODED_MAX = 16 + RAFT_MEMBERS_MAX * (16 + 2 * RAFT_ADDRESS_SIZE),
 };
 
-struct raft; /* opaque */
+struct raft;
 
 /* ---- Entries ----------------------------------------------------------------------------------------------------
  * Only CONF means anything to the core. Codes are on disk and on the wire: retired, never reused. */
@@ -100,15 +100,17 @@ struct raft_entry {
 enum raft_member_role { RAFT_VOTER = 1, RAFT_LEARNER = 2 };
 
 struct raft_member {
-    uint64_t id;                          /* random, never 0, never reused: a wiped machine is a new member */
-    uint8_t role;                         /* enum raft_member_role */
-    uint8_t journal_only;                 /* 1: keeps the log but no state; campaigns last and hands over */
-    uint8_t priority;                     /* among equal successors, the one with the higher priority is chosen */
-    char raft_address[RAFT_ADDRESS_SIZE]; /* "host:port" for voters, opaque to the core */
+    uint64_t id;  /* random, never 0, never reused: a wiped machine is a new member */
+    uint8_t role; /* enum raft_member_role */
+    /* 1: keeps the log but has no master; campaigns last, and hands the leadership over if it wins. */
+    uint8_t journal_only;
+    uint8_t priority; /* among equal successors, the one with the higher priority is chosen */
+    /* The "host:port" at which other voters reach the member; opaque to the core. */
+    char raft_address[RAFT_ADDRESS_SIZE];
     char client_address[RAFT_ADDRESS_SIZE];
 };
 
-/* Members in ascending order of id. */
+/* A configuration of the cluster: its members, in ascending order of id. */
 struct raft_conf {
     uint32_t count;
     struct raft_member members[RAFT_MEMBERS_MAX];
@@ -126,8 +128,8 @@ int raft_conf_put(struct raft_conf *conf, const struct raft_member *member);
  * least one full (not journal-only) voter. Errors: -EINVAL. */
 int raft_conf_check(const struct raft_conf *conf);
 
-/* The payload of a CONF entry, also used in snapshots' records. Writes at most RAFT_CONF_ENCODED_MAX bytes to out and
- * returns how many. */
+/* Encode a configuration as the payload of a CONF entry, which snapshots' records also use. Writes at most
+ * RAFT_CONF_ENCODED_MAX bytes to out, and returns how many. */
 size_t raft_conf_encode(const struct raft_conf *conf, uint8_t out[RAFT_CONF_ENCODED_MAX]);
 
 /* The exact inverse of raft_conf_encode(). It consumes all n bytes. Errors: -CV_BAD_FORMAT malformed, or not a valid
@@ -143,13 +145,14 @@ enum raft_message_type {
 };
 
 enum raft_heartbeat_flag {
-    RAFT_HEARTBEAT_CAN_LEAD = 1,  /* the application is attached, near enough and able to lead */
+    RAFT_HEARTBEAT_CAN_LEAD = 1,  /* the node's master is attached, has applied nearly all entries, and can lead */
     RAFT_HEARTBEAT_LOG_FULL = 2,  /* this node's log reached its byte cap: see RAFT_IN_APP */
     RAFT_HEARTBEAT_RELUCTANT = 4, /* the node should lead only if no other can: a disk is nearly full, or stalls */
-    RAFT_HEARTBEAT_SLOW = 8,      /* a disk was slow lately: less fit than others, but fitter than the reluctant */
+    /* A disk was slow lately: a worse successor than others, but better than RAFT_HEARTBEAT_RELUCTANT. */
+    RAFT_HEARTBEAT_SLOW = 8,
 };
 
-/* One message; fields by type in raft_message.def. */
+/* One message between voters. raft_message.def has the fields of each type. */
 struct raft_message {
     uint8_t type; /* enum raft_message_type */
     uint64_t from, to;
@@ -176,7 +179,7 @@ struct raft_message {
 /* Returns "append_reply" and so on, or "unknown". Static storage. */
 const char *raft_message_name(uint8_t type);
 
-/* Bytes of the fixed part of any message, at most. */
+/* The most bytes in the fixed part of a message, and the bytes in an entry's header. */
 enum { RAFT_MESSAGE_FIXED_MAX = 96, RAFT_ENTRY_HEADER_SIZE = 16 };
 
 /* A message as bytes: fixed part (u8 type, u8 reserved, u16 length of the fields, u32 reserved, u64 from, to, term,
@@ -194,31 +197,35 @@ int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, 
 
 /* ---- Start ---------------------------------------------------------------------------------------------------------- */
 
-/* A field that is 0 takes its default, with which its comment begins. */
+/* A field that is 0 takes the default that its comment names. */
 struct raft_options {
-    uint64_t id;                   /* this node's id; required */
-    uint64_t seed;                 /* for the jitter of election timeouts */
-    uint32_t heartbeat_ms;         /* default 50 */
-    uint32_t election_ms;          /* 500: T_min; a follower campaigns after a random time in [1, 2) of it */
-    uint32_t drift_percent;        /* 10: bound on the relative rate of two machines' clocks, for leases */
-    uint32_t append_entries_max;   /* 64: entries a message, at most RAFT_APPEND_ENTRIES_MAX */
-    uint32_t inflight_entries_max; /* 512: entries sent to a peer and not acknowledged */
-    uint32_t uncommitted_max;      /* 65536: entries of our own term not yet committed; then -CV_BUSY */
-    /* 60000: a full member that is silent this long no longer holds up compaction, if a log is full. */
+    uint64_t id;           /* this node's id; required */
+    uint64_t seed;         /* for the jitter of election timeouts */
+    uint32_t heartbeat_ms; /* default 50 */
+    /* Default 500. The least election timeout, T_min: a follower campaigns after one to two times this. */
+    uint32_t election_ms;
+    uint32_t drift_percent;        /* default 10. How much the rates of two machines' clocks may differ, for leases */
+    uint32_t append_entries_max;   /* default 64. The entries in one message, at most RAFT_APPEND_ENTRIES_MAX */
+    uint32_t inflight_entries_max; /* default 512. The most entries that are sent to a peer and not acknowledged */
+    /* Default 65536. The most uncommitted entries of our term; further proposals get -CV_BUSY. */
+    uint32_t uncommitted_max;
+    /* Default 60000. If a log is full, a member that has a master and is silent this long no longer
+     * blocks compaction. */
     uint32_t silent_ms;
-    uint32_t handover_alarm_ms; /* 5000: a leader that should hand over and cannot for this long warns */
-    uint32_t stall_ms;          /* 2000, or 4 T_min: a leader whose disk is so far behind the majority hands over */
-    bool pessimistic_hints;     /* step back one entry a rejection, as if there were no hints: for tests */
-    bool no_lease;              /* never grant a leader lease, so that every read needs a read index */
+    uint32_t handover_alarm_ms; /* default 5000. A leader warns if it should hand over and cannot for this long */
+    /* Default 2000, or 4 election_ms. A leader whose disk is so far behind the majority hands over. */
+    uint32_t stall_ms;
+    bool pessimistic_hints; /* for tests: ignore a rejection's hints, and step back one entry at a time */
+    bool no_lease;          /* never grant a leader lease, so that every read needs a read index */
 };
 
 struct raft_run {
-    uint64_t first, term; /* entries from first on, up to the next run, are of this term */
+    uint64_t first, term; /* the entries from `first` up to the next struct raft_run have this term */
 };
 
-/* What the driver loads from disk. An empty log is never started: format writes a CONF entry of term 1 at index 1
- * (the same on every founding member), or a snapshot's record; a node that waits to be added ("join") starts with
- * term 0, everything empty, and conf_count 0. Copied; nothing is kept. */
+/* The state that the driver loads from disk at a start. An empty log is never started: format writes a CONF entry of
+ * term 1 at index 1 (the same on every founding member), or a snapshot's record; a node that waits to be added ("join")
+ * starts with term 0, everything empty, and conf_count 0. raft_new() copies it. */
 struct raft_restart {
     uint64_t now_ms;     /* the same clock as in inputs */
     uint64_t term, vote; /* hard state; vote 0: none in this term */
@@ -228,14 +235,16 @@ struct raft_restart {
     /* The runs of equal terms in entries first..last, ascending; the first starts at or before `first`. */
     const struct raft_run *runs;
     uint32_t run_count;
-    uint64_t commit;     /* hint: known committed; clamped to [first - 1, last] */
-    uint64_t applied;    /* the index that the application has applied, if known; otherwise 0 */
-    uint32_t conf_count; /* 1 or 2: the newest configurations of log and snapshot, ascending */
+    uint64_t commit;  /* an index that is known to be committed; clamped to [first - 1, last] */
+    uint64_t applied; /* the index that the application has applied, if known; otherwise 0 */
+    /* 1 or 2: how many of the newest configurations follow, from the log and the snapshot, in ascending order. */
+    uint32_t conf_count;
     uint64_t conf_index[2];
     const struct raft_conf *conf[2];
 };
 
-/* Errors: -EINVAL options out of range; -CV_LOG_DAMAGED the restart state contradicts itself; -ENOMEM. */
+/* Create a replica from its stored state. Errors: -EINVAL options out of range; -CV_LOG_DAMAGED the restart state
+ * contradicts itself; -ENOMEM. */
 int raft_new(const struct raft_options *options, const struct raft_restart *restart, struct raft **ret);
 struct raft *raft_free(struct raft *r);
 
@@ -259,18 +268,18 @@ enum raft_input_type {
 
 enum raft_conf_op {
     RAFT_ADD_LEARNER = 1, /* `member` must have a new id */
-    RAFT_PROMOTE,         /* learner to voter: member.id, once caught up (4.2.1) */
-    RAFT_DEMOTE,          /* voter to learner */
+    RAFT_PROMOTE,         /* make the learner member.id a voter, once it has caught up (4.2.1) */
+    RAFT_DEMOTE,          /* make a voter a learner */
     RAFT_REMOVE,
-    RAFT_UPDATE, /* addresses and priority of a member; id, role and kind stay */
+    RAFT_UPDATE, /* change a member's addresses and priority; its id, role and kind stay */
 };
 
 struct raft_input {
     enum raft_input_type type;
-    uint64_t now_ms; /* CLOCK_BOOTTIME or virtual, never 0; a step back is taken as no step */
+    uint64_t now_ms; /* CLOCK_BOOTTIME or simulated time, never 0; a time that goes back counts as unchanged */
     union {
-        /* A message received, to this node. Bad ones are dropped. Errors: -CV_BAD_MESSAGE not to us, from us, or
-         * contradicting itself; -CV_BUSY too many writes are queued and it was dropped. */
+        /* A message that this node has received. Bad ones are dropped. Errors: -CV_BAD_MESSAGE it is not to us, is from
+         * us, or contradicts itself; -CV_BUSY it was dropped because too many writes are queued. */
         const struct raft_message *message;
 
         /* Append 1..RAFT_APPEND_ENTRIES_MAX entries executed under term; they get the output's proposed_first and
@@ -283,7 +292,7 @@ struct raft_input {
             uint32_t count;
         } propose;
 
-        /* Everything up to this seq is durable. */
+        /* The driver reports that all writes up to this seq are durable. */
         struct {
             uint64_t seq;
         } written;
@@ -305,25 +314,31 @@ struct raft_input {
             struct raft_member member; /* PROMOTE, DEMOTE and REMOVE use only the id */
         } conf;
 
-        /* Hand leadership over (3.10): to 0 is the best full voter. Until it is done or given up (one election_ms)
-         * proposals get -CV_BUSY; leases are over for the rest of this term. Errors: -CV_NOT_LEADER; -ENOENT no such
-         * (other, full) voter; -EBUSY one is under way; -CV_UNREACHABLE nobody suitable responds. */
+        /* Hand the leadership over (3.10). With `to` 0, the core chooses the best voter that has a master (a full
+         * voter). Until it is done or given up (one election_ms) proposals get -CV_BUSY; there is no leader lease for
+         * the rest of this term. Errors: -CV_NOT_LEADER; -ENOENT no such (other, full) voter; -EBUSY one is under way;
+         * -CV_UNREACHABLE nobody suitable responds. */
         struct {
             uint64_t to;
         } transfer;
 
-        /* The application's watermarks, whenever they change: applied, flushed (survives a crash; the log up to here
-         * is not needed by this node), can_lead (a leader with false hands over at once; a follower waits one more
-         * timeout before it campaigns), reluctant (it can lead, and should only if nobody else can: the same, but handed
-         * over only to members that are not), slow (as reluctant, but a reluctant leader hands over to it: waiting is better
-         * than errors), log_full (the log's bytes reached their cap: do not wait for silent members). */
+        /* The application's state, passed whenever it changes:
+         * - applied: the last applied index.
+         * - flushed: the last index that survives a crash. This node does not need the log up to here.
+         * - can_lead: without it, a leader hands over at once, and a follower waits one more timeout before it
+         *   campaigns.
+         * - reluctant: the node should lead only if nobody else can. It acts as without can_lead, but hands over only
+         *   to members that are not reluctant.
+         * - slow: like reluctant, but a reluctant leader hands over to a slow node, because waiting is better than
+         *   errors.
+         * - log_full: the log has reached its byte limit, so compaction does not wait for silent members. */
         struct {
             uint64_t applied, flushed;
             bool can_lead, reluctant, slow, log_full;
         } app;
 
-        /* The driver is about to delete entries below first (its decision by bytes; at most output.compact_to + 1).
-         * Write the term of entry first - 1 (raft_term) with it. Errors: -EINVAL beyond what is allowed. */
+        /* The driver is about to delete the entries below `first`, which is at most output.compact_to + 1. It must
+         * store the term of entry first - 1 (raft_term) in the same write. Errors: -EINVAL beyond what is allowed. */
         struct {
             uint64_t first;
         } compact;
@@ -344,15 +359,15 @@ struct raft_input {
             const struct raft_conf *conf;
         } snapshot_install;
 
-        /* Leader: no snapshot for peer, or its pin has to go (peer != 0): it will be requested again. Receiver (peer
-         * 0): the fetch was given up. */
+        /* At the leader (peer != 0): there is no snapshot for the peer, or the log may no longer be kept for it. The
+         * core will request one again. At the receiver (peer 0): the fetch was given up. */
         struct {
             uint64_t peer;
         } snapshot_failed;
 
-        /* As if the election timeout had passed, once earlier promises to a leader ran out. force: at once, without
-         * pre-vote, overriding every voter's promise, which breaks leases: for tests. Errors: -EINVAL not a voter, or
-         * leader already. */
+        /* Campaign as if the election timeout had passed, once our promise to the last leader has expired. force, for
+         * tests: campaign at once, without a pre-vote, and override every voter's promise, which breaks leases. Errors:
+         * -EINVAL not a voter, or leader already. */
         struct {
             bool force;
         } campaign;
@@ -390,22 +405,24 @@ struct raft_read {
     int result;     /* 0, or -CV_NOT_LEADER: retry, at the new leader */
 };
 
-/* Leader: peer needs a state at an index >= min_index. Make (or name) a checkpoint, then RAFT_IN_SNAPSHOT_READY or
- * _FAILED. Given once until one of them, or until another role. */
+/* The leader's request for a snapshot: `peer` needs a state at an index >= min_index. The driver makes or names a
+ * checkpoint, and then passes RAFT_IN_SNAPSHOT_READY or _FAILED. The request is not repeated before that, or a change
+ * of role. */
 struct raft_snapshot_want {
     uint64_t peer, min_index;
 };
 
-/* Receiver: fetch the state at (index, term) from source, then RAFT_IN_SNAPSHOT_INSTALL or _FAILED. An offer while
- * another is fetched replaces it (resume what is equal). No campaign until then. index 0: no offer in this step. */
+/* An offer of a snapshot to this node. The driver fetches the state at (index, term) from `source`, and then passes
+ * RAFT_IN_SNAPSHOT_INSTALL or _FAILED. Until then the node does not campaign. A new offer replaces one that is being
+ * fetched, and equal data may be reused. index 0: no offer in this step. */
 struct raft_snapshot_offer {
     uint64_t index, term, source;
 };
 
-/* Things an administrator should know; state, not events. */
+/* Conditions that an administrator should know of. Each bit stays set while its condition lasts. */
 enum raft_warning {
-    RAFT_WARN_HANDOVER = 1,    /* this node leads although it is journal-only or unable to, and nobody can take over */
-    RAFT_WARN_LEFT_BEHIND = 2, /* compaction went on without a silent full member */
+    RAFT_WARN_HANDOVER = 1,    /* this node leads although it should not, and nobody can take over */
+    RAFT_WARN_LEFT_BEHIND = 2, /* compaction has deleted entries that a silent member's master still needs */
     RAFT_WARN_NOT_MEMBER = 4,  /* this node is not in the newest configuration */
 };
 
@@ -418,16 +435,17 @@ struct raft_output {
     bool role_changed; /* role, term or leader changed in this step */
     enum raft_role role;
     uint64_t term;
-    uint64_t leader;         /* the leader of this term; 0: unknown */
-    uint64_t start_index;    /* the leader's first entry (the no-op); the leader serves once that is applied */
-    uint64_t last;           /* last index of the log, durable or not */
-    uint64_t durable;        /* our disk has the log up to here ("local" acks) */
-    uint64_t commit;         /* a majority's disks have the log up to here ("quorum" acks, side effects) */
-    uint64_t apply_to;       /* min(commit, durable): what may enter persistent state; never ahead of our own log */
-    uint64_t lease_until_ms; /* leader: reads of applied >= start_index need no confirmation before this; 0 none.
-                              * Compare with the clock after executing the read, just before the reply leaves. */
-    uint64_t compact_to;     /* entries up to here may be compacted (keep some after it for peers that lag) */
-    uint32_t warnings;       /* enum raft_warning */
+    uint64_t leader;      /* the leader of this term; 0: unknown */
+    uint64_t start_index; /* the leader's first entry (the no-op); the leader serves once that is applied */
+    uint64_t last;        /* last index of the log, durable or not */
+    uint64_t durable;     /* our disk has the log up to here, which suffices for ack mode "local" */
+    uint64_t commit;      /* a majority's disks have the log up to here, as ack mode "quorum" and side effects need */
+    uint64_t apply_to;    /* min(commit, durable): entries up to here may enter the persistent state */
+    /* The end of the leader lease; 0: none. Before this time, a leader that has applied start_index may serve reads
+     * without a confirmation. Compare it with the clock after executing the read, just before the reply leaves. */
+    uint64_t lease_until_ms;
+    uint64_t compact_to; /* entries up to here may be deleted; the driver may keep some of them for peers that lag */
+    uint32_t warnings;   /* enum raft_warning */
 
     uint64_t proposed_first; /* PROPOSE, CONF: index of the first entry; 0 otherwise */
 
@@ -445,7 +463,7 @@ int raft_step(struct raft *r, const struct raft_input *in, struct raft_output *r
 
 /* ---- Getters --------------------------------------------------------------------------------------------------- */
 
-/* The alarm that stopped this node as text, or NULL. Static storage. */
+/* Returns the text of the broken invariant that has stopped this node, or NULL. Static storage. */
 const char *raft_alarm(const struct raft *r);
 
 /* Term of an entry (first - 1 included). Errors: -ENOENT compacted or beyond the end. */
@@ -454,8 +472,8 @@ int raft_term(const struct raft *r, uint64_t index, uint64_t *ret);
 /* Newest configuration and its index, committed or not; valid until the next step. NULL before any is known. */
 const struct raft_conf *raft_conf_newest(const struct raft *r, uint64_t *ret_index);
 
-/* Newest configuration at or below index: what a snapshot of that index records. Known for commit and for anything
- * the last two cover; NULL otherwise. */
+/* Returns the newest configuration at or below index, which a snapshot of that index records. It is known for the
+ * commit index, and wherever one of the last two configurations applies. Otherwise NULL. */
 const struct raft_conf *raft_conf_at(const struct raft *r, uint64_t index, uint64_t *ret_index);
 
 enum raft_progress_state { RAFT_PROBE = 1, RAFT_REPLICATE, RAFT_SNAPSHOT };
@@ -490,5 +508,6 @@ struct raft_status {
 
 void raft_status(const struct raft *r, struct raft_status *ret);
 
-/* Leader: could it hand over now to a voter that can lead, and is neither slow nor reluctant unless reluctant_too? */
+/* Returns whether the leader could hand over now to a voter that can lead. Unless reluctant_too, that voter must be
+ * neither slow nor reluctant. */
 bool raft_has_successor(const struct raft *r, bool reluctant_too);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Membership (4.1). One voter is added or removed at a time, so a majority of the old configuration and one of the new
- * share a node. A configuration is in force from the moment it is appended. Two rules keep that safe across leaders: no
- * change while the last one is not committed, and none before an entry of this term is committed. Otherwise competing
- * changes of two leaders could both win (Ongaro's correction of 2015 to 4.1).
+ * Changes the membership of the Raft cluster (4.1). One voter is added or removed at a time, so a majority of the old
+ * configuration and one of the new share a node. A configuration is in force from the moment it is appended. Two rules
+ * keep that safe across leaders: no change while the last one is not committed, and none before an entry of this term
+ * is committed. Otherwise competing changes of two leaders could both win (Ongaro's correction of 2015 to 4.1).
  *
  * The core keeps the last two configurations. A newer one is appended only when the one before is committed, so a
  * truncation removes at most one.
@@ -96,8 +96,8 @@ void raft_peers_sync(struct raft *r)
             add_peers(r, &r->confs[0].conf, old, old_count);
         return;
     }
-    /* A removed member still gets that entry and learns that it is committed, so that it stops campaigning. That
-     * happens within T_min or not at all; in that case pre-votes keep it harmless. */
+    /* Keep a removed member as a peer until it learns that its removal is committed, so that it stops campaigning. If
+     * that takes more than one election timeout, drop it: pre-votes keep it harmless. */
     for (uint32_t o = 0; o < old_count && r->peer_count < RAFT_PEERS_MAX; o++) {
         struct raft_peer *p = &old[o];
         if (raft_peer_find(r, p->id))
@@ -174,7 +174,7 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
     /* Only one change of membership may be uncommitted at a time. */
     if (r->confs[r->conf_count - 1].index > r->commit)
         return -EBUSY;
-    /* This term must have committed something, so no earlier leader's change can come back. */
+    /* Refuse until this term has committed an entry, so that no earlier leader's change can come back. */
     if (r->commit < r->start_index)
         return -EBUSY;
     struct raft_conf conf;

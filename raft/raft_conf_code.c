@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Configurations as values: finding and replacing members, and the bytes of a CONF entry:
+ * Finds and replaces the members of a Raft configuration, and encodes and decodes it. The bytes of a CONF entry are:
  *
  *   u8 version (1), u8 members, u16 reserved (0), then each member in ascending order of id:
  *   u64 id, u8 role, u8 journal_only, u8 priority, u8 length and bytes of raft_address, the same of client_address

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The top of the Raft core: its start, one step, and the changes of role.
+ * The entry points of the Raft core: creates a replica, processes one input at a time, and changes its role.
  *
  *   raft_step(input):  reserve what the step may need  ->  the handler of the input changes state
  *                      ->  a candidate counts votes, a leader commits, serves reads, sends (after every input alike)
@@ -54,7 +54,7 @@ static int options_resolve(const struct raft_options *given, struct raft_options
     o.silent_ms = o.silent_ms ?: 60000;
     o.handover_alarm_ms = o.handover_alarm_ms ?: 5000;
     o.stall_ms = o.stall_ms ?: max(2000u, 4 * o.election_ms);
-    /* Leases and stickiness rest on several heartbeats fitting into T_min (3.9). */
+    /* Require several heartbeats within the election timeout. Leases and the promise not to vote rely on that (3.9). */
     if (o.id == 0 || o.heartbeat_ms * 3 > o.election_ms || o.drift_percent > 50 ||
         o.append_entries_max > RAFT_APPEND_ENTRIES_MAX || o.election_ms > 600000)
         return -EINVAL;
@@ -123,12 +123,13 @@ int raft_new(const struct raft_options *options, const struct raft_restart *rest
     r->commit = known < log->first ? log->first - 1 : min(known, log->last);
 
     r->now_ms = restart->now_ms;
-    /* Nodes given the same seed must not time out together for ever. */
+    /* Mix the id into the seed, so that nodes with the same seed do not time out together for ever. */
     r->prng.state = hash_u64(r->options.seed + hash_u64(r->options.id));
-    /* Numbers of reads differ from those before a restart, whose responses may still be on their way. */
+    /* Start the numbers of reads at a random value, because responses from before a restart may still be in flight. */
     r->read_head = prng_next(&r->prng) >> 2;
     r->role = RAFT_FOLLOWER;
-    /* Before the restart we may have promised a leader not to elect another for T_min (4.2.3, 6.4.1). */
+    /* Grant no vote for one election timeout, because we may have promised that to a leader before the restart (4.2.3,
+     * 6.4.1). */
     r->sticky_ms = r->term ? r->now_ms + r->options.election_ms : 0;
     raft_reset_timeout(r);
     *ret = take(r);
@@ -182,7 +183,7 @@ void raft_set_commit(struct raft *r, uint64_t index)
     }
     r->commit = index;
     if (r->receiving_index && r->receiving_index <= index)
-        r->receiving_index = 0; /* the entries came before the snapshot, which is no longer needed */
+        r->receiving_index = 0; /* the entries arrived before the snapshot did, so it is no longer needed */
 }
 
 void raft_follow(struct raft *r, uint64_t leader)
@@ -210,7 +211,8 @@ static void become_leader(struct raft *r)
     r->receiving_index = 0;
     r->peer_count = 0;
     raft_peers_sync(r);
-    /* Entries of earlier terms are committed, and reads are served, only after an entry of this term (3.6.2, 6.4). */
+    /* Begin the term with an empty entry. Only after it can earlier entries be committed, and reads be served (3.6.2,
+     * 6.4). */
     r->start_index = r->log.last + 1;
     raft_append_made(r, RAFT_NOOP, 0);
     raft_round_begin(r);
@@ -323,12 +325,12 @@ static int on_message(struct raft *r, const struct raft_message *m)
         return -CV_BAD_MESSAGE;
     if (raft_log_writes_left(&r->log) < 1)
         return -CV_BUSY;
-    /* A pre-vote never raises our term. While we stick to a leader, we ignore vote requests (4.2.3, 9.6). */
+    /* A pre-vote never raises our term. While our promise to a leader lasts, we ignore vote requests (4.2.3, 9.6). */
     if (m->type == RAFT_MSG_PREVOTE && m->term >= r->term) {
         raft_on_prevote(r, m);
         return 0;
     }
-    /* Granting a pre-vote did not raise the voter's term, so that may well be older than ours. */
+    /* Count a granted pre-vote even if it has an older term, because granting it did not raise the voter's term. */
     if (m->type == RAFT_MSG_PREVOTE_REPLY && m->prevote_reply.granted && m->term <= r->term) {
         raft_on_prevote_reply(r, m);
         return 0;
@@ -374,8 +376,8 @@ static int on_message(struct raft *r, const struct raft_message *m)
 static int on_app(struct raft *r, const struct raft_input *in)
 {
     uint64_t applied = in->app.applied;
-    /* Right after a start the application may know of commits that our hint does not: it applied them before. Only
-     * entries that were on disk then, and still are, can be meant. */
+    /* Right after a start, the application may have applied entries beyond our stored commit index. They count as
+     * committed, but only if they were on disk at the start and still are. */
     if (applied > r->commit) {
         if (applied > r->log.loaded) {
             raft_alarm_raise(r, RAFT_ALARM_APPLIED_AHEAD);
@@ -426,8 +428,8 @@ static int dispatch(struct raft *r, const struct raft_input *in)
     return -EINVAL;
 }
 
-/* Do what follows from the state alone, whatever the input was. */
-static void settle(struct raft *r)
+/* Do the work that follows every input: count a candidate's votes, and let a leader commit and send. */
+static void after_input(struct raft *r)
 {
     if (r->role == RAFT_CANDIDATE) {
         if (!raft_has_won(r))
@@ -550,7 +552,7 @@ int raft_step(struct raft *r, const struct raft_input *in, struct raft_output *r
     if (e == 0 && !r->alarm)
         e = dispatch(r, in);
     if (e == 0 && !r->alarm)
-        settle(r);
+        after_input(r);
     bool changed = r->role != role || r->term != term || r->leader != leader;
     if (changed)
         raft_reads_refuse(r);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Elections (3.4), with two ways to make them rarer. A node first checks whether it could win (pre-vote, 9.6). And
- * nobody votes within T_min of a leader's message (stickiness, 4.2.3), which leases also rely on (6.4.1). A vote counts
- * when it is on disk, our own too.
+ * Runs Raft's elections (3.4), and avoids needless ones in two ways. A node first checks whether it could win
+ * (pre-vote, 9.6). And nobody votes within T_min, the least election timeout, of a leader's message (4.2.3). Leases
+ * also rely on that promise (6.4.1). A vote counts only when it is on disk, our own too.
  */
 #include "raft/raft_state.h"
 
 #include <errno.h>
 
-/* Choose a new election timeout. It is uniform in [T_min, 2 T_min) (3.9); twice that for journal-only voters: they win
- * only when nobody else can. */
+/* Choose a new election timeout, uniformly between one and two times election_ms (3.9). Voters without a master wait
+ * twice as long, so they win only when nobody else can. */
 void raft_reset_timeout(struct raft *r)
 {
     uint32_t ms = r->options.election_ms + prng_below(&r->prng, r->options.election_ms);
@@ -22,7 +22,8 @@ void raft_reset_timeout(struct raft *r)
 
 bool raft_is_sticky(const struct raft *r)
 {
-    /* A leader that lost its majority has stepped down: see raft_leader_tick(). */
+    /* A leader always ignores vote requests: one that lost its majority has already stepped
+     * down (raft_leader_tick()). */
     return r->role == RAFT_LEADER || r->now_ms < r->sticky_ms;
 }
 
@@ -123,19 +124,20 @@ void raft_election_tick(struct raft *r)
     if (!alone && r->now_ms < r->election_ms)
         return;
     if (!alone && !(self && self->journal_only) && (!r->can_lead || r->reluctant || r->slow) && !r->waited_extra) {
-        /* Let a node whose application is able and willing go first. Only wait, since we may hold the only copy. */
+        /* Let a node whose application can lead well go first. Only delay our campaign, since we may have the only copy
+         * of an entry. */
         r->election_ms = r->now_ms + r->options.election_ms;
         r->waited_extra = true;
         return;
     }
-    /* One voter is its own majority: nobody else can hold a lease that a vote of ours would break. */
+    /* A single voter campaigns without waiting: nobody else can hold a lease that its vote would break. */
     start_prevote(r);
 }
 
 bool raft_has_won(const struct raft *r)
 {
     uint32_t votes = r->votes;
-    /* Messages wait for the disk before they leave; so does our own vote before it counts (3.8). */
+    /* Count our own vote only when it is on disk (3.8), like the votes that others send. */
     if (r->log.written_seq >= r->own_vote_seq)
         votes |= vote_bit(r, r->options.id);
     return has_majority(r, votes);

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the core knows of the log: runs of equal terms instead of entries, and how much of it is on disk.
+ * Tracks the Raft log for the core, without its entries: the runs of equal terms, and how much of it is on disk.
  *
  *      first                                     last
  *   ---|=========term 2=========|==3==|====5=====|        runs: (first, 2) (i, 3) (j, 5)
  *    base (compacted, its term kept)        ^ durable
  *
- * Write units are numbered and finish in order. Each unit has a claim: how far the log is durable when the unit is. A
- * truncation lowers all claims that are not fulfilled yet, because a later ack speaks of bytes that the queued
- * truncation is about to remove. (The ABA case: the same index, perhaps even with the same term, is durable only with
- * the unit that wrote it again.)
+ * Writes are numbered and finish in order. `claims` says for each write how far the log is durable once it has
+ * finished. A truncation lowers that index for all unfinished writes, because their acknowledgement would cover entries
+ * that the queued truncation is about to remove. (The ABA case: the same index, perhaps even with the same term, is
+ * durable only with the write that stored it again.)
  */
 #include "raft/raft_state.h"
 
@@ -17,7 +17,7 @@
 
 #include "base/search.h"
 
-/* Position of the run that holds index; the log must hold it. */
+/* Returns the position of the run of equal terms that contains index, which must be in the log. */
 static uint32_t find_run(const struct raft_log *log, uint64_t index)
 {
     const uint32_t newest = log->run_count - 1;
@@ -76,7 +76,7 @@ void raft_log_append(struct raft_log *log, uint64_t term)
         log->runs[log->run_count++] = (struct raft_run){.first = log->last, .term = term};
 }
 
-/* No write that is already queued may make the log durable beyond index. */
+/* Lower the durable index to `index`, also for the writes that are already queued. */
 static void limit_durable_claims(struct raft_log *log, uint64_t index)
 {
     log->durable = min(log->durable, index);

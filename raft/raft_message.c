@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Messages as bytes, from the one table raft_message.def. The decoder trusts nothing: lengths are checked before
- * they are used, and the values before they reach the core.
+ * Encodes, decodes and checks Raft's messages, by the table raft_message.def. The decoder trusts nothing: lengths are
+ * checked before they are used, and the values before they reach the core.
  */
 #include "base/bytes.h"
 #include "raft/raft_state.h"
@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 
-/* u8 type, u8 reserved, u16 length of the fields, u32 reserved, u64 from, to, term. */
+/* The size of a message's header: u8 type, u8 reserved, u16 length of the fields, u32 reserved, u64 from, to, term. */
 enum { HEADER = 32 };
 
 /* Indexes and terms count up from 0 and never come near this limit, so sums of two do not overflow. */
@@ -85,7 +85,7 @@ void raft_entry_header_encode(const struct raft_entry *e, uint8_t out[RAFT_ENTRY
     put_le32(out + 12, e->type); /* the type and three reserved bytes */
 }
 
-/* Fields of a message from a sender of any version: missing ones are 0. */
+/* The undecoded fields of a message. A field that an older sender lacks reads as 0. */
 struct reader {
     const uint8_t *p, *end;
 };

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rounds of heartbeats, and what the responses of a majority to a round prove (6.2, 6.4). The leader may continue to
- * lead. Reads that arrived before the round began are linearizable. And since no node that responded votes within
- * T_min, there is no other leader until T_min after the round was sent: the lease (6.4.1), less the clocks' drift.
+ * Sends the leader's heartbeats in rounds, and derives linearizable reads and the leader lease from them (6.2, 6.4).
+ * When a majority has responded to a round, the leader may continue to lead, and reads that arrived before the round
+ * began are linearizable. No node that responded votes within T_min, the least election timeout. So there is no other
+ * leader until T_min after the round was sent, less the clocks' drift. That is the lease (6.4.1).
  */
 #include "raft/raft_state.h"
 
@@ -56,8 +57,8 @@ uint64_t raft_round_confirmed(const struct raft *r)
 
 uint64_t raft_lease_until(const struct raft *r)
 {
-    /* No lease unless we are a voter: the configuration that removes us may already elect without us. None after a
-     * transfer began: a delayed TIMEOUT_NOW makes voters break their promise at any time in this term. */
+    /* Grant no lease unless we are a voter: the configuration that removes us may already elect without us. Grant none
+     * after a transfer began: a delayed TIMEOUT_NOW lets voters elect another leader at any time in this term. */
     if (r->role != RAFT_LEADER || r->options.no_lease || !raft_is_voter(r) || r->lease_lost)
         return 0;
     uint64_t round = raft_round_confirmed(r);
@@ -89,21 +90,21 @@ bool raft_quorum_is_active(const struct raft *r, const struct raft_conf *conf, b
 
 void raft_leader_tick(struct raft *r)
 {
-    /* A leader cut off from its majority must not keep clients waiting, nor refuse votes for ever (6.2). */
+    /* Step down when cut off from the majority, so as not to keep clients waiting or refuse votes for ever (6.2). */
     if (!raft_quorum_is_active(r, raft_conf_current(r), true)) {
         raft_follow(r, 0);
         return;
     }
     for (uint32_t i = 0; i < r->peer_count; i++) {
         struct raft_peer *p = &r->peers[i];
-        /* A peer whose catch-up round is overdue is not caught up. A peer that has the whole log is, even if nothing is
-         * appended by which a shorter round could be measured. */
+        /* A peer that has not reached its target index within an election timeout is not caught up. A peer that has the
+         * whole log is, even if no new entry lets us measure it again. */
         if (r->now_ms - p->target_ms >= r->options.election_ms && p->match < p->target)
             p->caught_up = false;
         else if (r->now_ms - p->target_ms >= r->options.election_ms && p->match == r->log.last)
             p->caught_up = true;
-        /* No acknowledgement ends a round that has nothing to fetch. Without a new round, a peer that stalls now would
-         * still count as caught up. */
+        /* Set a new target index here, because no acknowledgement comes if there is nothing to fetch. Otherwise a peer
+         * that stalls now would still count as caught up. */
         if (p->caught_up && p->match >= p->target) {
             p->target = r->log.last;
             p->target_ms = r->now_ms;
@@ -125,7 +126,8 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
         raft_alarm_raise(r, RAFT_ALARM_COMMIT_MISSING);
         return;
     }
-    /* After a restart we do not know yet that our log equals the leader's up to there. Its next entries show that. */
+    /* Commit only as far as our log is known to equal the leader's. After a restart, only the leader's next entries
+     * show that. */
     uint64_t commit = min(m->heartbeat.commit, r->accepted);
     if (commit > r->commit)
         raft_set_commit(r, commit);
@@ -135,7 +137,8 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
     reply->heartbeat_reply.match = min(r->accepted, r->log.durable);
     reply->heartbeat_reply.flushed = r->flushed;
     const bool is_slow = raft_disk_is_slow(r);
-    const bool stalls = is_slow && !r->disk.fast_writes; /* such a node could not store its vote in time */
+    /* A node whose disk still stalls could not store its vote in time, so it should not lead. */
+    const bool stalls = is_slow && !r->disk.fast_writes;
     reply->heartbeat_reply.flags =
         (r->can_lead ? RAFT_HEARTBEAT_CAN_LEAD : 0) | (r->reluctant || stalls ? RAFT_HEARTBEAT_RELUCTANT : 0) |
         (r->slow || is_slow ? RAFT_HEARTBEAT_SLOW : 0) | (r->log_full ? RAFT_HEARTBEAT_LOG_FULL : 0);
@@ -250,7 +253,7 @@ void raft_leader_reads(struct raft *r)
 {
     if (r->read_count == 0)
         return;
-    /* One round at a time: reads that arrive meanwhile share the next. */
+    /* Keep only one round of heartbeats in flight. Reads that arrive during it share the next round. */
     uint64_t newest = read_at(r, r->read_head + r->read_count - 1)->round;
     if (newest > r->round && raft_round_confirmed(r) >= r->round)
         raft_round_begin(r);

@@ -142,7 +142,7 @@ int raft_on_propose(struct raft *r, uint64_t term, struct raft_entry *entries, u
             return -EINVAL;
     if (r->role != RAFT_LEADER || is_journal_only(r))
         return -CV_NOT_LEADER;
-    /* What was computed under another term may rest on entries that this term's log does not hold. */
+    /* Refuse a proposal from another term, because it may depend on entries that this term's log lacks. */
     if (term != r->term)
         return -ESTALE;
     if (r->transfer_to || raft_log_writes_left(&r->log) <= RAFT_WRITES_SPARE ||
@@ -157,7 +157,8 @@ int raft_on_propose(struct raft *r, uint64_t term, struct raft_entry *entries, u
 
 /* ---- Leader: replies and commit ---- */
 
-/* A learner catches up in rounds: each ends when it has what the log held at its beginning (4.2.1). */
+/* Measure whether a peer has caught up. It has if it reaches our earlier last index within an election timeout. Then
+ * the next target is set (4.2.1). */
 static void catch_up(struct raft *r, struct raft_peer *p)
 {
     if (p->match < p->target)
@@ -181,17 +182,19 @@ void raft_peer_acked(struct raft *r, struct raft_peer *p, uint64_t index)
 static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_message *m)
 {
     const __typeof__(m->append_reply) *a = &m->append_reply;
-    /* Ignore late replies: to a message before the one that agreed, or before the one being probed. */
+    /* Ignore a late rejection: of a message before the last accepted one, or before the one that now tests the peer's
+     * log. */
     if (a->index <= p->match || a->index >= p->next || p->state == RAFT_SNAPSHOT ||
         (p->state == RAFT_PROBE && a->index != p->next - 1))
         return;
-    /* A gap: everything after it is refused, message by message. With a full window each of those refusals could make
-     * us send the window again, and so on without end. */
+    /* Shrink the window after a gap, because the peer rejects every message after it. With a full window, each
+     * rejection could make us resend the window, without end. */
     if (p->state == RAFT_REPLICATE)
         raft_peer_slow(p);
     uint64_t next = a->index;
     if (!r->options.pessimistic_hints) {
-        /* Continue where the conflicting term ends in our log, else where it begins in the peer's, or at its end. */
+        /* Resume after our last entry of the conflicting term, else at the peer's first entry of that term. Without a
+         * conflict, resume at the end of the peer's log. */
         if (a->conflict_term) {
             uint64_t ours = raft_log_last_of_term(&r->log, a->conflict_term, a->index - 1);
             next = ours ? ours + 1 : a->conflict_first;
@@ -199,7 +202,7 @@ static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_m
             next = a->last_index + 1;
         }
     }
-    /* Do not go below our log's first entry without probing there. A hint may be too low, and no node may be left that
+    /* Try our log's first entry before going below it. The peer's hint may be too low, and no node may be left that
      * could send a snapshot. */
     if (a->index >= r->log.first)
         next = max(next, r->log.first);
@@ -234,7 +237,8 @@ void raft_leader_commit(struct raft *r)
             continue;
         uint64_t match;
         if (conf->members[i].id == r->options.id)
-            /* Our disk works in parallel to the followers'; we are one of the majority when it is done (10.2.1). */
+            /* The leader writes in parallel with its followers, and counts towards the majority only when its own disk
+             * is done (10.2.1). */
             match = r->log.durable;
         else
             match = raft_peer_find(r, conf->members[i].id)->match;
@@ -244,7 +248,7 @@ void raft_leader_commit(struct raft *r)
         matches[at] = match;
     }
     uint64_t index = n ? matches[n / 2] : 0; /* matches is descending, so n / 2 + 1 voters have this index */
-    /* Counting commits only entries of our own term; older ones commit with them (3.6.2, figure 3.7). */
+    /* Only an entry of our own term commits by counting replicas. Older entries commit with it (3.6.2, figure 3.7). */
     if (index <= r->commit || raft_log_term(&r->log, index) != r->term)
         return;
     uint64_t conf_index = r->confs[r->conf_count - 1].index;
@@ -287,7 +291,7 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
     uint64_t end = a->prev_index + a->count; /* the last index that this message covers */
     uint32_t skip = 0;
     if (a->prev_index < log->first - 1) {
-        /* The beginning was compacted here: it is committed, so it is the leader's too (3.6.3). */
+        /* The message begins in our compacted part. Those entries are committed, so they equal the leader's (3.6.3). */
         if (end < log->first - 1) {
             r->accepted = max(r->accepted, end);
             raft_ack(r, m->from, end);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Snapshots for peers whose log ends before ours begins (5.1-5.3), and how far the log may be compacted.
+ * Offers snapshots to peers whose log ends before ours begins (5.1-5.3), and decides how far the log may be compacted.
  *
  *   leader                                        driver / source                     receiver
  *   peer in SNAPSHOT, log pinned -- want -->      checkpoint
@@ -19,12 +19,12 @@
 
 void raft_snapshot_want(struct raft *r, struct raft_peer *p)
 {
-    /* Not for a silent peer: the log would be pinned for nothing. */
+    /* Request no snapshot for a silent peer, because that would block the log's compaction for nothing. */
     if (r->now_ms < p->want_after_ms || !raft_peer_is_active(r, p))
         return;
     p->state = RAFT_SNAPSHOT;
     p->snapshot_index = p->snapshot_source = 0;
-    p->snapshot_pin = r->log.first - 1; /* the pin is not 0, because the log was compacted */
+    p->snapshot_pin = r->log.first - 1; /* never 0, which means none, because the log was compacted */
     r->wants[r->want_count++] = (struct raft_snapshot_want){p->id, r->log.first - 1};
 }
 
@@ -52,7 +52,7 @@ int raft_on_snapshot_ready(struct raft *r, uint64_t peer, uint64_t source, uint6
     return 0;
 }
 
-/* Unpin the log, and request a snapshot again later if the peer still needs one. */
+/* Allow compaction again, and request a snapshot later if the peer still needs one. */
 static void give_up(struct raft *r, struct raft_peer *p)
 {
     if (p->state != RAFT_SNAPSHOT)
@@ -73,7 +73,8 @@ void raft_on_snapshot(struct raft *r, const struct raft_message *m)
 {
     uint64_t index = m->snapshot.index, term = m->snapshot.index_term;
     if (index <= r->commit) {
-        /* We need no snapshot, which the leader does not know yet. Our committed entries are in its log too. */
+        /* Acknowledge at once: we have committed that index, so we need no snapshot. The leader's log has the same
+         * entries. */
         raft_ack(r, m->from, index);
         return;
     }
@@ -106,7 +107,7 @@ int raft_on_snapshot_install(struct raft *r, const struct raft_input *in)
         return r->alarm ? 0 : -EALREADY;
     }
     if (r->role != RAFT_FOLLOWER)
-        raft_follow(r, 0); /* a candidate has requested its votes with the old log */
+        raft_follow(r, 0); /* give up a campaign, whose vote requests describe the old log */
     r->receiving_index = 0;
     if (raft_log_term(&r->log, index) == term) {
         /* Our log continues after the snapshot: keep what follows, it may have been acknowledged. */
@@ -181,7 +182,8 @@ void raft_compact_floor(struct raft *r)
 uint64_t raft_compact_to(const struct raft *r)
 {
     const struct raft_member *self = raft_self(r);
-    /* A journal-only member has no state to rebuild from, nor to send, so it keeps what full members may need. */
+    /* A member without a master has no state that could replace its log. So it keeps the entries that any master may
+     * need. */
     uint64_t to = self && self->journal_only ? r->floor : r->flushed;
     to = min(to, r->commit);
     to = min(to, r->log.durable);

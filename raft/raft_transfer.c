@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handing leadership over (3.10): take no more proposals, bring the successor to the end of the log, have it campaign
- * at once. This happens on request, when this node leads but should not (it is journal-only, its application cannot
- * lead, or its disk stalls), and when its own removal is committed.
+ * Hands the leadership over to another voter (3.10). The leader takes no more proposals, brings the successor to the
+ * end of the log, and has it campaign at once. This happens on request, when this node leads but should not (it is
+ * journal-only, its application cannot lead, or its disk stalls), and when its own removal is committed.
  *
  * A leader's disk stalls if it still lacks an entry stall_ms (2 s) after the others have committed it. After four times
  * as long it counts as hung, and the leader also accepts a successor whose writes were slow.
@@ -28,8 +28,8 @@ static enum fitness fitness(bool can_lead, bool reluctant, bool slow)
     return !can_lead ? UNABLE : reluctant ? RELUCTANT : slow ? SLOW : ABLE;
 }
 
-/* Returns the best full voter to hand over to: the fittest, then the furthest, then by priority. It is at least as fit
- * as `least`. */
+/* Returns the best successor among the voters with a master: the fittest, then the one with the longest log, then by
+ * priority. It is at least as fit as `least`. */
 static struct raft_peer *best_successor(struct raft *r, enum fitness least)
 {
     const struct raft_conf *conf = raft_conf_current(r);
@@ -92,9 +92,9 @@ int raft_on_transfer(struct raft *r, uint64_t to)
     return 0;
 }
 
-/* Returns how fit a successor must be, given the state of the leader's disk. A leader acknowledges only what its own
- * disk has, so its stall stops everybody. It gives way to a voter whose disk is fast, and after a long stall to any
- * that can lead. The application holds the lease that we gave it, so that one ends first. */
+/* Returns how fit this leader is, judged by its disk. A leader acknowledges only what its own disk has, so its stall
+ * stops everybody. It gives way to a voter whose disk is fast, and after a long stall to any that can lead. Before
+ * that, the lease that the application holds must end. */
 static enum fitness fitness_of_disk(struct raft *r)
 {
     enum { HUNG_STALLS = 4 };
