@@ -22,28 +22,29 @@
 #include "journal/snapshot/journal_snapshot.h"
 #include "rpc/rpc_incarnation.h"
 
-enum { SILENT_MS = 1000, CREDIT_PART = 8 /* the master's credit is at most this part of the cache */ };
+enum { SILENT_MS = 1000, CREDIT_PART = 8 /* proposals in flight fill at most 1/CREDIT_PART of the cache */ };
 
 struct journal {
     struct journal_config config;
     struct loop *loop;
-    struct journal_store *store;         /* NULL in quarantine, when the log is damaged or left behind */
-    int lock_fd;                         /* the directory's lock in quarantine; otherwise the store holds the lock */
-    struct journal_driver *driver;       /* NULL in quarantine */
-    struct journal_peers *peers;         /* NULL in quarantine */
-    struct journal_snapshots *snapshots; /* NULL in quarantine */
+    struct journal_store *store;   /* NULL in quarantine: the log is damaged, or belongs to a replaced incarnation */
+    int lock_fd;                   /* the directory's lock while there is no store, which otherwise has the lock */
+    struct journal_driver *driver; /* NULL while the journal refuses to vote (quarantine) */
+    struct journal_peers *peers;   /* NULL while the journal refuses to vote (quarantine) */
+    struct journal_snapshots *snapshots; /* NULL while the journal refuses to vote (quarantine) */
     struct journal_link *link;
     bool started, running;
     sem_t done; /* posted when a part has stopped */
     char socket[128];
-    struct buf reason; /* why the journal is in quarantine, with a final zero */
+    struct buf reason; /* why the journal refuses to vote, with a final zero */
     uint32_t later;    /* the incarnation in which the cluster continues without this node; 0: none */
     struct buf *status;
 };
 
 /* ---- left behind ---- */
 
-/* Put into j->reason what the operator has to know and to do. It ends with a zero. */
+/* Put a message into j->reason, with a final zero, that tells the operator that this node was left behind and what to
+ * do. */
 static int explain_later(struct journal *j, uint32_t later)
 {
     j->reason.n = 0;
@@ -84,7 +85,7 @@ static int keep_lock(struct journal *j)
     return r < 0 ? log_error(r, "lock the log in %s", j->config.options->dir) : 0;
 }
 
-/* If an earlier process has recorded that this log was left behind, close the log and stay in quarantine. */
+/* Close the log and refuse to vote if an earlier process has recorded that the cluster continues without this log. */
 static int check_left(struct journal *j)
 {
     const struct journal_state *t = journal_store_state(j->store);
@@ -331,7 +332,7 @@ static void hand_over(struct journal *j)
         usleep(2000);
     if (r < 0)
         return;
-    /* After election_ms the core has given up the transfer. */
+    /* Wait for the transfer, but only for election_ms, after which the core gives it up. */
     uint64_t until = clock_ms() + j->config.options->election_ms;
     while (loop_call(j->loop, leads, j) && clock_ms() < until)
         usleep(2000);

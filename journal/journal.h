@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The whole journal daemon: it connects the store, the driver, the link to the master, the peers and their loop.
- * bin/cv_journal.c starts one; tests run several in one process.
+ * Starts and stops cv-journal, the daemon that is one Raft voter. It connects the store, the driver, the link to the
+ * master, the peers and their loop. bin/cv_journal.c starts one; tests run several in one process.
  */
 #pragma once
 
@@ -30,7 +30,7 @@ int journal_start(const struct journal_config *config, struct journal **ret);
 struct journal *journal_stop(struct journal *j);
 DEFINE_CLEANUP(struct journal *, journal_stop)
 
-/* Apply the dynamic options after a reload. Any thread but the loop's. */
+/* Apply the dynamic options after a reload. Call it on any thread but the loop's. */
 void journal_reload(struct journal *j, const struct journal_options *options);
 
 /* Get the cluster and the node that the log belongs to. Sets nothing when the log cannot be opened. */

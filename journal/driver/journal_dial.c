@@ -96,7 +96,7 @@ static void on_connected(struct io_op *op, int result)
     next_address(d);
 }
 
-/* Try the remaining addresses. If all fail, the dial ends with the last one's error. */
+/* Try the remaining addresses. If all fail, the attempt ends with the last one's error. */
 static void next_address(struct journal_dial *d)
 {
     while (d->at < d->count && !d->stopping) {
@@ -137,7 +137,7 @@ static void on_resolved(struct io_op *op, int result)
     next_address(d);
 }
 
-/* A file thread resolves even numeric addresses, because done() must not run inside this call. */
+/* Resolves even a numeric address on a file thread, because done() must not run inside this call. */
 void journal_dial_start(struct journal_dial *d)
 {
     assert_on_loop(d->loop);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One attempt to reach another journal: look up its name, connect, send the hello, read the response. The result is a
- * connection on the wanted channel that both ends have agreed on, or the reason in words.
+ * Connects to another journal, in one attempt: looks up its name, connects, sends the hello and reads the response. The
+ * result is a connection on the wanted channel that both ends have agreed on, or an error with a message.
  *
  *      IDLE --start--> RESOLVE --> CONNECT (each address in turn) --> HELLO --> IDLE + done(0)
  *                         |           |                                |
@@ -23,7 +23,7 @@ enum dial_state { DIAL_IDLE, DIAL_RESOLVE, DIAL_CONNECT, DIAL_HELLO };
 struct journal_dial {
     /* The caller sets the following fields before each start. */
     struct loop *loop;
-    const struct journal_self *self; /* borrowed while the dial runs */
+    const struct journal_self *self; /* borrowed while the connection attempt runs */
     enum peer_channel channel;
     uint64_t to;                     /* the node that should be there; 0: any */
     char address[RAFT_ADDRESS_SIZE]; /* "host:port" */
@@ -55,7 +55,8 @@ struct journal_dial {
 
 void journal_dial_start(struct journal_dial *d);
 
-/* End the dial early: done(-CV_STOPPING) follows, after a running name lookup has ended. Does nothing when idle. */
+/* End the connection attempt early: done(-CV_STOPPING) follows, after a running name lookup has ended. Does nothing
+ * when idle. */
 void journal_dial_stop(struct journal_dial *d);
 
 static inline bool journal_dial_busy(const struct journal_dial *d)

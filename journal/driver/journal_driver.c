@@ -14,10 +14,10 @@
 #include "rocks/rocks_error.h"
 
 enum {
-    COMPACT_ENTRIES = 1 << 16, /* delete in steps of at least so many entries */
+    COMPACT_ENTRIES = 1 << 16, /* compaction deletes at least this many entries at a time */
     COMPACT_EVERY_NS = NS_PER_S,
     PINNED_PART = 4, /* a snapshot fetch may keep the log up to 1/PINNED_PART above log_bytes_max */
-    HELD_MAX = 4096, /* messages waiting for their write; more are dropped, as any message may be */
+    HELD_MAX = 4096, /* the most messages that wait for their write; more are dropped, as any message may be */
     SLAB_BYTES = 64 << 10,
 };
 
@@ -93,7 +93,8 @@ int journal_driver_new(const struct journal_driver_options *options, struct jour
     d->options = *options;
     list_init(&d->held);
     loop_timer_init(&d->tick, on_tick);
-    pool_init(&d->writes, sizeof(struct journal_write), SLAB_BYTES, 0); /* bounded by RAFT_WRITES_MAX */
+    /* Needs no limit, because RAFT_WRITES_MAX bounds the writes. */
+    pool_init(&d->writes, sizeof(struct journal_write), SLAB_BYTES, 0);
     pool_init(&d->held_pool, sizeof(struct held_send), SLAB_BYTES, HELD_MAX);
     d->own_metrics = !options->metrics;
     int r = 0;
@@ -216,7 +217,7 @@ static void unpin_snapshots(struct journal_driver *d)
     }
 }
 
-/* Pass the application's watermarks to the core. */
+/* Pass the master's applied and flushed indexes, and its fitness to lead, to the core. */
 static int step_app(struct journal_driver *d)
 {
     struct raft_input in = {
@@ -400,7 +401,7 @@ int journal_driver_message(struct journal_driver *d, const struct raft_message *
     for (uint32_t i = 0; message->type == RAFT_MSG_APPEND && i < message->append.count; i++)
         bytes += message->entries[i].size;
     if (journal_ring_pinned(d->ring) + bytes > d->options.cache_bytes / 2)
-        return -CV_BUSY; /* the disk is far behind */
+        return -CV_BUSY; /* drop the message, because the disk is far behind */
     if (message->type == RAFT_MSG_HEARTBEAT && message->heartbeat.chain &&
         message->heartbeat.commit <= d->view.durable) {
         const struct journal_record *record = journal_ring_find(d->ring, message->heartbeat.commit);

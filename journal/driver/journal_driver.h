@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The driver gives the pure core (raft.h) a disk, a clock, a network and a master. It runs on one loop; the disk
- * belongs to the log writer's thread.
+ * The driver runs the Raft state machine (raft.h) inside cv-journal, and gives it a disk, a clock, a network and a
+ * master. It runs on one loop; the disk belongs to the log writer's thread.
  *
  *        master's link     transport      timer
  *              |               |            |        one input at a time
@@ -43,10 +43,12 @@ struct journal_app {
 
 /* Callbacks to the snapshot transfer. They run on the loop within a step, so they must not call the driver. */
 struct journal_snapshot_ops {
-    void (*want)(void *arg, const struct raft_snapshot_want *want);    /* leader: respond by ready or failed */
-    void (*offer)(void *arg, const struct raft_snapshot_offer *offer); /* receiver: respond by install or failed */
-    void (*installed)(void *arg);                                      /* journal_driver_install() is durable */
-    int (*status)(void *arg, struct buf *out);                         /* append ,"snapshots":{...} */
+    /* Leader: a peer needs a snapshot; respond with ready or failed. */
+    void (*want)(void *arg, const struct raft_snapshot_want *want);
+    /* Receiver: fetch this snapshot; respond with install or failed. */
+    void (*offer)(void *arg, const struct raft_snapshot_offer *offer);
+    void (*installed)(void *arg);              /* the write of journal_driver_install() is durable */
+    int (*status)(void *arg, struct buf *out); /* append ,"snapshots":{...} */
 };
 
 struct journal_driver_options {
@@ -67,12 +69,12 @@ struct journal_driver_options {
     uint64_t tick_ms, heartbeat_ms, election_ms;
     uint64_t compact_entries;    /* compaction deletes at least this many entries at a time; 0: 65536 */
     uint64_t keep_entries;       /* entries that compaction keeps although nobody needs them any more */
-    uint64_t disk_reserve_bytes; /* the disk is low if dir has less free space */
-    uint64_t log_bytes_max;      /* above this, entries are deleted even if a silent member then needs a snapshot */
+    uint64_t disk_reserve_bytes; /* the disk counts as nearly full if dir has less free space */
+    uint64_t log_bytes_max; /* above this log size, entries are deleted even if a silent member then needs a snapshot */
 };
 
-/* Read the state of the store into a core. Errors: -CV_LOG_DAMAGED a configuration cannot be read, or the state
- * contradicts itself; -ENOMEM. */
+/* Create the driver, and load the store's state into a Raft core. Errors: -CV_LOG_DAMAGED a configuration cannot be
+ * read, or the state contradicts itself; -ENOMEM. */
 int journal_driver_new(const struct journal_driver_options *options, struct journal_driver **ret);
 struct journal_driver *journal_driver_free(struct journal_driver *d);
 
@@ -101,15 +103,17 @@ int journal_driver_term(const struct journal_driver *d, uint64_t index, uint64_t
 
 /* ---- inputs: all may be refused with the errors of struct raft_input, and with -CV_STOPPING ---- */
 
-/* Append records (count up to RAFT_APPEND_ENTRIES_MAX, each pinned once by the caller), executed under term. On success
- * the driver takes over their pins. */
+/* Append at most RAFT_APPEND_ENTRIES_MAX records that were executed under `term`. The caller holds one reference (pin)
+ * to each, which the driver takes over on success. */
 int journal_driver_propose(struct journal_driver *d, uint64_t term, struct journal_record *const *records,
                            uint32_t count, uint64_t *ret_first);
 
-/* Set whether this node should lead only if no other is fitter (RAFT_IN_APP). The next watermarks pass it on. */
+/* Set whether this node should lead only if no other is fitter (RAFT_IN_APP). The next journal_driver_applied() passes
+ * it on. */
 void journal_driver_reluctant(struct journal_driver *d, bool reluctant, bool slow);
 
-/* Pass the application's watermarks. Errors: -CV_LOG_DAMAGED applied is not in our log, or flushed above it. */
+/* Pass the master's applied and flushed indexes to the core. Errors: -CV_LOG_DAMAGED applied is not in our log, or
+ * flushed is above it. */
 int journal_driver_applied(struct journal_driver *d, uint64_t applied, uint64_t flushed, bool can_lead);
 
 /* Note whether a master is attached. Without one, this node cannot lead. */
@@ -130,8 +134,8 @@ int journal_driver_snapshot_failed(struct journal_driver *d, uint64_t peer);
 int journal_driver_install(struct journal_driver *d, const struct journal_install *install,
                            const struct raft_conf *conf);
 
-/* Returns the index of the durably installed state after which the log continues, and its directory. 0 and "" until one
- * was installed. */
+/* Returns the index and directory of the snapshot that was durably installed last; the log continues after it. 0 and ""
+ * until one was installed. */
 uint64_t journal_driver_installed(const struct journal_driver *d, const char **ret_directory);
 
 /* ---- for the transport ---- */
@@ -139,9 +143,10 @@ uint64_t journal_driver_installed(const struct journal_driver *d, const char **r
 /* Pass a message from a peer. Its entries are copied. Errors: -CV_BAD_MESSAGE; -CV_BUSY: dropped. */
 int journal_driver_message(struct journal_driver *d, const struct raft_message *message);
 
-/* Attach entries to an APPEND: pinned records of a prefix of the range it names, of up to bytes_max payload (one at
- * least); count and last_term of the message are set to what was taken. Returns how many. Errors: -ENOENT the range is not in the log any more: drop the message;
- * -EAGAIN it is no longer in memory: read it from the store. */
+/* Attach cached entries to an APPEND. It takes the first entries of the message's range, up to bytes_max of payload but
+ * at least one, and pins their records. The message's count and last_term are set to match. Returns how many. Errors:
+ * -ENOENT the range is not in the log any more, so drop the message; -EAGAIN it is no longer in memory, so read it from
+ * the store. */
 int journal_driver_attach(struct journal_driver *d, struct raft_message *message, uint64_t bytes_max,
                           struct journal_record *records[RAFT_APPEND_ENTRIES_MAX]);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The driver's internals. journal_driver.c has the lifetime, the inputs, the clock, compaction and the getters. It
- * calls journal_driver_step.c, which gives one input to the core and carries out the output. The loop owns all of this,
- * unless a comment says otherwise.
+ * The internal state of the driver, which connects the Raft core to the disk and the network. journal_driver.c has the
+ * lifetime, the inputs, the clock, compaction and the getters. It calls journal_driver_step.c, which gives one input to
+ * the core and carries out the output. The loop owns all of this, unless a comment says otherwise.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct held_send {
     struct raft_send send;
 };
 
-/* What other threads may read: the view and the application's watermarks. */
+/* The figures that other threads may read: the Raft state, and the master's applied and flushed indexes. */
 struct figures {
     _Atomic uint64_t role, term, first, last, durable, commit, applied, flushed, attached, warnings, cache_used;
     _Atomic uint64_t disk_wait_ms;
@@ -37,8 +37,9 @@ struct journal_driver {
     struct journal_view view;
     uint64_t installed; /* the index and directory of the last durably installed snapshot */
     char installed_directory[256];
-    struct journal_install *installing; /* for the next write of the core: see journal_driver_install() */
-    uint64_t loaded;                    /* the last entry that was on disk at the start, and is still in the log */
+    /* The snapshot that the core's next write installs: see journal_driver_install(). */
+    struct journal_install *installing;
+    uint64_t loaded; /* the last entry that was on disk at the start, and is still in the log */
     uint64_t applied, flushed;
     bool attached, can_lead, reluctant, slow, log_full, compacting;
     uint32_t warned; /* the raft_warning bits that were logged */

@@ -23,10 +23,12 @@ void driver_refresh_view(struct journal_driver *d)
     if (voters != d->view.voters) {
         d->view.voters = voters;
         uint64_t all = d->options.cache_bytes;
-        journal_ring_resize(d->ring, voters > 1 ? all : all / 4); /* a single voter has only its master as a reader */
+        /* A single voter needs less cache, because only its master reads it. */
+        journal_ring_resize(d->ring, voters > 1 ? all : all / 4);
     }
     uint64_t disk_free = d->writer ? journal_writer_disk_free(d->writer) : UINT64_MAX;
-    /* The low state ends only an eighth above the reserve, so that occasional deletions do not make leadership flap. */
+    /* The disk counts as nearly full until an eighth more than the reserve is free, so that occasional deletions do not
+     * make the leadership flap. */
     uint64_t reserve = d->options.disk_reserve_bytes;
     bool low = disk_free < reserve + (d->view.disk_low ? reserve / 8 : 0);
     if (low != d->view.disk_low)
@@ -67,8 +69,8 @@ static struct journal_record *copy_entry(struct journal_driver *d, const struct 
     return record;
 }
 
-/* Queue the write (step 2 in the head of raft.h) for the log writer. records: of a proposal; NULL: the entries are
- * copied. */
+/* Queue the core's write for the log writer (step 2 in the head of raft.h). records: a proposal's, already in the ring;
+ * NULL: the entries are copied. */
 static void queue_write(struct journal_driver *d, const struct raft_write *in, struct journal_record *const *records)
 {
     struct journal_write *w = driver_new_write(d);
@@ -86,7 +88,7 @@ static void queue_write(struct journal_driver *d, const struct raft_write *in, s
         w->unit.install = w->install = take(d->installing);
         d->view.first = in->install.index + 1;
         if (in->truncate_from)
-            /* Also drop the entries below the snapshot: they were never committed. */
+            /* If the snapshot truncates the log, also drop the cached entries below it: they were never committed. */
             journal_ring_truncate(d->ring, 0);
     }
     if (in->truncate_from) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The hello, which two journals exchange first on each connection, and the rules for refusing one.
+ * Builds and checks the hello, with which two journals identify each other on a new connection.
  *
  *      dialer                                   acceptor
  *        peer_hello(channel, who, to whom) ------> journal_hello_check()
@@ -24,16 +24,16 @@
 enum peer_channel {
     PEER_CONTROL = 1,  /* every message of the core but APPEND: heartbeats, votes, responses */
     PEER_ENTRIES = 2,  /* APPEND */
-    PEER_SNAPSHOT = 3, /* the files of a state */
+    PEER_SNAPSHOT = 3, /* the files of a snapshot */
     PEER_IDENTIFY = 4, /* requests only the node's id, or a digest of its log; closed after the response */
 };
 #define PEER_CHANNELS 5
 
 /* Bits of `features`, which older journals leave 0. */
 enum peer_feature {
-    /* The sender is in the configuration of its log. So its incarnation was founded, and is not just a number that was
-     * given to an empty log (cv-journal join --incarnation). Only then does a node of an earlier incarnation give
-     * way. */
+    /* The sender is a member in its log's configuration. So its incarnation really exists, and is not just a number
+     * that was given to an empty log (cv-journal join --incarnation). Only then does a node of an earlier incarnation
+     * give way. */
     PEER_IS_MEMBER = 1,
 };
 
@@ -66,7 +66,7 @@ uint32_t journal_hello_later(const struct journal_self *self, struct text cluste
 /* Put a refusal into the response, for other reasons such as membership or bounds. error is negative. */
 void journal_hello_refuse(struct msg_peer_hello_response *response, int error, const char *reason);
 
-/* The dialer's check of a response. After an error, *ret_reason explains it; it borrows from the response or is static.
- * Errors: the acceptor's (-EPERM removed, ...), and those of journal_hello_check() as seen from here. */
+/* Check the response to our hello. After an error, *ret_reason explains it; it borrows from the response or is static.
+ * Errors: the other journal's (-EPERM removed, ...), and those of journal_hello_check() as seen from here. */
 int journal_hello_accept(const struct journal_self *self, uint64_t to, const struct msg_peer_hello_response *response,
                          struct text *ret_reason);

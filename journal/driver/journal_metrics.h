@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metrics of cv-journal. Their rows are in journal/driver/journal_metrics.def. The loop and the log writer each
- * have a block of counters.
+ * Declares the metrics that cv-journal exports. Their rows are in journal/driver/journal_metrics.def. The loop and the
+ * log writer each have a block of counters.
  */
 #pragma once
 

@@ -20,7 +20,7 @@ static int check(const void *options, char *why, size_t why_size)
         snprintf(why, why_size, "heartbeat_ms must not be shorter than tick_ms");
         return -CV_CONFIG_BAD;
     }
-    /* Several heartbeats must fit, or one lost message makes an election. */
+    /* Several heartbeats must fit into the election timeout, or one lost message would cause an election. */
     if (o->election_ms < 4 * o->heartbeat_ms) {
         snprintf(why, why_size, "election_ms must be at least 4 times heartbeat_ms");
         return -CV_CONFIG_BAD;

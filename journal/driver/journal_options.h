@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The options of cv-journal: section "journal" of curvine.yaml. Their rows are in journal/driver/journal_options.def.
+ * Declares the options of cv-journal: section "journal" of curvine.yaml. Their rows are in
+ * journal/driver/journal_options.def.
  */
 #pragma once
 

@@ -11,7 +11,7 @@
 
 enum { ALIGN = 64, REWIND_BYTES = 1 << 20 };
 
-/* Records in order of allocation: in [tail, head), or, when head < tail, in [tail, end) and [0, head). */
+/* The records lie in order of allocation in [tail, head). When head < tail, they lie in [tail, end) and [0, head). */
 struct journal_ring {
     uint8_t *region;
     uint64_t bytes, bytes_max;
@@ -70,7 +70,7 @@ static void forget_up_to(struct journal_ring *r, uint64_t index)
         *slot(r, r->first) = NULL;
 }
 
-/* Free the oldest record. Returns false when it is pinned. */
+/* Free the oldest record. Returns false if it is still in use. */
 static bool evict(struct journal_ring *r)
 {
     struct journal_record *oldest = (struct journal_record *)(r->region + r->tail);
@@ -96,7 +96,7 @@ void journal_ring_rewind(struct journal_ring *r)
         evict(r);
 }
 
-/* Make space for n contiguous bytes at head. Returns false when pinned records are in the way. */
+/* Make space for n contiguous bytes at head. Returns false if records in use are in the way. */
 static bool make_space(struct journal_ring *r, uint64_t n)
 {
     for (;;) {
@@ -159,7 +159,8 @@ int journal_ring_alloc_always(struct journal_ring *r, uint32_t size, struct jour
 void journal_ring_add(struct journal_ring *r, struct journal_record *record, uint64_t index, uint64_t term)
 {
     assert(record->pins && record->entry.index == 0);
-    if (r->first > r->last || index != r->last + 1) { /* the first entry, or after an installed snapshot */
+    /* Restart the table at the first entry, or after an installed snapshot. */
+    if (r->first > r->last || index != r->last + 1) {
         forget_up_to(r, r->last);
         r->first = index;
         r->last = index - 1;
@@ -198,7 +199,7 @@ void journal_ring_unpin(struct journal_ring *r, struct journal_record *record)
     if (record->allocated)
         return;
     if (journal_ring_find(r, record->entry.index) == record)
-        forget_up_to(r, record->entry.index); /* the table has no holes */
+        forget_up_to(r, record->entry.index); /* forget all earlier entries too, since the table must have no holes */
     free(record);
 }
 

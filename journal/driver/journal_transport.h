@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The interface between the driver and the network to the other voters. The driver hands out messages whose promises
- * are durable. The transport attaches entries when the wire can take them, and passes on what it receives. With one
- * voter the driver's transport is NULL and nothing is sent.
+ * The interface between the driver and the network to the other voters. The driver passes a message on only when the
+ * write that it depends on is durable. The transport attaches entries when the wire can take them, and passes on what
+ * it receives. With one voter the driver's transport is NULL and nothing is sent.
  *
  *      driver                            transport
  *        send(message) -------------------> one queue a peer; heartbeats do not wait behind entries

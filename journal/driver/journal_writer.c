@@ -33,7 +33,7 @@ static void run_written(struct loop_job *job)
     struct journal_write *first = container_of(job, struct journal_write, done);
     struct journal_writer *w = first->writer;
     struct list group = LIST_INIT(group);
-    list_append_all(&group, &first->group); /* written() may free the writes */
+    list_append_all(&group, &first->group); /* move the list first, because written() may free the writes */
     w->options.written(w->options.arg, &group);
 }
 

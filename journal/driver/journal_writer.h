@@ -22,13 +22,13 @@
 struct journal_write {
     struct list link;
     uint64_t seq;           /* the Raft core's number of this write; 0 for a compaction */
-    uint64_t compact_first; /* not 0: delete the entries below this index instead of writing the unit */
+    uint64_t compact_first; /* not 0: delete the entries below this index, and write nothing else */
     struct journal_unit unit;
     struct journal_install *install; /* a snapshot to install, or NULL; one allocation with all that it points to */
-    /* The entries of ring records that the caller has pinned. */
+    /* The entries to write. They point into cached records, which the caller keeps pinned. */
     struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
 
-    /* Owned by the writer. */
+    /* The log writer owns the following fields. */
     struct journal_writer *writer;
     uint64_t queued_ns;
     struct loop_job done; /* notifies the loop; used only in the first write of a group that shares one sync */
@@ -42,15 +42,15 @@ struct journal_writer_options {
     struct journal_store *store; /* the writer thread alone writes to this store, until journal_writer_stop() */
     const char *dir;             /* the directory whose file system is watched for free space */
     struct metrics *metrics;     /* may be NULL */
-    /* On the loop: everything on the list (of journal_write.link) is durable, in order. */
+    /* Runs on the loop when all writes on the list (of journal_write.link) are durable, in order. */
     void (*written)(void *arg, struct list *group);
     void *arg;
 };
 
-/* Errors: -ENOMEM, -EAGAIN. */
+/* Start the log writer's thread. Errors: -ENOMEM, -EAGAIN. */
 int journal_writer_start(const struct journal_writer_options *options, struct journal_writer **ret);
 
-/* Call it when all pushed writes have come back. The store's owner closes the log. */
+/* Stop the log writer, once all pushed writes have come back. The store's owner closes the log. */
 struct journal_writer *journal_writer_stop(struct journal_writer *w);
 
 /* On the loop: hand a write to the writer. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections to the journal's socket: who may connect, what the first message makes of a connection (attach: the
- * master; health: its second one), and how each ends. The rest of the link: journal_link_internal.h.
+ * Accepts the connections to the journal's unix socket, checks who connects, and ends them. The first message decides
+ * whether a connection is the master's main one (link_attach) or carries its heartbeats (link_health).
+ * journal_link_internal.h lists the link's other files.
  */
 #include <assert.h>
 #include <errno.h>
@@ -97,7 +98,8 @@ static int check_attach(struct journal_link *l, const struct msg_link_attach *m,
                          m->applied, v->first);
         return -CV_LOG_DAMAGED;
     }
-    journal_driver_reluctant(l->driver, false, false); /* a reluctant master will report that again */
+    /* Reset the fitness to lead; a master that should not lead will report that again. */
+    journal_driver_reluctant(l->driver, false, false);
     int r = journal_driver_applied(l->driver, m->applied, min(m->flushed, m->applied), m->can_lead);
     if (r == -CV_LOG_DAMAGED)
         (void)buf_printf(why,
@@ -139,8 +141,9 @@ static void remember_directory(struct journal_link *l, const struct msg_link_att
     l->state = state;
 }
 
-/* Returns whether the same master came with the same result a moment ago. Such retries are logged only once. */
-static bool visits_again(struct journal_link *l, uint64_t master, int result)
+/* Returns whether the same master tried to attach with the same result a moment ago. Such retries are logged
+ * only once. */
+static bool is_repeated_attach(struct journal_link *l, uint64_t master, int result)
 {
     uint64_t now = loop_now(l->options.loop);
     bool again = l->visit.master == master && l->visit.result == result && now - l->visit.at_ns < VISIT_NS;
@@ -155,7 +158,7 @@ static void on_attach(struct link_peer *p, const struct msg_link_attach *m)
     struct journal_link *l = p->l;
     struct buf why cleanup(buf_fini) = {0};
     int r = check_attach(l, m, &why);
-    p->again = visits_again(l, m->master, r);
+    p->again = is_repeated_attach(l, m->master, r);
     if (r < 0) {
         if (!p->again)
             log_warn(r, "refused a master (%s): %.*s", rpc_conn_peer(p->conn), (int)why.n, (const char *)why.p);
@@ -224,7 +227,7 @@ static void on_health(struct link_peer *p, const struct msg_link_health *m)
 
 /* ---- frames ---- */
 
-/* Decode the body as message `name` into m and do what follows. */
+/* Decode the body as the message link_<name> into m, and run the given statement. */
 #define ON(name, ...)                                                                                                  \
     case MSG_link_##name: {                                                                                            \
         struct msg_link_##name m;                                                                                      \
@@ -342,10 +345,10 @@ static void start_accept(struct journal_link *l)
 
 /* ---- the clock ---- */
 
-/* Check whether the master's heartbeats have stopped. Silence counts only while our own loop runs. An overloaded host
- * stalls both processes together, and the beats that came meanwhile are read only after this check. So one check adds
- * at most POLL_GAP_MAX_NS. A master then counts as silent only after many iterations of our loop, each of which has
- * read all that had arrived. */
+/* Check whether the master's heartbeats have stopped. Silence counts only while our own loop runs, because an
+ * overloaded host stalls both processes together, and the heartbeats of that time are read only after this check. So
+ * one check adds at most POLL_GAP_MAX_NS. A master then counts as silent only after many iterations of our loop, each
+ * of which has read all that had arrived. */
 static void check_health(struct journal_link *l, uint64_t passed_ns)
 {
     struct link_session *s = &l->session;

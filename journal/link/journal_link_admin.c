@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves the master's linearizable reads and administrative commands. */
+/* Serves the requests that a master sends to its journal for linearizable reads, and for the commands of cv raft. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "journal/driver/journal_status.h"
 #include "journal/link/journal_link_internal.h"
 
-/* ---- reads: the core knows them by a number of ours, which also names the attached master ---- */
+/* ---- reads: the core knows each by a number that also identifies the attached master ---- */
 
 void link_read_respond(struct journal_link *l, uint64_t number, uint64_t index, int result)
 {
@@ -41,9 +41,10 @@ static uint32_t full_voters(const struct raft_conf *conf, uint64_t without)
     return n;
 }
 
-/* Check that a change of membership is safe. Losing the only full voter loses the namespace. So a change that leaves
- * one needs --force, and one that leaves none is refused. */
-static int guard(const struct journal_link *l, const struct msg_link_admin *m, enum raft_conf_op op, struct buf *out)
+/* Check that a change of membership leaves enough voters with a master, since losing the last one loses the namespace.
+ * A change that leaves one needs --force, and one that leaves none is refused. */
+static int check_voters_left(const struct journal_link *l, const struct msg_link_admin *m, enum raft_conf_op op,
+                             struct buf *out)
 {
     const struct raft_conf *conf = journal_driver_conf(l->driver);
     const struct raft_member *there = conf ? raft_conf_find(conf, m->node) : NULL;
@@ -94,7 +95,7 @@ static int change(struct journal_link *l, const struct msg_link_admin *m, enum r
         snprintf(member.client_address, sizeof(member.client_address), TEXT_FMT, TEXT_ARG(m->client_address));
     if (op == RAFT_ADD_LEARNER)
         member.journal_only = m->flags & LINK_ADMIN_JOURNAL_ONLY;
-    int r = guard(l, m, op, out);
+    int r = check_voters_left(l, m, op, out);
     if (r < 0)
         return r;
     uint64_t index;
@@ -172,7 +173,7 @@ static int admin_digest(struct journal_link *l, const struct msg_link_admin *m, 
     return r < 0 ? r : -EINPROGRESS;
 }
 
-/* A command is one word. The message has its node and address, where it needs them. */
+/* The administrative commands by name. The message carries a node and an address for those that need them. */
 static const struct {
     const char *command;
     int (*run)(struct journal_link *l, const struct msg_link_admin *m, struct buf *out);

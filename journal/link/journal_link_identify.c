@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that this journal sends to another one for its master: which node is at an address (identify), and the
- * digest of its entries (digest). The leader's journal sends them itself, because it must be able to reach a new
- * member, and because it knows members without a master. Each request has its own connection, which is closed after the
- * response.
+ * Queries another journal on behalf of cv raft: which node is at an address (identify), and the digest of its entries
+ * (digest). The leader's journal sends them itself, because it must be able to reach a new member, and because it knows
+ * members without a master. Each request has its own connection, which is closed after the response.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -16,10 +15,10 @@
 #include "journal/driver/journal_status.h"
 #include "journal/link/journal_link_internal.h"
 
-enum { IDENTIFY_MAX = 4, STEP_MS = 2000, DIGEST_MS = 8000 /* reading may take a while */ };
+enum { IDENTIFY_MAX = 4, STEP_MS = 2000, DIGEST_MS = 8000 /* reading the entries may take a while */ };
 
 struct link_identify {
-    struct list link; /* l->identifies */
+    struct list link; /* link in journal_link.identifies */
     struct journal_link *l;
     struct journal_self self;
     struct journal_dial dial;

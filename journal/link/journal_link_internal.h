@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internals that the link's files share. Each line calls those below it:
+ * The internal state of the journal's connection to its master. Each file calls those below it:
  *
  *      journal_link.c           connections, attaching
- *      journal_link_notify.c      entries and watermarks to the master
+ *      journal_link_notify.c    entries and commit indexes to the master
  *      journal_link_lease.c     the role and its lease, and how leases end
- *      journal_link_propose.c   proposals into the log     journal_link_admin.c     administration, reads
- *                                                          journal_link_identify.c  requests to other journals
+ *      journal_link_propose.c   proposals into the log
+ *      journal_link_admin.c     administration, reads
+ *      journal_link_identify.c  requests to other journals
  *      journal_link_master.c    messages to the master, the end of its connection and of the link
  */
 #pragma once
@@ -18,21 +19,22 @@
 
 enum {
     LINK_PEERS_MAX = 8,
-    LINK_CREDIT_ENTRIES = 4096, /* a power of two */
+    LINK_CREDIT_ENTRIES = 4096, /* the most proposals in flight; a power of two */
     LINK_PROPOSED_MAX = 2 * LINK_CREDIT_ENTRIES,
     LINK_FRAMES_MAX = 256, /* the most messages with entries that link_applied has not acknowledged */
     LINK_RANGES_MAX = 64,
     LINK_READS_MAX = 1024,
     LINK_SEND_BYTES = 1 << 20, /* the approximate size of one message with entries */
     LINK_HAND_OVER_MS = 3000,  /* time for another voter to take over, before clients learn that the disk is full */
-    /* A master with more unapplied entries is far behind: seconds of work, if the batches are full. */
+    /* A master with more unapplied entries than this counts as far behind. Full batches would take it seconds
+     * to apply. */
     LINK_BEHIND_ENTRIES = 4096,
 };
 
 enum link_peer_kind { PEER_NEW, PEER_MASTER, PEER_HEALTH };
 
 struct link_peer {
-    struct list link; /* l->peers */
+    struct list link; /* link in journal_link.peers */
     struct journal_link *l;
     struct rpc_conn *conn;
     enum link_peer_kind kind;
@@ -55,9 +57,9 @@ struct link_session {
     uint64_t role_term, role_leader, lease_until_ns, start_index;
     char leader_address[RAFT_ADDRESS_SIZE];
     uint8_t role;
-    bool credited;          /* link_credit was sent */
+    bool credited;          /* the master has got its limit of proposals (link_credit) */
     uint8_t disk_reported;  /* the disk flags (enum link_disk_flag) that link_credit last carried */
-    uint32_t roles_unacked; /* link_role messages that are not acknowledged yet */
+    uint32_t roles_unacked; /* link_role messages that the master has not acknowledged yet */
 
     /* Proposals that are accepted, but not in the log yet. */
     uint64_t next_sequence;
@@ -84,16 +86,16 @@ struct link_session {
         uint32_t bytes;
     } frames[LINK_FRAMES_MAX]; /* messages with entries that the master has not acknowledged */
     uint32_t frame_head, frame_count;
-    uint64_t window; /* the total size of `frames` */
+    uint64_t window; /* the total bytes of the unacknowledged messages in `frames` */
     uint64_t applied, flushed;
     bool can_lead; /* the master reports that it can lead */
     uint8_t unfit; /* why the master cannot lead: enum link_unfit */
     /* The core was told that the master can and should lead; cleared only when no lease is left. */
     bool core_can_lead;
-    bool install_reported; /* the master was told to use another state: journal_link_installed() */
+    bool install_reported; /* the master was told to switch to an installed snapshot: journal_link_installed() */
 };
 
-/* An operator's command that would end our leadership. It waits until no lease is left. */
+/* An operator's command that would end our leadership. It waits until the master's leader lease has expired. */
 struct link_wish {
     bool waits;
     uint64_t generation;
@@ -112,7 +114,7 @@ struct journal_link {
     struct list peers;
     uint32_t peer_count;
 
-    struct link_peer *master; /* attached, or NULL */
+    struct link_peer *master; /* the attached master's connection, or NULL */
     struct link_session session;
     struct { /* the last attach, accepted or not */
         uint64_t master, at_ns;
@@ -137,11 +139,11 @@ struct journal_link {
     uint64_t read_next;
 
     /* The following fields belong to journal_link_lease.c. */
-    uint64_t lease_reported_ns; /* the latest lease end that any master got */
+    uint64_t lease_reported_ns; /* the latest end of a leader lease that any master was sent */
     uint64_t lease_over_term;   /* the term in which no more leases are granted */
     struct link_wish wish;
     uint64_t low_since_ns; /* since when we lead with a disk that is nearly full; 0: we do not */
-    bool letting_go;       /* the master is gone, and the core is told so when no lease is left */
+    bool letting_go;       /* the master is gone, and the core is told so once its leader lease has expired */
 
     bool stopping;
     void (*stopped)(void *arg);
@@ -153,7 +155,7 @@ static inline bool link_has_master(const struct journal_link *l)
     return l->master && rpc_conn_is_open(l->master->conn);
 }
 
-/* Is our disk nearly full, or the master's? Then another node should lead, if one can. */
+/* Returns whether our disk or the master's is nearly full. Then another node should lead, if one can. */
 static inline bool link_disk_is_low(const struct journal_link *l)
 {
     return journal_driver_view(l->driver)->disk_low || l->session.unfit == LINK_UNFIT_DISK;
@@ -161,13 +163,13 @@ static inline bool link_disk_is_low(const struct journal_link *l)
 
 /* ---- journal_link_master.c ---- */
 void link_send_to(struct link_peer *p, uint16_t type, const void *message);
-/* One-way message to the attached master; a failure ends the connection. */
+/* Send a one-way message to the attached master. A failure ends the connection. */
 void link_send(struct journal_link *l, uint16_t type, const void *message);
 
 /* End the attached master's connection: it broke the rules, or we cannot work with it. */
 void link_drop_master(struct journal_link *l, int reason, const char *what);
 
-/* Call it when something that was in flight has ended. After the last one, the link has stopped. */
+/* Finish a stop of the link if nothing is in flight any more. Call it whenever an operation has ended. */
 void link_finish_stop(struct journal_link *l);
 
 /* Respond to a link_admin. */
@@ -193,15 +195,16 @@ void link_on_applied(struct journal_link *l, const struct msg_link_applied *m);
 /* Send role, leader and lease to the master, if any of them has changed. */
 void link_send_role(struct journal_link *l);
 
-/* Grant no more leases in this term. Returns whether the master has none left. Only then may the core get an input that
- * ends this leadership; otherwise call it again (link_check_leases). */
+/* Grant no more leader leases in this term. Returns whether the master's last one has expired. Only then may the core
+ * get an input that ends this leadership. Otherwise call it again (link_check_leases). */
 bool link_lease_end(struct journal_link *l);
 
-/* Run the command by link_on_admin(): now, or when no lease is left if it ends our leadership. */
+/* Run the command with link_on_admin(). A command that ends our leadership waits until the master's lease
+ * has expired. */
 void link_admin_or_wait(struct journal_link *l, const struct msg_link_admin *m);
 
-/* Pass the watermarks to the core. That the master cannot lead is passed only when no lease is left. Errors: of
- * journal_driver_applied(). */
+/* Pass the master's applied and flushed indexes to the core. The core learns that the master cannot lead only when its
+ * lease has expired. Errors: those of journal_driver_applied(). */
 int link_notify_app(struct journal_link *l);
 
 /* End the lease, because the master is gone. dead: the master has closed the connection itself. */

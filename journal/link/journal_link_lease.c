@@ -3,11 +3,11 @@
  * Sends the master its role and its lease, and ends leases. The master serves reads by itself until its lease runs out,
  * and it learns of a shorter one only when it reads that message. So this node must remain the only leader until the
  * last lease that it has sent runs out (Raft dissertation, 6.4.1). That holds for a transfer, its own demotion or
- * removal, a stop, and for a hand-over because the master is silent or disconnected or a disk is full or slow. From the
- * first such wish on the master gets no new lease in this term, and the wish waits, T_min at most. Meanwhile this node
- * still leads, and confirms each read with a majority.
+ * removal, a stop, and for a hand-over because the master is silent or disconnected or a disk is full or slow. Once a
+ * handover is wanted, the master gets no new lease in this term, and the handover waits for at most one election
+ * timeout. Until then this node still leads, and confirms each read with a majority.
  *
- *      wish ---> link_role(lease 0) ... the lease sent last runs out ---> core
+ *      handover wanted ---> link_role(lease 0) ... the lease sent last runs out ---> core
  *
  * A master that ended its connection uses no lease: it is dead, or has stopped serving. Nor does one that stops and
  * says so (lease_back). With one member nobody can take over, so the lease has no end; it ends when a second member is
@@ -36,7 +36,8 @@ static uint64_t longest_lease(const struct journal_link *l)
 static uint64_t lease(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
-    /* The core may hand over at any moment while it believes that the master cannot lead. */
+    /* Grant no lease while the core believes that the master cannot lead, because it may then hand over at
+     * any moment. */
     if (l->lease_over_term == v->term || !l->session.core_can_lead)
         return 0;
     uint64_t lease_ns = longest_lease(l);
@@ -82,7 +83,7 @@ bool link_lease_end(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);
     if (v->role != RAFT_LEADER || v->members <= 1)
-        return true; /* count members, not voters: a learner may be a voter in a moment */
+        return true; /* a learner counts as a member, since it may be a voter in a moment */
     if (l->lease_over_term != v->term) {
         l->lease_over_term = v->term;
         if (link_has_master(l))
@@ -158,8 +159,8 @@ static bool is_behind(const struct journal_link *l)
     return v->role != RAFT_LEADER && v->members > 1 && v->commit > l->session.applied + LINK_BEHIND_ENTRIES;
 }
 
-/* Returns whether a slow disk is a reason to hand over. A lease that has ended does not return in this term. So a
- * leader minds its slow disk only if another master is better off. */
+/* Returns whether a slow disk is a reason to hand over. A leader does so only if another master is better off, because
+ * a lease that has ended does not return in this term. */
 static bool minds_slow_disk(const struct journal_link *l)
 {
     const bool hung = l->session.unfit == LINK_UNFIT_HUNG;
@@ -193,7 +194,7 @@ int link_notify_app(struct journal_link *l)
     bool fit = should_lead(l);
     if (fit || link_lease_end(l))
         s->core_can_lead = fit;
-    /* With a disk problem the node can still lead, but should not. */
+    /* A disk problem makes the node reluctant: it can still lead, but only if no other can. */
     bool reluctant = !s->core_can_lead && is_able(l);
     journal_driver_reluctant(l->driver, reluctant && gives_errors(l), reluctant && !gives_errors(l));
     return journal_driver_applied(l->driver, s->applied, s->flushed, s->core_can_lead || reluctant);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The lowest part of the link: sending a message, and ending the connection of the master or the whole link. */
+/* Sends single messages from the journal to its master, ends the master's connection, and finishes the link's stop. */
 #include <unistd.h>
 
 #include "base/log.h"
@@ -41,7 +41,7 @@ void link_finish_stop(struct journal_link *l)
 {
     if (!l->stopping || l->peer_count || l->disk.busy || l->identify_count || io_op_busy(&l->accept) || !l->stopped)
         return;
-    if (l->fd >= 0) /* without our listener, the socket file belongs to another process */
+    if (l->fd >= 0) /* remove the socket file only if we listen on it; otherwise it belongs to another process */
         unlink(l->socket);
     l->fd = loop_close(l->options.loop, l->fd);
     void (*stopped)(void *arg) = l->stopped;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reports committed entries to the master, in order of index: a watermark for the entries that it has proposed itself,
- * the payload for all others. Payloads come from the ring; a master that is far behind gets them from disk, a piece at
- * a time, read by a file thread. At most bound(journal_link_bytes) bytes are on their way, so a slow master fills no
- * queue of ours.
+ * Reports committed entries to the master, in order of index: only the index for the entries that it has proposed
+ * itself, the payload for all others. Payloads come from the ring; a master that is far behind gets them from disk, in
+ * portions that a file thread reads. At most bound(journal_link_bytes) bytes are on their way, so a slow master fills
+ * no queue of ours.
  */
 #include <assert.h>
 #include <errno.h>
@@ -15,7 +15,8 @@
 
 /* ---- entries that the master has proposed ---- */
 
-/* Release the credit of the master's entries first..last, which were reported as committed, or truncated. */
+/* Remove the master's entries first..last from the count of proposals in flight, because they were reported as
+ * committed, or truncated. */
 static void release_proposed(struct journal_link *l, uint64_t first, uint64_t last, bool committed)
 {
     struct link_session *s = &l->session;
@@ -147,7 +148,7 @@ static bool send_foreign_entries(struct journal_link *l, uint64_t from, uint64_t
     struct link_session *s = &l->session;
     if (s->window >= bound(journal_link_bytes) || s->frame_count == LINK_FRAMES_MAX ||
         rpc_conn_congested(l->master->conn))
-        return false; /* continued by link_applied, or when the connection has drained */
+        return false; /* sending resumes at link_applied, or when the connection has drained */
     const struct journal_entry *entries[RAFT_APPEND_ENTRIES_MAX];
     uint32_t count = 0;
     uint64_t bytes = 0;
@@ -197,8 +198,8 @@ static void send_durable(struct journal_link *l)
     link_send(l, MSG_link_durable, &m);
 }
 
-/* The next entry that the master needs is no longer in the log. Have it use the installed state instead, once there is
- * one. */
+/* Tell the master to switch to the installed snapshot, once there is one. The next entry that it needs is no longer in
+ * the log. */
 static void send_install(struct journal_link *l)
 {
     struct link_session *s = &l->session;

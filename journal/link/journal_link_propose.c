@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Takes the master's proposals from its connection into the ring, and passes them to the core together at the end of
- * the loop's iteration. A proposal waits here, bounded by the credit, while the core cannot take it: a transfer is
- * under way, too much is not yet durable, or the disk is nearly full. A proposal that was executed under another term
- * is refused, and so are all that follow, until the master has acknowledged the change of role.
+ * Takes the master's proposals from its connection into the cache of entries, and passes them to the core together at
+ * the end of the loop's iteration. A proposal waits here, bounded by the master's limit (link_credit), while the core
+ * cannot take it: a transfer is under way, too much is not yet durable, or the disk is nearly full. A proposal that was
+ * executed under another term is refused, and so are all that follow, until the master has acknowledged the change of
+ * role.
  */
 #include <assert.h>
 
@@ -108,7 +109,7 @@ void link_on_propose(struct journal_link *l, const struct msg_link_propose *m, c
         link_drop_master(l, -CV_BAD_MESSAGE, wrong);
         return;
     }
-    /* With one member, the only reader is the master, which has its own entries. */
+    /* With one member, reuse the cache's memory: its only reader is the master, which has its own entries. */
     if (journal_driver_view(l->driver)->members == 1)
         journal_ring_rewind(journal_driver_ring(l->driver));
     struct journal_record *record;
@@ -147,7 +148,7 @@ static void note_proposed(struct link_session *s, uint64_t first, uint32_t count
         s->ranges[s->range_count++] = (struct link_range){first, first + count - 1};
 }
 
-/* Give the core up to one input's worth. Returns 0 when there may be more to give. */
+/* Give the core as many pending proposals as one input takes. Returns 0 when there may be more to give. */
 static int propose_some(struct journal_link *l)
 {
     struct link_session *s = &l->session;
@@ -194,8 +195,8 @@ void link_propose_hook(struct loop_hook *hook)
     link_propose_pending(container_of(hook, struct journal_link, propose));
 }
 
-/* Returns the disk flags for the master. With other voters nothing is refused at once: one with space takes over
- * meanwhile (should_lead() in journal_link_lease.c), and no client notices. A node that still leads after that is the
+/* Returns the disk flags for the master. With other voters, new data is not refused at once, because a voter with free
+ * space may take over unnoticed (should_lead() in journal_link_lease.c). A node that still leads after a delay is the
  * only one that can. */
 static uint8_t disk_flags(struct journal_link *l)
 {
@@ -210,7 +211,7 @@ static uint8_t disk_flags(struct journal_link *l)
     return (low && only ? LINK_DISK_REFUSE : 0) | (v->disk_low ? LINK_DISK_JOURNAL : 0);
 }
 
-/* Sends the credit once, and again whenever the disk flags change. */
+/* Sends the master its limit of proposals in flight: once, and again whenever the disk flags change. */
 void link_send_credit(struct journal_link *l)
 {
     struct link_session *s = &l->session;

@@ -39,7 +39,8 @@ static int start_listening(struct journal_peers *p, bool at_start)
     return 0;
 }
 
-/* Connect to the members. A node listens only if it has fellow members, waits to be added, or was founded again. */
+/* Connect to the members. A node listens only if it has fellow members, waits to be added, or has run
+ * force-new-cluster. */
 static void set_members(struct journal_peers *p, const struct raft_conf *conf)
 {
     uint64_t self = p->options.self.node;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The network between the voters, behind journal_transport.h: TCP, frames of wire/frame.h, hello first
- * (journal_hello.h).
+ * Carries Raft's messages between the journals, and so implements journal_transport.h. It uses TCP and the frames of
+ * wire/frame.h, and each connection begins with a hello (journal_hello.h).
  *
  *      core --send--> CONTROL connection: heartbeats, votes, replies          each node makes both connections to every
  *                     ENTRIES connection: APPEND, entries attached when       other node, so a heartbeat never waits
@@ -47,7 +47,7 @@ struct journal_peers_options {
     struct journal_self self; /* the field `address` need not be set */
     const char *listen;       /* address without port */
     uint16_t port;            /* 0: any */
-    uint32_t election_ms;     /* a connection ends after twice this, at least 1 s, without an acknowledgement */
+    uint32_t election_ms;     /* a connection ends after twice this time without an acknowledgement, but at least 1 s */
 
     /* Takes a member's PEER_SNAPSHOT connection, and must set its ops. NULL: such connections are refused. */
     void (*snapshot)(void *arg, struct rpc_conn *conn, uint64_t node);
@@ -56,30 +56,31 @@ struct journal_peers_options {
     /* Runs when the node at this address is a voter of a later incarnation of our cluster. It may run repeatedly. */
     void (*later)(void *arg, uint32_t incarnation, const char *address);
     void *later_arg;
-    bool founded_again; /* former members may dial us, so listen even as the only voter */
+    bool founded_again; /* force-new-cluster has run: former members may connect, so listen even as the only voter */
 };
 
-/* journal_driver_options.transport, with the peers as its argument. */
+/* The callbacks for journal_driver_options.transport. Their argument is the struct journal_peers. */
 extern const struct journal_transport_ops journal_peers_transport;
 
-/* Errors: -ENOMEM; those of net_resolve() for listen. */
+/* Create the network to the peers, without connecting. Errors: -ENOMEM; those of net_resolve() for listen. */
 int journal_peers_new(const struct journal_peers_options *options, struct journal_peers **ret);
 
-/* Call it after journal_peers_stop() is done, or before the start. */
+/* Free the network to the peers. Call it after journal_peers_stop() is done, or before the start. */
 struct journal_peers *journal_peers_free(struct journal_peers *p);
 
 /* Start connecting to the peers. Call it after the driver's start. Errors: -EADDRINUSE and others of net_listen(). */
 int journal_peers_start(struct journal_peers *p, struct journal_driver *driver);
 
-/* The cluster continues without us, as that incarnation: no message of the core is sent or taken any more. Nodes that
- * connect are notified of that. */
+/* Stop sending and accepting Raft's messages, because the cluster continues without us as incarnation `later`. Nodes
+ * that connect are notified of that. */
 void journal_peers_leave(struct journal_peers *p, uint32_t later);
 
 /* Nothing is sent or received from now on; stopped() runs when nothing is in flight. Call it before the driver's
  * stop. */
 void journal_peers_stop(struct journal_peers *p, void (*stopped)(void *arg), void *arg);
 
-/* Fill in a dial to a member for the caller's own connection: every field but done. Errors: -ENOENT not a member. */
+/* Prepare a connection attempt to a member, for the caller's own use. It fills in every field but done. Errors: -ENOENT
+ * not a member. */
 int journal_peers_dial(struct journal_peers *p, uint64_t node, enum peer_channel channel, struct journal_dial *d);
 
 /* The port we listen on; 0: none. */
@@ -88,5 +89,5 @@ uint16_t journal_peers_port(const struct journal_peers *p);
 /* Append ,"transport":{...} for the status. Errors: -ENOMEM. */
 int journal_peers_status(struct journal_peers *p, struct buf *out);
 
-/* Any thread: fill in the gauges that are ours. */
+/* Any thread: fill in the gauges of the connections to peers. */
 void journal_peers_gauges(const struct journal_peers *p, struct journal_gauges *ret);

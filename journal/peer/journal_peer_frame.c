@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends and receives single frames of a peer, on whichever connection there is, and ends all connections. */
+/* Encodes, sends and decodes the frames that journals exchange, on either connection to a peer. It also finishes the
+ * stop of all connections. */
 #include <assert.h>
 
 #include "base/error.h"
@@ -73,7 +74,8 @@ int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc
     if (r < 0)
         return r;
     const uint8_t *head = (const uint8_t *)m.head.p;
-    if (m.head.n == 0 || head + m.head.n != f->body + f->header.body_len) /* the payloads follow at once */
+    /* The head must end the body, since the payloads follow it directly. */
+    if (m.head.n == 0 || head + m.head.n != f->body + f->header.body_len)
         return -CV_BAD_MESSAGE;
     if (crc32c(0, f->data, f->header.data_len) != f->header.aux)
         return -CV_BAD_CHECKSUM;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Incoming connections of other journals: accept, hello, and which ones are refused. */
+/* Accepts the connections of other journals, checks their hello, and refuses nodes that do not belong to
+ * the cluster. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -51,9 +52,9 @@ static void note_refused(struct journal_peers *p, uint64_t node, const char *fro
     counter_add(&journal_driver_metrics(p->driver)->peer_refused, 1);
 }
 
-/* Check that the dialer may be a member. Only a leader, or a node that saw the dialer removed by a committed
- * configuration, knows that the dialer is no member. A follower may lack the very entries that added it (Raft
- * dissertation, 4.1), and must take them from whichever node leads. */
+/* Refuse a connecting node that is known not to be a member. Only a leader knows that, or a node that saw it removed by
+ * a committed configuration. A follower may lack the very entries that added the node (Raft dissertation, 4.1), and
+ * must take them from whichever node leads. */
 static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_response *response)
 {
     const struct raft_conf *conf = journal_driver_conf(p->driver);
@@ -81,8 +82,8 @@ static void send_response(struct peer_in *in, const struct msg_peer_hello_respon
         rpc_conn_close(in->conn, r);
 }
 
-/* Make `in` the peer's incoming connection for this channel. An earlier one is dead, or the peer has given it up. */
-static void settle(struct peer_in *in, struct peer *peer, enum peer_channel channel)
+/* Make `in` the peer's incoming connection for this channel, and close an earlier one, which is dead or abandoned. */
+static void adopt_connection(struct peer_in *in, struct peer *peer, enum peer_channel channel)
 {
     if (peer->in[channel]) {
         struct peer_in *old = peer->in[channel];
@@ -152,7 +153,7 @@ static void start_question(struct peer_in *in, uint64_t from, uint64_t to)
     q->in = in;
     q->job = (struct journal_digest_job){.digest = {.from = from, .to = to}, .done = question_done};
     in->question = q;
-    in->since_ns = clock_ns() + QUESTION_NS; /* the dialer gives up earlier */
+    in->since_ns = clock_ns() + QUESTION_NS; /* allow time for the digest; the requester gives up earlier */
     p->question_count++;
     journal_digest_start(p->options.loop, p->driver, &q->job);
 }
@@ -200,7 +201,7 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
         rpc_conn_finish(in->conn, r);
         peers_note_incarnation(p, later, rpc_conn_peer(in->conn));
     } else if (peer) {
-        settle(in, peer, (enum peer_channel)hello.channel);
+        adopt_connection(in, peer, (enum peer_channel)hello.channel);
     } else {
         struct rpc_conn *c = in->conn;
         p->new_count--;
@@ -244,8 +245,8 @@ static const struct rpc_conn_ops in_ops = {.frame = in_frame, .closed = in_close
 
 /* ---- accept ---- */
 
-/* Silent connections must not keep a voter out, so close the oldest. */
-static bool evict_stranger(struct journal_peers *p)
+/* Close the oldest connection that has sent no hello, so that silent connections cannot keep a voter out. */
+static bool evict_unidentified(struct journal_peers *p)
 {
     list_for_each (e, &p->in) {
         struct peer_in *in = list_entry(e, struct peer_in, link);
@@ -259,7 +260,7 @@ static bool evict_stranger(struct journal_peers *p)
 
 static void add(struct journal_peers *p, int fd)
 {
-    struct peer_in *in = p->new_count < PEER_NEW_MAX || evict_stranger(p) ? calloc(1, sizeof(*in)) : NULL;
+    struct peer_in *in = p->new_count < PEER_NEW_MAX || evict_unidentified(p) ? calloc(1, sizeof(*in)) : NULL;
     if (!in) {
         loop_close(p->options.loop, fd);
         return;

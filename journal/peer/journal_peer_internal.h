@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internals that the files of journal_peer.h share. Each line calls those below it:
+ * The internal state of the connections between journals (journal_peer.h). Each file calls those below it:
  *
  *      journal_peer.c        members, listening, stop      journal_peer_status.c
  *      journal_peer_in.c     incoming connections: accept, hello
@@ -16,7 +16,7 @@
 #include "journal/peer/journal_peer.h"
 
 enum {
-    PEER_REFUSED_MAX = 8,  /* refused nodes that the status lists */
+    PEER_REFUSED_MAX = 8,  /* the most refused nodes that the status lists */
     PEER_REMOVED_MAX = 64, /* the most remembered ids of members that were removed while we ran */
     PEER_NEW_MAX = 16,     /* the most connections that have not sent their hello */
     PEER_QUESTIONS_MAX = 4,
@@ -38,7 +38,7 @@ struct peer_out {
 
 /* A connection that another journal has made to us. */
 struct peer_in {
-    struct list link; /* p->in */
+    struct list link; /* link in journal_peers.in */
     struct journal_peers *p;
     struct peer *peer; /* NULL: no hello yet */
     enum peer_channel channel;
@@ -52,7 +52,7 @@ struct peer_figures {
 };
 
 struct peer {
-    struct list link; /* p->peers */
+    struct list link; /* link in journal_peers.peers */
     struct journal_peers *p;
     uint64_t id;
     char address[RAFT_ADDRESS_SIZE]; /* empty: not known */
@@ -61,7 +61,7 @@ struct peer {
     struct peer_out out[PEER_SNAPSHOT]; /* the outgoing connections, by channel; index 0 is unused */
     struct peer_in *in[PEER_SNAPSHOT];
 
-    /* APPENDs without their entries yet, in order. */
+    /* The APPEND messages that wait for their entries to be attached, in order. */
     struct raft_message waiting[PEER_WAITING_MAX];
     uint32_t head, count;
     struct { /* reads old entries for the first waiting message */
@@ -107,7 +107,7 @@ struct journal_peers {
     void *stopped_arg;
 };
 
-/* Pass on what journal_hello_later() has returned for the node at this address. */
+/* Report a later incarnation that journal_hello_later() has found at this address to the owner. */
 static inline void peers_note_incarnation(const struct journal_peers *p, uint32_t later, const char *address)
 {
     if (later && p->options.later)
@@ -122,7 +122,7 @@ void peers_close_late(struct journal_peers *p, uint64_t now);
 struct peer *peers_find(struct journal_peers *p, uint64_t id);
 /* Find or create the peer. NULL: there are too many, or no memory. */
 struct peer *peers_get(struct journal_peers *p, uint64_t id);
-/* The peer is no member any more. Its connections stay for a while, so that it may still learn of its removal. */
+/* Mark the peer as a former member. Its connections stay for a while, so that it may still learn of its removal. */
 void peers_leave(struct journal_peers *p, struct peer *peer);
 void peers_forget_removed(struct journal_peers *p, uint64_t id);
 bool peers_was_removed(const struct journal_peers *p, uint64_t id);
@@ -132,7 +132,7 @@ void peers_drop(struct peer *peer); /* the peer must be idle */
 void peer_out_init(struct peer *peer);
 void peer_connect(struct peer *peer);
 void peer_disconnect(struct peer *peer);
-/* Fill in a dial to this peer, as journal_peers_dial() does. */
+/* Prepare a connection attempt to this peer, as journal_peers_dial() does. */
 int peer_fill_dial(struct peer *peer, enum peer_channel channel, struct journal_dial *d);
 
 /* ---- journal_peer_send.c ---- */
@@ -155,5 +155,5 @@ int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc
 void peer_on_frame(struct peer *peer, enum peer_channel channel, struct rpc_conn *c, const struct rpc_frame *f);
 uint32_t peers_silent_ms(const struct journal_peers *p); /* connections end after so long without an acknowledgement */
 bool peer_is_idle(const struct peer *peer);              /* nothing is open or in flight */
-/* Call it when something that was in flight has ended. After the last one, stopped() runs. */
+/* Run stopped() if a stop has begun and nothing is in flight any more. Call it whenever an operation has ended. */
 void peers_finish_stop(struct journal_peers *p);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of peers. It finds and creates them, and removes those that have left the cluster. */
+/* The journal's list of the other journals. It finds and creates their entries, and removes those that have left the
+ * cluster. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dials the outgoing connections to peers, with backoff. */
+/* Opens the journal's connections to the other journals, and reconnects with backoff. */
 #include <stdio.h>
 
 #include "base/clock.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sending to a peer. Nothing waits for a connection: without one a message is lost, as any message may be, and the core
- * repeats it. An APPEND waits until the wire can take it and gets its entries when it leaves: from memory, or from disk
- * for a peer that is far behind. Each peer has one such read at a time, on a file thread, and the waiting messages keep
- * their order.
+ * Sends Raft's messages to another journal. Nothing waits for a connection: without one a message is lost, as any
+ * message may be, and the core repeats it. An APPEND waits until the connection can take it, and gets its entries when
+ * it leaves: from memory, or from disk for a peer that is far behind. Each peer has one such read at a time, on a file
+ * thread, and the waiting messages keep their order.
  */
 #include "base/error.h"
 #include "base/log.h"
@@ -11,7 +11,8 @@
 
 /* ---- from disk ---- */
 
-/* The first waiting message was sent with count entries: the rest of its range stays. count 0: drop the message. */
+/* Remove the `count` entries that were sent from the first waiting message, and keep the rest of its range. count 0:
+ * drop the message. */
 static void shorten_first(struct peer *peer, uint32_t count, uint64_t last_term)
 {
     struct raft_message *m = &peer->waiting[peer->head % PEER_WAITING_MAX];
@@ -72,7 +73,8 @@ static void disk_done(struct io_op *op, int result)
     }
     const struct raft_message *next = &peer->waiting[peer->head % PEER_WAITING_MAX];
     if (!peer->count || journal_ring_find(journal_driver_ring(p->driver), next->append.prev_index + 1))
-        journal_read_fini(&peer->disk.read); /* the peer has caught up with the entries in memory */
+        /* Free the buffer, because the peer has caught up with the entries in memory. */
+        journal_read_fini(&peer->disk.read);
     if (p->stopping)
         peers_finish_stop(p);
     else
@@ -132,7 +134,7 @@ void peer_pump(struct peer *peer)
             return;
         }
         if (rpc_conn_queued(c) >= PEER_ENTRIES_QUEUE || !send_first(peer))
-            return; /* continued when the connection has drained, or the disk read has ended */
+            return; /* sending resumes when the connection has drained, or the disk read has ended */
     }
 }
 

@@ -16,7 +16,7 @@ enum { POLL_NS = NS_PER_S };
 
 /* ---- connections ---- */
 
-/* Decode the body as message `name` into m and do what follows. */
+/* Decode the body as the message bulk_<name> into m, and run the given statement. */
 #define ON(name, ...)                                                                                                  \
     case MSG_bulk_##name: {                                                                                            \
         struct msg_bulk_##name m;                                                                                      \
@@ -202,7 +202,7 @@ void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate)
     if (rate == s->options.rate)
         return;
     s->options.rate = rate;
-    s->rate = (struct rate){0}; /* pieces that wait under the old rate are sent now */
+    s->rate = (struct rate){0}; /* send the data that waits under the old rate now */
     list_for_each_safe (e, &s->bulks) {
         struct bulk *b = list_entry(e, struct bulk, link);
         if (loop_timer_running(&b->rate)) {

@@ -37,7 +37,7 @@
 
 struct journal_snapshots;
 
-enum { BULK_PIECE = 1 << 20, BULK_WINDOW = 16 /* BULK_WINDOW counts pieces */ };
+enum { BULK_PIECE = 1 << 20, BULK_WINDOW = 16 /* bytes of one request for file data; requests in flight */ };
 
 struct journal_snapshots_options {
     struct loop *loop;
@@ -47,20 +47,21 @@ struct journal_snapshots_options {
     uint64_t rate; /* bytes a second we send; 0: no limit */
 };
 
-/* For struct journal_driver_options, journal_link_options and journal_peers_options, with the snapshots as argument. */
+/* The callbacks for struct journal_driver_options, journal_link_options and journal_peers_options. Their argument is
+ * the struct journal_snapshots. */
 extern const struct journal_snapshot_ops journal_snapshots_driver;
 extern const struct journal_link_snapshots journal_snapshots_link;
 void journal_snapshots_accept(void *arg, struct rpc_conn *conn, uint64_t node);
 
-/* Errors: -ENOMEM. */
+/* Create the state of snapshot transfers. Errors: -ENOMEM. */
 int journal_snapshots_new(const struct journal_snapshots_options *options, struct journal_snapshots **ret);
 struct journal_snapshots *journal_snapshots_free(struct journal_snapshots *s);
 
-/* Call it before the driver's start. */
+/* Connect the snapshot transfer to the other parts. Call it before the driver's start. */
 void journal_snapshots_start(struct journal_snapshots *s, struct journal_driver *driver, struct journal_link *link,
                              struct journal_peers *peers);
 
-/* The new rate also applies to running transfers. */
+/* Set the bandwidth limit of snapshots, also for running transfers. */
 void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate);
 
 /* Stop all transfers. stopped() runs when nothing is in flight. Call it before stopping the peers and the driver. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections for snapshots, whichever end made them; removal of unused states from the master's directory; and
- * stopping it all.
+ * Manages the connections that transfer snapshots between journals. It also removes unused states from the master's
+ * directory, and stops all transfers.
  */
 #include <stdlib.h>
 
@@ -46,7 +46,7 @@ struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64
 {
     struct bulk *b = calloc(1, sizeof(*b));
     if (!b) {
-        rpc_conn_close(conn, -ENOMEM); /* the connection's present callbacks get the close */
+        rpc_conn_close(conn, -ENOMEM); /* the close goes to the callbacks that the connection already has */
         return NULL;
     }
     b->s = s;
@@ -105,7 +105,7 @@ void snapshots_sweep(struct journal_snapshots *s)
     const char *directory, *state, *installed;
     if (s->stopping || io_op_busy(&s->sweep) || journal_link_directory(s->link, &directory, &state) < 0)
         return;
-    /* Do not sweep while a new state is moved into place. Keep an installed one that the master has yet to take. */
+    /* Delete nothing while a new state is moved into place. Keep an installed state that the master has yet to take. */
     (void)journal_driver_installed(s->driver, &installed);
     if (s->fetch.state == FETCH_VERIFY || s->fetch.state == FETCH_SWITCH)
         return;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Receiving a snapshot: from an offer to a state after which the log continues.
+ * Fetches an offered snapshot from another journal, verifies it, and switches the log over to it.
  *
  *      IDLE -> WAIT -> DIAL -> OPEN (manifest) -> RESUME (what is there?) -> RUN (need, data, write) -> VERIFY -> SWITCH -> IDLE
  *               ^       |        |                  |                         |                        |
@@ -63,7 +63,7 @@ static void reset(struct fetch *f)
     f->bulk = NULL;
 }
 
-/* Try again soon, from the connection on. */
+/* Retry the fetch soon, beginning with the connection. */
 static void wait_and_retry(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
@@ -291,7 +291,7 @@ static bool next_need(struct fetch *f, struct msg_bulk_need *ret)
     return false;
 }
 
-/* Request more pieces, write those that have come, or verify the files when all are there. */
+/* Request more file data, write what has arrived, or verify the files when all is there. */
 static void run(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
@@ -311,7 +311,7 @@ static void run(struct journal_snapshots *s)
         io_work(s->options.loop, &f->op, write_piece, s, piece_written);
     } else if (f->requested == 0 && f->next_file == f->manifest.file_count) {
         if (io_op_busy(&s->sweep))
-            return; /* the sweep would delete the new directory; fetch_swept() continues */
+            return; /* the running cleanup would delete the new directory; fetch_swept() continues */
         f->state = FETCH_VERIFY;
         f->working = true;
         io_work(s->options.loop, &f->op, verify, s, verified);
@@ -329,7 +329,7 @@ int fetch_on_data(struct bulk *b, const struct msg_bulk_data *m, const struct rp
     struct journal_snapshots *s = b->s;
     struct fetch *f = &s->fetch;
     if (f->bulk != b || f->state != FETCH_RUN || m->id != f->manifest.id)
-        return 0;   /* the piece was requested before the fetch changed */
+        return 0;   /* ignore data that was requested before the fetch restarted */
     if (m->error) { /* the source has another snapshot now */
         f->requested = 0;
         wait_and_retry(s);

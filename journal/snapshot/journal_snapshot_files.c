@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files of a snapshot. Everything here blocks: file threads only. */
+/* Reads, writes, verifies and deletes the files of snapshots for the journal. Every function blocks, so only file
+ * threads call them. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +25,7 @@ static char *join(const char *a, const char *b)
 
 /* ---- receiving ----------------------------------------------------------------------------------------------------- */
 
-static int remove_strangers(const char *staging, const struct manifest *m)
+static int remove_unlisted_files(const char *staging, const struct manifest *m)
 {
     DIR *d = opendir(staging);
     if (!d)
@@ -49,7 +50,7 @@ int files_resume(const char *staging, const struct manifest *m, uint64_t *have)
 {
     if (mkdir(staging, 0700) < 0 && errno != EEXIST)
         return -errno;
-    int r = remove_strangers(staging, m);
+    int r = remove_unlisted_files(staging, m);
     uint64_t missing = 0;
     for (uint32_t i = 0; r == 0 && i < m->file_count; i++) {
         const struct manifest_file *f = &m->files[i];

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internals that the files of journal_snapshot.h share. Each line calls those below it:
+ * The internal state of the transfer of snapshots between journals (journal_snapshot.h). Each file calls those below
+ * it:
  *
  *      journal_snapshot.c         callbacks of driver, link and peers; messages; lifetime
- *      journal_snapshot_want.c    the leader's part: who gives to whom     journal_snapshot_fetch.c  receiving
- *      journal_snapshot_source.c  giving
+ *      journal_snapshot_want.c    the leader's part: chooses the node that sends a snapshot
+ *      journal_snapshot_fetch.c   the receiver's part
+ *      journal_snapshot_source.c  the sender's part
  *      journal_snapshot_bulk.c    connections, removal of unused states, stopping
- *      journal_snapshot_files.c   what is done with files, on file threads
+ *      journal_snapshot_files.c   reads, writes and checks the files, on file threads
  */
 #pragma once
 
@@ -28,9 +30,9 @@ enum {
     FETCH_SILENT_S = 30, /* after this many seconds without a byte, request another source from the leader */
 };
 
-/* A connection of channel PEER_SNAPSHOT, whoever made it. */
+/* A connection that transfers snapshots (PEER_SNAPSHOT), whichever end made it. */
 struct bulk {
-    struct list link; /* s->bulks */
+    struct list link; /* link in journal_snapshots.bulks */
     struct journal_snapshots *s;
     struct rpc_conn *conn; /* NULL: the connection is closed, and waits for `op` to end */
     uint64_t node;
@@ -38,9 +40,9 @@ struct bulk {
     /* The other end's requests. */
     bool prepare, open; /* the peer's bulk_prepare or bulk_open waits for our checkpoint */
     uint64_t prepare_index, open_index, open_term;
-    struct msg_bulk_need needs[BULK_WINDOW]; /* a ring of the peer's requests for pieces */
+    struct msg_bulk_need needs[BULK_WINDOW]; /* a ring of the peer's requests for ranges of files */
     uint32_t head, count;
-    struct io_op op; /* reads the piece for the first need */
+    struct io_op op; /* reads the range for the first request in `needs` */
     struct loop_timer rate;
     char *path;
     uint8_t *piece;
@@ -68,7 +70,7 @@ struct source {
     uint64_t wanted_index;
 };
 
-/* A peer the core wants a snapshot for. */
+/* A peer for which the core has requested a snapshot. */
 struct want {
     uint64_t peer, min_index;
     bool self; /* followers were tried, so the leader is the source */
@@ -97,7 +99,7 @@ enum fetch_state {
     FETCH_SWITCH
 };
 
-/* A piece received and not on disk yet. */
+/* A range of a snapshot's file that was received and is not on disk yet. */
 struct piece {
     struct list link;
     uint32_t file, n;
@@ -113,24 +115,25 @@ struct fetch {
     struct journal_dial dial;
     struct loop_timer timer;
     struct io_op op;
-    bool working;                       /* `op` is writing pieces or checking files */
-    char *directory, *staging, *target; /* the master's directory; where files gather; their final place */
-    char name[64];                      /* the name of `target` within `directory` */
+    bool working; /* `op` is writing received data or checking files */
+    /* The master's directory; the temporary directory of the fetched files; their final directory. */
+    char *directory, *staging, *target;
+    char name[64]; /* the name of `target` within `directory` */
     bool log_only;
     struct manifest manifest;
     struct raft_conf conf;
     uint64_t *have;     /* for each file: the bytes that have arrived */
     uint32_t next_file; /* the next file to request */
     uint64_t next_offset;
-    uint32_t requested; /* pieces under way */
+    uint32_t requested; /* requests for file data that are in flight */
     uint32_t synced;    /* the files with a lower number are complete and synced */
-    struct list pieces; /* received pieces that wait to be written */
+    struct list pieces; /* received data that waits to be written */
     struct piece *writing;
     uint64_t progress_ns; /* when data last arrived */
     uint64_t none_ns;     /* since when the source has reported no snapshot; 0: it has one */
     uint64_t began_ns;
     uint32_t damaged;                 /* how often the fetched files failed their verification */
-    uint64_t total, reused, received; /* bytes: of all files; that were there; that came over the wire */
+    uint64_t total, reused, received; /* bytes: of all files; kept from an earlier attempt; received now */
 };
 
 struct journal_snapshots {
@@ -150,7 +153,7 @@ struct journal_snapshots {
     struct io_op sweep; /* removes unused states and checkpoints */
     void (*swept)(struct journal_snapshots *s);
     char *sweep_directory, *sweep_keep[4];
-    /* Since the start: bytes sent, bytes received, states installed, offers taken. */
+    /* Counts since the start: bytes sent, bytes received, snapshots installed, offers taken. */
     uint64_t sent, fetched, fetches, offers;
     bool started, stopping;
     void (*stopped)(void *arg);
@@ -164,17 +167,17 @@ static inline int bulk_error(uint32_t sent)
 }
 
 /* ---- journal_snapshot_bulk.c ---- */
-/* One-way message. A failure ends the connection. */
+/* Send a one-way message. A failure ends the connection. */
 void bulk_send(struct bulk *b, uint16_t type, const void *message);
 struct bulk *bulk_find(struct journal_snapshots *s, uint64_t node);
-/* Take over a connection that said hello. NULL: too many (it is closed). */
+/* Take over a connection that has passed its hello. If there are too many, close it and return NULL. */
 struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64_t node);
-/* bulk_add() for the result of a dial. NULL: the dial has failed, or we are stopping. */
+/* Like bulk_add(), for the result of a connection attempt. NULL: the attempt has failed, or we are stopping. */
 struct bulk *bulk_dialed(struct journal_snapshots *s, const struct journal_dial *d, int result);
 /* Free b if it is closed and no read runs for it. */
 void bulk_release(struct bulk *b);
 bool snapshots_busy(const struct journal_snapshots *s); /* returns whether something is open or in flight */
-/* Call it when something that was in flight has ended. After the last one, stopped() runs. */
+/* Run stopped() if a stop has begun and nothing is in flight any more. Call it whenever an operation has ended. */
 void snapshots_finish_stop(struct journal_snapshots *s);
 /* Remove unused states from the master's directory. */
 void snapshots_sweep(struct journal_snapshots *s);
@@ -184,7 +187,8 @@ void source_on_prepare(struct bulk *b, const struct msg_bulk_prepare *m);
 void source_on_open(struct bulk *b, const struct msg_bulk_open *m);
 int source_on_need(struct bulk *b, const struct msg_bulk_need *m);
 void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot_ready *m);
-/* Get a checkpoint for our own leader part. wanted() runs once, with the result. */
+/* Get a checkpoint of our own master, for a leader that sends the snapshot itself. wanted() runs once, with
+ * the result. */
 void source_want(struct journal_snapshots *s, uint64_t min_index,
                  void (*wanted)(struct journal_snapshots *s, int result, uint64_t index));
 void source_drained(struct bulk *b);
@@ -211,14 +215,15 @@ void fetch_stop(struct journal_snapshots *s);
 void fetch_fini(struct fetch *f);
 
 /* ---- journal_snapshot_files.c: file threads ---- */
-/* Prepare staging: delete the files that are not in the manifest, and truncate the others to their matching prefix.
- * have: the bytes kept of each. */
+/* Prepare the temporary directory to resume a fetch. Delete the files that are not in the manifest, and truncate the
+ * others to their matching prefix. have: the bytes kept of each. */
 int files_resume(const char *staging, const struct manifest *m, uint64_t *have);
-/* Write a piece; the last one of a file syncs it. */
+/* Write a received range of a file. The last range also syncs the file. */
 int files_write(const char *staging, const struct manifest_file *f, uint64_t offset, const uint8_t *p, uint32_t n);
-/* Verify and sync the complete files, and move them into place. Errors: -CV_BAD_CHECKSUM the wrong file was removed. */
+/* Verify and sync the complete files, and move them into place. Errors: -CV_BAD_CHECKSUM a file was damaged, and has
+ * been removed. */
 int files_finish(const char *directory, const char *staging, const char *target, const struct manifest *m);
-/* Read a piece. Errors: -ENOENT, -EIO the file is too short. */
+/* Read a range of a snapshot's file. Errors: -ENOENT, -EIO the file is too short. */
 int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32_t *ret_crc);
 /* Remove what a receiver or source left in a master's directory, except the names in keep (NULLs are skipped). */
 void files_sweep(const char *directory, char *const *keep, uint32_t count, uint64_t lease_s);

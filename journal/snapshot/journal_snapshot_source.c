@@ -71,7 +71,7 @@ static void respond_to_all(struct journal_snapshots *s, int result)
 
 /* ---- making the checkpoint ---- */
 
-/* On a file thread: add the fields that only the log knows to the manifest. */
+/* On a file thread: complete the manifest with the fields that only the log knows. */
 static int complete(void *arg)
 {
     struct journal_snapshots *s = arg;
@@ -182,7 +182,8 @@ static uint64_t committed_conf_index(const struct journal_snapshots *s)
     return raft_conf_at(raft, status.commit, &index) ? index : 0;
 }
 
-/* Request a checkpoint at or above min_index, or respond with the present one. The waiters are recorded already. */
+/* Request a checkpoint at or above min_index, or respond with the present one. The caller has already recorded who
+ * waits for it. */
 static void provide(struct journal_snapshots *s, uint64_t min_index)
 {
     struct source *source = &s->source;
@@ -230,7 +231,7 @@ void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
     b->open = true;
     b->open_index = m->index;
     b->open_term = m->term;
-    b->count = 0; /* earlier requests for pieces are obsolete */
+    b->count = 0; /* earlier requests for file data are obsolete */
     if (source->state == SOURCE_COMPLETE || source->state == SOURCE_REQUESTED)
         return;
     if (source->state == SOURCE_READY && source->manifest.index == m->index) {
@@ -240,7 +241,7 @@ void source_on_open(struct bulk *b, const struct msg_bulk_open *m)
     char *path;
     if (journal_link_directory(s->link, &directory, &state) < 0 ||
         asprintf(&path, "%s/" CHECKPOINT_PREFIX "%016" PRIx64, directory, m->index) < 0) {
-        /* Our master may be coming back, so the receiver retries. */
+        /* Respond with -ENOENT, so that the receiver retries: our master may be coming back. */
         respond_to_all(s, -ENOENT);
         return;
     }

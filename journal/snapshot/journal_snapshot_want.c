@@ -57,7 +57,7 @@ static void first_failed(struct journal_snapshots *s, int error)
     struct want *want = &w->queue[0];
     char peer[17];
     if (!want->self && error != -CV_NOT_LEADER) {
-        want->self = true; /* try ourselves as the source */
+        want->self = true; /* the follower has failed, so try this node as the source */
         w->state = WANT_IDLE;
     } else {
         uint64_t id = want->peer;
@@ -80,7 +80,7 @@ static void reached(struct journal_dial *d, int result)
     struct wants *w = &s->wants;
     (void)bulk_dialed(s, d, result);
     if (!s->stopping && w->state == WANT_REACH)
-        offered(s); /* even after a failed dial: the peer may reach us */
+        offered(s); /* offer the snapshot even if the connection failed, since the peer may reach us */
 }
 
 static void on_source(struct journal_snapshots *s, int result, uint64_t index)
@@ -155,7 +155,8 @@ void wants_bulk_closed(struct bulk *b)
         first_failed(b->s, -CV_CLOSED);
 }
 
-/* Returns a follower that has a state and is near the end of the log; 0: none. It is less busy than the leader. */
+/* Returns a follower that has a master and is near the end of the log, or 0. It makes a better source than the busy
+ * leader. */
 static uint64_t find_follower(struct journal_snapshots *s, const struct want *want)
 {
     struct raft_status status;
@@ -192,7 +193,7 @@ void wants_step(struct journal_snapshots *s)
     if (w->state != WANT_IDLE || w->count == 0 || s->stopping)
         return;
     if (journal_driver_view(s->driver)->role != RAFT_LEADER) {
-        w->count = 0; /* the core requests snapshots again when we lead again */
+        w->count = 0; /* drop the queue; the core requests snapshots again when we lead again */
         return;
     }
     struct want *want = &w->queue[0];

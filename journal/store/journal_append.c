@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writing to the journal store: units are collected in one batch, the batch is synced to disk, then durable.mark is
- * raised. See journal_store.h.
+ * Appends to, truncates and compacts a voter's log on disk (journal_store.h). Writes are collected in one batch, the
+ * batch is synced, and then durable.mark is raised.
  *
  * Writes into deleted files succeed. So each raise of the mark checks that the directory was not deleted, moved or
  * replaced. If it was, the journal exits within a second of its next write.
@@ -21,9 +21,9 @@
 
 enum { MARK_EVERY_NS = NS_PER_S };
 
-/* Returns whether the next start would not find the log that we write. If so, logs that. A copy in its place would pass
- * every check of a start, since it has a mark of its own. The mark is never renamed, and its inode number is not reused
- * while it is open. */
+/* Returns whether the log that we write was deleted, moved or replaced, and logs that. A copy in its place would pass
+ * every check of a start, since it has its own durable.mark. So this compares the inode of that file, which is never
+ * renamed, and whose number is not reused while it is open. */
 static bool report_if_gone(const struct journal_store *s)
 {
     struct stat ours, named;
@@ -123,7 +123,7 @@ static int read_head(struct journal_store *s, uint64_t index, struct journal_ent
 
 /* ---- truncation, installation ---- */
 
-/* Find the term and the chain of the last entry after a truncation. */
+/* Find the term and the hash chain of the last entry after a truncation. */
 static int find_end(struct journal_store *s)
 {
     struct journal_state *t = &s->state;
@@ -146,7 +146,8 @@ static int truncate_log(struct journal_store *s, uint64_t from)
     if (from > t->last)
         return 0;
     from = max(from, t->first);
-    /* The mark first: a crash in between leaves a log that is longer than the mark, which is fine. */
+    /* Lower durable.mark before truncating. A crash in between leaves a log that is longer than the mark, which is
+     * fine. */
     if (s->mark.mark.index >= from) {
         int r = journal_mark_write(&s->mark, from - 1, journal_state_term(t, from - 1), s->mark.mark.term,
                                    s->mark.mark.vote);
@@ -154,7 +155,7 @@ static int truncate_log(struct journal_store *s, uint64_t from)
             return r;
     }
     delete_entries(s, from, t->last + 1);
-    /* If no entry is left, no run of equal terms stays either. That includes one that begins before an installed
+    /* Delete the rows of the truncated terms. If no entry is left, delete all, even one that begins before an installed
      * snapshot. */
     while (t->run_count > 0 && (t->runs[t->run_count - 1].first >= from || from == t->first))
         delete_run(s, t->runs[--t->run_count].first);
@@ -171,7 +172,7 @@ static void put_first(struct journal_store *s)
     put_row(s, JOURNAL_KEY_FIRST, &row, sizeof(row));
 }
 
-/* Entries before first are gone: drop the term runs that end there, and all older configurations but two. */
+/* After a compaction, drop the rows of the terms that end before `first`, and all older configurations but two. */
 static void trim_tables(struct journal_store *s)
 {
     struct journal_state *t = &s->state;
@@ -280,7 +281,8 @@ int journal_store_add(struct journal_store *s, const struct journal_unit *unit)
     assert(!s->read_only);
     struct journal_state *t = &s->state;
     int r;
-    /* Reading the new end needs the database to have it, and durable.mark must go down first. */
+    /* Sync before a truncation or a snapshot: the new last entry is read from the database, and durable.mark must be
+     * lowered first. */
     if ((unit->truncate_from || unit->install) && (r = journal_store_sync(s, clock_ns())) < 0)
         return r;
     assert(unit->term >= t->term);
@@ -314,7 +316,7 @@ size_t journal_store_batch_bytes(const struct journal_store *s)
 static int raise_mark(struct journal_store *s, uint64_t now_ns)
 {
     const struct journal_state *t = &s->state;
-    if (report_if_gone(s)) /* writes into deleted files succeed */
+    if (report_if_gone(s)) /* check explicitly, because writes into deleted files succeed */
         return -EIO;
     s->marked_ns = now_ns;
     s->mark_late = false;
@@ -369,15 +371,15 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
         r = write_result(s, journal_db_flush_log(&s->db));
     if (r < 0)
         return r;
-    /* From 0, not from the old first: deleting files may take away an older range deletion while a file that it
-     * covered, and that reaches beyond `first`, stays. */
+    /* Delete from index 0, not from the old `first`. Deleting files may remove an older range deletion, while a file
+     * that it covered stays because it reaches beyond `first`. */
     delete_entries(s, 0, first);
     t->first = first;
     t->base_term = head.term;
     t->base_chain = head.chain;
     put_first(s);
     trim_tables(s);
-    /* Deleting files is not undone by a crash, so `first` must be on disk before. */
+    /* Sync the new `first` before deleting files, because a crash does not bring them back. */
     r = journal_store_sync(s, clock_ns());
     if (r == 0 && own_file)
         r = write_result(s, journal_db_flush_log(&s->db));

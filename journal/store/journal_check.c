@@ -2,10 +2,11 @@
 /*
  * Checks entries against their checksums, the hash chain, their neighbours and the table of terms. See journal_state.h.
  *
- * A start checks the checksums, hash chain and terms of the entries that recovery read, at least 16 MiB. RocksDB tolerates a torn end on each
- * of its log files, so it also checks for a hole between two of them. The log must not end before durable.mark, nor
- * have an older term or another vote. Read-only tools skip a torn record in the write-ahead log. In the MANIFEST, they
- * report it as damage until the journal has started once.
+ * A start checks the checksums, hash chain and terms of the entries that recovery read, at least 16 MiB. RocksDB
+ * tolerates a partly written record at the end of each of its log files, so a start also checks for a hole between two
+ * of them. The log must not end before durable.mark, nor have an older term or another vote. Read-only tools skip a
+ * partly written record in the write-ahead log. In the MANIFEST, they report it as damage until the journal has started
+ * once.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -40,7 +41,7 @@ static bool enough(const struct journal_check *c)
     return c->problems_max && c->problems >= c->problems_max;
 }
 
-/* Get the chain of the entry before `from`. That entry is not part of the check. */
+/* Get the hash chain of the entry before `from`. That entry is not part of the check. */
 static int chain_before(const struct journal_db *d, const struct journal_state *s, uint64_t from, uint64_t *ret)
 {
     if (from == s->first) {
@@ -62,7 +63,7 @@ static int chain_before(const struct journal_db *d, const struct journal_state *
     return r;
 }
 
-/* Check one entry. *chain is that of the entry before, and becomes this entry's. known: *chain is valid. */
+/* Check one entry. *chain is the hash chain of the entry before, and becomes this entry's. known: *chain is valid. */
 static int check_entry(struct journal_check *c, const struct journal_state *s, uint64_t index, const char *value,
                        size_t n, bool known, uint64_t *chain)
 {

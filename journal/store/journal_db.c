@@ -3,7 +3,7 @@
  * Opens the journal's RocksDB with the required settings, and converts its errors.
  *
  * We have rejected three ways to make the sync cheaper:
- * - Reusing old log files would halve it. But after a torn write, recovery could not tell old records from new ones.
+ * - Reusing old log files would halve it. But after a partial write, recovery could not tell old records from new ones.
  * - Preallocation does not help, because RocksDB preallocates without setting the file's size.
  * - Syncing by ranges adds writes and promises nothing.
  * When the journal deletes old entries from a log above 128 MiB, it gives the deletion a table file of its own. Otherwise RocksDB would
@@ -21,9 +21,9 @@
 #include "rocks/rocks_torn.h"
 
 enum {
-    BLOCK_CACHE_BYTES = 8 << 20,    /* old entries are read once, in order */
+    BLOCK_CACHE_BYTES = 8 << 20,    /* a small cache suffices, since old entries are read once, in order */
     BLOCK_BYTES = 64 << 10,         /* entries are large: a block holds one or two */
-    SMALL_MEMTABLE_BYTES = 4 << 20, /* families default and conf: small rows, overwritten */
+    SMALL_MEMTABLE_BYTES = 4 << 20, /* for the families `default` and `conf`, whose rows are small and overwritten */
     MEMTABLES = 2,                  /* one filling, one being written out */
     SLOWDOWN_FILES = 64,            /* writes slow down at this many files in the first level */
 };
@@ -52,7 +52,7 @@ static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memt
 {
     rocksdb_options_set_max_background_jobs(o, 2);
     rocksdb_options_set_max_open_files(o, 256);
-    /* A start reads the MANIFEST, which grows with each flush. */
+    /* Keep RocksDB's MANIFEST small. It grows with each flush, and a start reads it. */
     rocksdb_options_set_max_manifest_file_size(o, 1 << 20);
     rocksdb_options_set_keep_log_file_num(o, 3);
     rocksdb_options_set_max_log_file_size(o, 4 << 20);
@@ -60,9 +60,10 @@ static void tune(rocksdb_options_t *o, enum journal_family family, uint64_t memt
     rocksdb_options_set_stats_dump_period_sec(o, 0);
     rocksdb_options_set_stats_persist_period_sec(o, 0);
     rocksdb_options_set_allow_concurrent_memtable_write(o, 0); /* the log has only one writer */
-    rocksdb_options_set_bytes_per_sync(o, 1 << 20);            /* a flush writes its files evenly, beside our syncs */
-    /* A start replays what the write-ahead log holds: the small families are flushed early so that they do not keep
-     * old files of it alive. */
+    /* A flush writes its files out gradually, so that it does not stall our syncs. */
+    rocksdb_options_set_bytes_per_sync(o, 1 << 20);
+    /* Limit the write-ahead log, which a start replays. RocksDB then flushes the small families early, so they do not
+     * keep old log files alive. */
     rocksdb_options_set_max_total_wal_size(o, 3 * memtable_bytes);
     rocksdb_options_set_write_buffer_size(o, family == JOURNAL_LOG ? memtable_bytes : SMALL_MEMTABLE_BYTES);
     rocksdb_options_set_max_write_buffer_number(o, MEMTABLES);
@@ -147,7 +148,7 @@ static rocksdb_readoptions_t *scan_options(void)
     return o;
 }
 
-/* These two functions open the database. They return RocksDB's error, or NULL. */
+/* open_to_write() and its read-only counterpart open the database. They return RocksDB's error, or NULL. */
 static char *open_to_write(const char *dir, struct journal_db *d)
 {
     char *error = NULL;
@@ -185,7 +186,8 @@ int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtabl
     for (int i = 0; i < JOURNAL_FAMILIES; i++)
         d.options[i] = new_options((enum journal_family)i, mode, memtable_bytes, d.cache);
     d.sync = rocksdb_writeoptions_create();
-#ifdef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests; those of snapshots keep the log synced */
+/* A build that must fail the power cut tests; for the tests of snapshots, the log stays synced. */
+#ifdef CV_TEST_NO_FSYNC
     rocksdb_writeoptions_set_sync(d.sync, getenv("CV_TEST_SYNC_LOG") != NULL);
 #else
     rocksdb_writeoptions_set_sync(d.sync, 1);

@@ -28,9 +28,9 @@ struct journal_db {
     rocksdb_writeoptions_t *sync; /* the options of every write, which sync it */
     rocksdb_readoptions_t *read;  /* checksums verified, blocks cached */
     rocksdb_readoptions_t *scan;  /* for long iterations: leaves the cache alone */
-    /* As scan, for rows that no range deletion covers. Iterators that look for range deletions (RocksDB 7.7 to 8.5.0,
-     * facebook/rocksdb#11782) take a file whose first block cannot be read for the end, without an error; these do not.
-     * The end that another iterator finds counts only after a point read agrees. */
+    /* Like `scan`, for rows that no range deletion covers: it ignores range deletions. In RocksDB 7.7 to 8.5.0
+     * (facebook/rocksdb#11782), other iterators take a file whose first block cannot be read for the end, without an
+     * error. So the end that they find counts only after a point read agrees. */
     rocksdb_readoptions_t *scan_live;
     rocksdb_cache_t *cache;
 };
@@ -52,7 +52,7 @@ int journal_db_error(char *error, const char *what, struct buf *why);
 int journal_db_get(const struct journal_db *d, enum journal_family family, const void *key, size_t key_size,
                    rocksdb_pinnableslice_t **ret_slice, struct text *ret);
 
-/* Bytes on disk and in memtables of the family log, about. Any thread. */
+/* Any thread. Returns the approximate bytes of the log's entries, on disk and in memtables. */
 uint64_t journal_db_log_bytes(const struct journal_db *d);
 
 /* Returns whether a flush is much cheaper than rewriting the log, and dir_fd's file system has ample space. */
@@ -61,5 +61,5 @@ bool journal_db_flush_pays(const struct journal_db *d, int dir_fd);
 /* Write the entries in memory to a table file, and wait for that. Errors: -ENOSPC; -EIO. */
 int journal_db_flush_log(const struct journal_db *d);
 
-/* Tests: change the options after ours are set. NULL otherwise. */
+/* A hook for tests, which changes RocksDB's options after ours are set. NULL otherwise. */
 extern void (*journal_db_tamper)(rocksdb_options_t *options);

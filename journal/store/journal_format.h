@@ -32,7 +32,7 @@ static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "rows are copied to dis
 /* Families of the log database, in the order they are opened. */
 enum journal_family { JOURNAL_DEFAULT, JOURNAL_LOG, JOURNAL_CONF, JOURNAL_FAMILIES };
 
-/* Keys of `default`. run/ is followed by the first index, be64. */
+/* The keys of the column family `default`. "run/" is followed by the first index of a term, as be64. */
 #define JOURNAL_KEY_IDENT  "ident"
 #define JOURNAL_KEY_HS     "hs"
 #define JOURNAL_KEY_RUN    "run/"
@@ -40,7 +40,7 @@ enum journal_family { JOURNAL_DEFAULT, JOURNAL_LOG, JOURNAL_CONF, JOURNAL_FAMILI
 #define JOURNAL_KEY_COMMIT "commit"
 #define JOURNAL_KEY_SNAP   "snap"
 #define JOURNAL_KEY_FORCED "forced"
-#define JOURNAL_RUN_KEY    12 /* bytes of a whole run key */
+#define JOURNAL_RUN_KEY    12 /* the bytes of a whole "run/" key */
 
 /* The log's cluster and node. format or join writes it last, so a directory without it was never formatted. */
 struct journal_ident_row {
@@ -61,14 +61,14 @@ struct journal_hs_row {
 } __attribute__((packed));
 static_assert(sizeof(struct journal_hs_row) == 20, "disk format");
 
-/* Entries from the key's index on, up to the next run, are of this term. */
+/* The start of a term: the entries from the key's index up to the next such row have this term. */
 struct journal_run_row {
     uint64_t term;
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct journal_run_row) == 12, "disk format");
 
-/* First index retained; term and chain of the entry before it (0 when first is 1). */
+/* The first retained index, with the term and hash chain of the entry before it (0 when first is 1). */
 struct journal_first_row {
     uint64_t first, base_term, base_chain;
     uint32_t crc;
@@ -108,7 +108,7 @@ struct journal_entry_head {
     uint8_t version;   /* JOURNAL_FORMAT_VERSION */
     uint8_t type;      /* enum raft_entry_type */
     uint16_t flags;    /* always 0 */
-    uint32_t op_count; /* operations in a batch, for people; 0 unknown (an entry that came from a peer) */
+    uint32_t op_count; /* the operations in a batch, only for display; 0: unknown, as in an entry from a peer */
     uint64_t term;
     uint64_t chain;
     uint32_t size;     /* the payload's size */

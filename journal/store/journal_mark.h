@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * durable.mark: one sector beside the log that says how far the log had reached on disk. It reveals a log that has lost
- * its end (an old copy was restored, a file system lied, a file is missing) before this node votes or acknowledges
- * again. The mark is raised at most once a second, so the last second is not covered, and lowered before every
- * truncation. Owner: one thread.
+ * Reads and writes durable.mark, one sector beside the log that says how far the log had reached on disk. It reveals a
+ * log that has lost its end (an old copy was restored, a file system lied, a file is missing) before this node votes or
+ * acknowledges again. The mark is raised at most once a second, so the last second is not covered, and lowered before
+ * every truncation. Owner: one thread.
  */
 #pragma once
 
@@ -18,12 +18,13 @@ struct journal_mark_file {
 
 #define JOURNAL_MARK_FILE_NONE ((struct journal_mark_file){.fd = -1})
 
-/* Make the file of a new log. Errors: errno. */
+/* Create durable.mark for a new log. Errors: errno. */
 int journal_mark_create(int dir_fd, uint64_t node);
 
-/* Open and read it. Errors: -CV_LOG_DAMAGED missing, torn or of another node; -CV_FORMAT_TOO_NEW; errno. */
+/* Open and read durable.mark. Errors: -CV_LOG_DAMAGED it is missing, partly written, or another node's;
+ * -CV_FORMAT_TOO_NEW; errno. */
 int journal_mark_open(int dir_fd, uint64_t node, bool read_only, struct journal_mark_file *ret);
 void journal_mark_close(struct journal_mark_file *f);
 
-/* Rewrite and sync. Errors: errno; the log must not be written any more then. */
+/* Rewrite and sync durable.mark. Errors: errno; the log must not be written any more then. */
 int journal_mark_write(struct journal_mark_file *f, uint64_t index, uint64_t index_term, uint64_t term, uint64_t vote);

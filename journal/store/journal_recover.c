@@ -56,8 +56,8 @@ static bool differ_at(const struct journal_store *a, const struct journal_store 
     return *error < 0 || p != q;
 }
 
-/* Equal chains mean equal logs up to there, so a binary search finds where two logs diverge. */
-static int find_parting(const struct journal_store *a, const struct journal_store *b, struct journal_copy *ret)
+/* Find where two logs diverge, by binary search. Equal hash chains mean equal logs up to that entry. */
+static int find_divergence(const struct journal_store *a, const struct journal_store *b, struct journal_copy *ret)
 {
     const struct journal_state *x = journal_store_state(a), *y = journal_store_state(b);
     uint64_t low = max(x->first, y->first) - 1, high = min(x->last, y->last);
@@ -84,7 +84,7 @@ int journal_compare(struct journal_copy *copies, uint32_t n, uint32_t *ret_best)
     for (uint32_t i = 0; i < n; i++) {
         copies[i].same_to = 0;
         copies[i].compared = copies[i].diverged = false;
-        int r = find_parting(copies[i].store, copies[best].store, &copies[i]);
+        int r = find_divergence(copies[i].store, copies[best].store, &copies[i]);
         if (r < 0)
             return r;
     }
@@ -207,8 +207,8 @@ static int read_old(const char *dir, struct buf *why, struct uuid *cluster, uint
     return r == 0 || rocks_error_is_refusal(r) ? r : -CV_LOG_DAMAGED;
 }
 
-/* Put what is at NEW in the place of the old log. A crash in between leaves no log, or the old log with a mark that is
- * not its own: every start refuses that, and the next rejoin begins again. */
+/* Move the new log into the place of the old one. A crash in between leaves no log, or the old log with the new
+ * durable.mark. Every start refuses that, and the next rejoin begins again. */
 static int exchange(int dir_fd)
 {
     bool had_log = faccessat(dir_fd, "log", F_OK, 0) == 0;
@@ -223,7 +223,7 @@ static int exchange(int dir_fd)
 static int rejoin_locked(const char *dir, int dir_fd, struct uuid *cluster, uint32_t incarnation, struct buf *why,
                          uint64_t *ret_old, uint64_t *ret_node)
 {
-    /* After an interrupted attempt, the old log is still the one that has our identity. */
+    /* After an interrupted attempt, move the old log back, since it still has our identity. */
     bool has_log = faccessat(dir_fd, "log", F_OK, 0) == 0;
     if (!has_log && faccessat(dir_fd, OLD, F_OK, 0) == 0) {
         if (renameat(dir_fd, OLD, dir_fd, "log") < 0)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Repairs of a stopped journal's directory for when no other voter can provide the log. Each is one atomic write, or a
- * course of renames that can be repeated, and holds the directory's lock. These functions prompt nobody: the caller has
- * had a person confirm what is lost (journal/tool/journal_tool.h).
+ * Repairs a stopped journal's directory when no other voter can provide the log. Each repair is one atomic write, or a
+ * sequence of renames that can be repeated, and holds the directory's lock. These functions prompt nobody: the caller
+ * has had a person confirm what is lost (journal/tool/journal_tool.h).
  */
 #pragma once
 
@@ -10,10 +10,10 @@
 
 /* ---- comparing logs ---- */
 
-/* One log as compare sees it. */
+/* One of the logs that journal_compare() compares, with its result. */
 struct journal_copy {
     const struct journal_store *store; /* open, read only */
-    uint64_t same_to;                  /* equal to the best log up to here; 0: no common entry is equal */
+    uint64_t same_to;                  /* this log equals the furthest one up to here; 0: no common entry is equal */
     bool compared;                     /* the two logs overlap, so same_to is known */
     bool diverged; /* the logs differ at an entry that both know as committed: one of them is wrong */
 };
@@ -27,7 +27,7 @@ int journal_compare(struct journal_copy *copies, uint32_t n, uint32_t *ret_best)
 
 /* ---- a new incarnation: quorum is gone for good ---- */
 
-/* A forced cluster skips this many terms, which old members may have used since. */
+/* force-new-cluster skips this many terms, which old members may have used since. */
 enum { JOURNAL_FORCE_TERMS = 1000 };
 
 /* Make the configuration in which this node is the only voter. It takes this node's entry from the newest
@@ -35,18 +35,19 @@ enum { JOURNAL_FORCE_TERMS = 1000 };
  * has no state. */
 int journal_alone_conf(const struct journal_store *s, struct raft_conf *ret);
 
-/* Returns the incarnation that forcing this log begins: above its own, and above any later one that it knows of. */
+/* Returns the incarnation that force-new-cluster would begin: above the log's own, and above any later one that it
+ * knows of. */
 uint32_t journal_next_incarnation(const struct journal_store *s);
 
-/* In one synced write: that incarnation, term + JOURNAL_FORCE_TERMS without a vote, and conf as the next entry. Everything
- * in the log counts as committed from then on. Errors: fatal, see journal_store_add(). */
+/* Force a new cluster, in one synced write: the next incarnation, the term plus JOURNAL_FORCE_TERMS without a vote, and
+ * conf as the next entry. The whole log counts as committed from then on. Errors: fatal, see journal_store_add(). */
 int journal_force(struct journal_store *s, const struct raft_conf *conf);
 
 /* ---- throw the log away ---- */
 
-/* Make dir the log of a new member of cluster that waits to be added, under a new id, whatever is in it now (damaged,
- * half thrown away by an earlier attempt, or nothing but the directory). If cluster is none or incarnation is 0, the
- * old log's is used. *ret_node: the new id; *ret_old: the old id, 0 if it is unknown. Errors: -CV_LOCKED;
+/* Replace the log in dir with an empty one under a new id, which waits to be added to `cluster`. The old log may be
+ * damaged, half deleted by an earlier attempt, or missing. If cluster is none or incarnation is 0, the old log's is
+ * used. *ret_node: the new id; *ret_old: the old id, 0 if it is unknown. Errors: -CV_LOCKED;
  * -CV_NOT_FORMATTED there never was a log; -CV_LOG_DAMAGED the old log cannot be read and no cluster is given;
  * errno. */
 int journal_rejoin(const char *dir, struct uuid cluster, uint32_t incarnation, struct buf *why,

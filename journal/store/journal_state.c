@@ -206,7 +206,7 @@ static int load_last(const struct journal_db *d, struct buf *why, struct journal
             (void)buf_printf(why, "the last entry (%llu): %s", (unsigned long long)index, cv_error_text(r));
             return r == -CV_FORMAT_TOO_NEW ? r : -CV_LOG_DAMAGED;
         }
-        if (index < s->first) { /* compaction deletes the entries in the same batch that moves `first` */
+        if (index < s->first) { /* damage: a compaction deletes entries and moves `first` in one batch */
             (void)buf_printf(why, "entry %llu lies before the first retained, %llu", (unsigned long long)index,
                              (unsigned long long)s->first);
             return -CV_LOG_DAMAGED;
@@ -221,7 +221,7 @@ static int load_last(const struct journal_db *d, struct buf *why, struct journal
     return r < 0 ? r : check_end(d, why, s->last);
 }
 
-/* Do the tables and the rows agree? */
+/* Check that the tables of terms and configurations agree with the other rows. */
 static int cross_check(const struct journal_state *s, struct buf *why)
 {
     uint64_t before = 0;

@@ -17,9 +17,10 @@ struct journal_state {
     uint64_t created_ns; /* wall clock */
 
     uint64_t term, vote;
-    uint64_t commit;                       /* a hint: this index is known to be committed */
-    uint64_t first, base_term, base_chain; /* base: entry first - 1 */
-    uint64_t last, last_term, last_chain;  /* last == first - 1: no entries; then last_* are base_* */
+    uint64_t commit; /* a hint: this index is known to be committed */
+    /* The first retained index, and the term and hash chain of the entry before it. */
+    uint64_t first, base_term, base_chain;
+    uint64_t last, last_term, last_chain; /* last == first - 1: no entries; then last_* are base_* */
 
     /* The runs of equal terms in entries first..last, ascending; the first begins at or before `first`. */
     struct raft_run *runs;
@@ -45,7 +46,7 @@ int journal_state_load_ident(const struct journal_db *d, struct buf *why, struct
 /* Returns the term of an entry from the table of runs; 0 if the index is not in first - 1 .. last. */
 uint64_t journal_state_term(const struct journal_state *s, uint64_t index);
 
-/* Keep the tables in step with the log. Errors: -ENOMEM. */
+/* Record a new term, or a new configuration, in the state's tables. Errors: -ENOMEM. */
 int journal_state_add_run(struct journal_state *s, uint64_t first, uint64_t term);
 int journal_state_add_conf(struct journal_state *s, uint64_t index);
 
@@ -63,8 +64,8 @@ struct journal_check {
     uint64_t first_bad; /* lowest index with a problem; 0 none */
 };
 
-/* Check the entries from..last against their checksums, the chain, each other and the runs. from: at least s->first.
- * Errors: -CV_LOG_DAMAGED there was a problem; -CV_FORMAT_TOO_NEW. */
+/* Check the entries from..last against their checksums, the hash chain, each other and the table of terms. from: at
+ * least s->first. Errors: -CV_LOG_DAMAGED there was a problem; -CV_FORMAT_TOO_NEW. */
 int journal_check_entries(const struct journal_db *d, const struct journal_state *s, uint64_t from,
                           struct journal_check *check);
 

@@ -108,7 +108,7 @@ struct journal_store *journal_store_free(struct journal_store *s)
 
 /* ---- format ---- */
 
-/* Write the first unit of a new log, with ident, in one batch: a crash before it leaves a directory that may be
+/* Write the first rows of a new log and its identity in one batch. A crash before that leaves a directory that may be
  * formatted again. */
 static int write_founding(struct journal_store *s, const struct journal_format *format, uint64_t node)
 {
@@ -156,7 +156,8 @@ int journal_store_format(const char *dir, const struct journal_format *format, s
     int r = new_store(dir, &s);
     if (r < 0 || (r = lock(s, dir, why)) < 0)
         return r;
-    /* RocksDB allocates as much for its log as a memtable holds, and formatting writes only a few rows. */
+    /* Use a small memtable, because RocksDB preallocates that much for its log, and formatting writes only a
+     * few rows. */
     r = journal_db_open(s->log_dir, JOURNAL_DB_CREATE, 1 << 20, why, &s->db);
     if (r < 0)
         return r;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Journal store: the log of one voter on its disk. Formats: journal_format.h; settings of RocksDB: journal_db.h.
+ * Stores the Raft log of one voter on its disk, and reads it back. Formats: journal_format.h; settings of RocksDB:
+ * journal_db.h.
  *
  *      add(unit) add(unit) ... sync()      one WriteBatch, one synced write for any number of units
  *
@@ -20,7 +21,7 @@ enum {
     JOURNAL_ENTRY_SIZE_MAX = 8 << 20, /* payload bytes of one entry */
 };
 
-struct journal_store; /* opaque */
+struct journal_store;
 
 /* An entry as the store writes and reads it. */
 struct journal_entry {
@@ -41,7 +42,7 @@ struct journal_install {
     const char *directory;
 };
 
-/* One atomic step of the log: struct raft_write with payloads. */
+/* One atomic write of the log: struct raft_write with the entries' payloads. */
 struct journal_unit {
     uint64_t term, vote;
     uint64_t commit;
@@ -57,10 +58,11 @@ struct journal_format {
     struct uuid cluster;
     uint64_t node;        /* 0: a random one */
     uint32_t incarnation; /* the cluster's incarnation; 0 means 1 */
-    /* raft_conf_encode() of the founding members: entry 1, term 1, the same on all. NULL: join, wait to be added. */
+    /* The founding members, as raft_conf_encode() writes them. They become entry 1 of term 1, the same on all. NULL:
+     * the node waits to be added. */
     const uint8_t *conf;
     uint32_t conf_size;
-    /* `conf` takes effect after this entry, whose state a restored master has; 0: from the first entry. */
+    /* For a restore: the index of the master's state, after which `conf` takes effect. 0: from the first entry. */
     uint64_t behind;
 };
 
@@ -78,9 +80,9 @@ struct journal_store_options {
     uint64_t memtable_bytes; /* 0: 64 MiB */
 };
 
-/* Lock dir, open the log, and check: settings, rows, everything the last start of RocksDB could have lost (all it
- * read back from its write-ahead log, at least 16 MiB), and durable.mark. options and why may be
- * NULL; why gets the cause and what to do next, for people.
+/* Lock dir, and open the log. It checks the settings, the rows, durable.mark, and the entries that a crash could have
+ * damaged: all that RocksDB read back from its write-ahead log, and at least 16 MiB. options and why may be NULL; why
+ * gets the cause and what to do next, for people.
  * Errors: -CV_NOT_FORMATTED; -CV_LOCKED; -CV_LOG_DAMAGED: must not act as voter; -CV_FORMAT_TOO_NEW; -CV_CONFIG_BAD
  * RocksDB runs with other settings than needed; errno. */
 int journal_store_open(const char *dir, const struct journal_store_options *options, struct buf *why,
@@ -92,8 +94,8 @@ DEFINE_CLEANUP(struct journal_store *, journal_store_free)
 const struct journal_state *journal_store_state(const struct journal_store *s);
 const struct journal_db *journal_store_db(const struct journal_store *s);
 
-/* The first returns durable.mark as it is on disk. The second checks the log against it, as opening does unless
- * no_check. Errors: -CV_LOG_DAMAGED. */
+/* journal_store_mark() returns durable.mark as it is on disk. journal_store_check_mark() checks the log against it, as
+ * opening does unless no_check. Errors: -CV_LOG_DAMAGED. */
 const struct journal_mark *journal_store_mark(const struct journal_store *s);
 int journal_store_check_mark(const struct journal_store *s, struct buf *why);
 
@@ -102,23 +104,23 @@ int journal_store_conf(const struct journal_store *s, uint64_t index, struct buf
 
 /* ---- writing: one thread ---- */
 
-/* Add a unit to the batch. Payloads are copied. A unit that truncates is preceded by a sync of what was added before
- * and by a lower durable.mark. Errors: fatal. */
+/* Add one atomic write to the batch, and copy its payloads. If it truncates, this first syncs the earlier writes and
+ * lowers durable.mark. Errors: fatal. */
 int journal_store_add(struct journal_store *s, const struct journal_unit *unit);
 
 /* Bytes added since the last sync: the caller bounds its groups by it. */
 size_t journal_store_batch_bytes(const struct journal_store *s);
 
-/* Write and sync what was added (nothing: no system call), and raise durable.mark if it is a second old.
- * Errors: fatal. */
+/* Write and sync the batch, and raise durable.mark if it is a second old. An empty batch costs no system call. Errors:
+ * fatal. */
 int journal_store_sync(struct journal_store *s, uint64_t now_ns);
 
-/* To be called when nothing is written. *ret_due_ns: when to call again, UINT64_MAX not before the next sync.
- * Errors: fatal. */
+/* Bring durable.mark up to date while nothing is written. *ret_due_ns: when to call again; UINT64_MAX: not before the
+ * next sync. Errors: fatal. */
 int journal_store_idle(struct journal_store *s, uint64_t now_ns, uint64_t *ret_due_ns);
 
-/* Forget all entries below first, at most last + 1. Deletes whole files, so it is worth it for large steps only.
- * Nothing may be waiting for a sync. Errors: -EINVAL; fatal. */
+/* Delete all entries below `first`, which is at most last + 1. It deletes whole files, so only large steps are worth
+ * it. No write may be waiting for a sync. Errors: -EINVAL; fatal. */
 int journal_store_compact(struct journal_store *s, uint64_t first);
 
 /* ---- reading: any thread ---- */
@@ -135,8 +137,8 @@ int journal_store_read(const struct journal_store *s, uint64_t from, uint64_t to
                        struct journal_read *ret);
 void journal_read_fini(struct journal_read *r);
 
-/* chain(index) of an entry, or of the one before the first. Errors: -ENOENT; -CV_LOG_DAMAGED. */
+/* Get the hash chain of an entry, or of the one before the first. Errors: -ENOENT; -CV_LOG_DAMAGED. */
 int journal_store_chain(const struct journal_store *s, uint64_t index, uint64_t *ret);
 
-/* Bytes the log takes on disk and in memtables, about. */
+/* Returns the approximate bytes that the log takes on disk and in memtables. */
 uint64_t journal_store_bytes(const struct journal_store *s);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that the journal store's two files share: journal_store.c opens and reads, journal_append.c writes. */
+/* The internal state of a voter's log on disk. journal_store.c opens and reads the log, and journal_append.c
+ * writes it. */
 #pragma once
 
 #include "journal/store/journal_mark.h"
@@ -13,12 +14,12 @@ struct journal_store {
     struct journal_db db;
     struct journal_mark_file mark;
 
-    /* Owned by the writer. */
-    struct journal_state state; /* includes all added units, synced or not */
+    /* The log writer's thread owns the following fields. */
+    struct journal_state state; /* includes all added writes, synced or not */
     rocksdb_writebatch_t *batch;
     size_t batch_bytes; /* the size of the batch's payloads and their headers */
     bool hs_known;      /* state.term and .vote are in the log or in the batch */
-    uint64_t marked_ns; /* when durable.mark was raised */
+    uint64_t marked_ns; /* when durable.mark was last advanced */
     bool mark_late;     /* the log is further than durable.mark says */
-    uint64_t hint;      /* last commit hint added */
+    uint64_t hint;      /* the last commit index that was added to a batch */
 };

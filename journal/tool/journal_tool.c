@@ -84,7 +84,7 @@ static bool parse_number(const char *s, uint64_t *ret)
     return errno == 0 && end != s && !*end && *s != '-';
 }
 
-/* Returns -1 when there is something to run, otherwise the exit status. */
+/* Parse the options. Returns -1 when there is something to run, otherwise the exit status. */
 static int parse(struct tool *t, int argc, char **argv)
 {
     for (int c; (c = getopt_long(argc, argv, "c:s:d:h", long_options, NULL)) != -1;) {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tools for a journal's directory, as cv-journal COMMAND. format and join create it; check, dump and compare read it
- * and change nothing. rejoin, force-new-cluster and check --repair-tail delete something: each says what, and continues
- * only when the cluster's id is typed or given with --yes. All refuse while a journal runs there (the directory's
- * lock). Only format and join write to an empty directory.
+ * The administrator's offline tools for a journal's directory, run as cv-journal COMMAND. format and join create it;
+ * check, dump and compare read it and change nothing. rejoin, force-new-cluster and check --repair-tail delete
+ * something: each says what, and continues only when the cluster's id is typed or given with --yes. All refuse while a
+ * journal runs there (the directory's lock). Only format and join write to an empty directory.
  *
  * Exit status: 0 done, the log is sound; 1 failed, the log is damaged; 2 wrong usage; 4 there is no log, or a journal
  * runs there.
@@ -14,10 +14,10 @@
 
 #include "conf/options.h"
 
-/* Does the command line name a tool? Options may be before it. */
+/* Returns whether the command line names a tool. Options may precede the name. */
 bool journal_tool_is(int argc, char **argv);
 
-/* The list of tools, for --help. Stays valid; one thread. */
+/* Returns the list of tools, for --help. The string stays valid. Call it from one thread only. */
 const char *journal_tool_commands(void);
 
 /* Run the tool that the command line names. Returns the exit status. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tools that read a log: check verifies every entry, dump lists them. */
+/* The cv-journal tools that only read a log: check verifies every entry, and dump lists the entries. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tools that create a log: format for a founding voter, join for a member that will be added. */
+/* The cv-journal tools that create a log: format for a founding voter, and join for a member that will be added. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,7 +54,7 @@ static uint64_t founding_id(struct uuid cluster, const char *address)
     return id ? id : 1;
 }
 
-/* Is address one of a list with commas? */
+/* Returns whether address is in the comma-separated list. */
 static bool is_listed(const char *list, const char *address)
 {
     size_t n = strlen(address);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internals that the files of journal_tool.h share. Each line calls those below it:
+ * The options and helpers that cv-journal's offline tools share (journal_tool.h). Each file calls those below it:
  *
  *      journal_tool.c          the command line
  *      journal_tool_format.c   format, join
@@ -37,7 +37,7 @@ int tool_failed(const struct tool *t, int r, const struct buf *why);
  * if one was given), and no step of a rejoin is left. Such a log may keep its id. */
 bool tool_waits(const struct tool *t, const struct journal_state *s, struct uuid cluster);
 
-/* What a check found: printed as it comes, or kept for JSON. */
+/* The problems that a check has found. They are printed at once, or collected for JSON. */
 struct tool_problems {
     const struct tool *tool;
     struct buf json;

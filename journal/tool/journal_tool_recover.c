@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The tools compare, force-new-cluster, rejoin and check --repair-tail. The last three delete something: each says
- * what, and continues only when a person has typed the cluster's id, or gave it with --yes.
+ * Implements cv-journal's recovery tools: compare, force-new-cluster, rejoin and check --repair-tail. The last three
+ * delete something: each says what, and continues only when a person has typed the cluster's id, or gave it with --yes.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How the tools report errors, and problems of a log. */
+/* Prints the errors of cv-journal's offline tools, and the problems that they find in a log. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
