@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The naming rules of each kind of store (attachment_key.h). */
+/* Checks keys against the length limits and forbidden characters of each kind of store (attachment_key.h). */
 #include "attachment/attachment_key.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keys that each kind of store can hold. A key is relative to the attachment's URI, whose path counts towards the key's length. */
+/* Checks whether an attachment's store can hold a key, since each kind of store limits lengths and characters. A key is
+ * relative to the attachment's URI, whose path counts towards the key's length. */
 #pragma once
 
 #include "base/text.h"

@@ -5,9 +5,9 @@
 #include "base/text.h"
 
 #define ATTACHMENT_PREFETCH "prefetch"
-#define PREFETCH_REST_BYTES (16u << 20) /* the rest of a smaller file is not prefetched */
+#define PREFETCH_REST_BYTES (16u << 20) /* a client prefetches the rest of a file only from this file size on */
 
-/* This function and the next accept any parameter, and return false for all but "prefetch". */
+/* Returns whether a parameter is prefetch=no. Like attachment_prefetch_is_bad(), it accepts any parameter. */
 static inline bool attachment_prefetch_is_off(struct text name, struct text value)
 {
     return text_equal(name, TEXT(ATTACHMENT_PREFETCH)) && text_equal(value, TEXT("no"));

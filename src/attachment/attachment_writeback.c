@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses the write-back parameters, and matches markers and staging keys (attachment_writeback.h). */
+/* Parses an attachment's write-back parameters. Also recognizes the keys of marker files, such as _SUCCESS, and
+ * write-back's temporary keys (attachment_writeback.h). */
 #include "attachment/attachment_writeback.h"
 
 #include <errno.h>
@@ -34,7 +35,8 @@ static unsigned slashes_in(const char *s)
     return count;
 }
 
-/* Moves the first pattern of a list to `out`. Returns false if the pattern can match no name. */
+/* Removes the first pattern from a comma-separated list, and copies it to `out`. Returns false if the pattern can match
+ * no name. */
 static bool next_pattern(struct text *list, char out[NAME_MAX + 1])
 {
     const char *comma = memchr(list->p, ',', list->n), *first = list->p;
@@ -56,7 +58,8 @@ static bool take_patterns(struct text value, struct text *ret)
     return true;
 }
 
-/* The last components of a key: ends[n] has n directories before the file's name, or is NULL. */
+/* The suffixes of a key that patterns are matched against. ends[n] is the file's name with the n directories above it,
+ * or NULL if the key has fewer. */
 struct key_ends {
     const char *ends[MARKER_NAMES_MAX];
     char text[MARKER_NAMES_MAX * (NAME_MAX + 1)];
@@ -106,8 +109,8 @@ static const char *skip_any(const char *at, const char *end, const char *set)
     return at;
 }
 
-/* Returns whether the text ends like a staging name. A staging name ends with the time of the attachment in hex and
- * an inode (writeback_item_staging()). */
+/* Returns whether the text has the form of the rest of a temporary key, after WRITEBACK_STAGING: the attachment's
+ * creation time in hex, '-', and an inode number. writeback_item_staging() builds such keys. */
 static bool ends_staging_name(const char *at, const char *end)
 {
     const char *dash = skip_any(at, end, "0123456789abcdef");

@@ -30,7 +30,7 @@ bool attachment_has_directories(struct text uri);
 #define MARKER_NAMES_MAX 3u /* path components in a pattern */
 /* Returns whether this is the key of a marker. *ret_scope (may be NULL) receives the prefix of the keys in its scope. */
 bool attachment_key_is_marker(const struct attachment_writeback *m, struct text key, struct text *ret_scope);
-/* Returns whether a component of this key is a name that write-back gives to a staging key or to the directory of its
- * segments. */
+/* Returns whether a component of this key is a staging name: the temporary name under which write-back keeps a file's
+ * data, or the directory of its segments, in the store. */
 bool attachment_key_is_staging(struct text key);
 bool attachment_is_bucket(struct text uri); /* whether the store is neither a file system nor a web server */

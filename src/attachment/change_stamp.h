@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The change stamp of a file in a directory store. The file's ETag is its inode number and its mtime, and a program can
- * preserve both while it changes the bytes. It cannot preserve the ctime. So the store returns the ctime as the file's
- * version, after CHANGE_STAMP_MARK.
+ * Detects changes to a file in a directory store by the file's ctime, its *change stamp*. The file's ETag is its inode
+ * number and its mtime, and a program can preserve both while it changes the bytes. It cannot preserve the ctime. So
+ * the store returns the ctime as the file's version, after CHANGE_STAMP_MARK.
  *
- * Only a frozen attachment stores the stamp, because a chmod or a new link changes it too. A fetch then fails if the
- * stamp differs.
+ * Only a frozen attachment (a data set that is fixed at one version) records the ctime, because a chmod or a new link
+ * changes it too. A fetch then fails if the ctime differs.
  */
 #pragma once
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The time of a bucket's directory, which the bucket does not store. It is a function of the directory's keys, so all clusters agree:
+ * Computes the mtime (the *date*) of a bucket's directory, which the bucket does not store. It is a function of the
+ * directory's keys, so all clusters agree:
  *
  * - Down to the millisecond, it is the upload time of the newest object directly in the directory.
  * - The microseconds are a digest of the names and ETags. Programs read a directory again only when its time has changed, and a
@@ -16,7 +17,7 @@
 
 /* 2000-01-01, for a store that gives no time. ZIP files cannot hold 1970. */
 #define DATE_FIXED_NS     (946684800 * NS_PER_S)
-#define DATE_SIBLINGS_MAX 64u /* with more siblings, the date of a directory is not worth a request */
+#define DATE_SIBLINGS_MAX 64u /* among more sibling directories, none gets its own request to find its mtime */
 #define DATE_DEPTH_MAX    4u  /* a directory without objects takes its time from at most so many levels below */
 #define DATE_DIGESTS      1000u
 #define DATE_DIGEST_NS    1000u
@@ -45,7 +46,7 @@ static inline int64_t directory_date_ns(const struct directory_date *d)
     return (int64_t)((d->newest_ns ?: DATE_FIXED_NS) / NS_PER_MS * NS_PER_MS + (uint64_t)d->digest * DATE_DIGEST_NS);
 }
 
-/* A directory whose date a request waits for. */
+/* A directory whose mtime must be computed from a listing of the bucket before a request can be served. */
 struct undated_directory {
     uint64_t inode;
     struct text prefix; /* the directory's key: "" or with a trailing '/' */
@@ -71,7 +72,7 @@ static inline bool undated_next(struct text *list, struct undated_directory *ret
     return true;
 }
 
-/* The date that the bucket's listing has given for a struct undated_directory. */
+/* The result for a struct undated_directory: the mtime that the bucket's listing has given. */
 struct dated_directory {
     uint64_t inode;
     struct directory_date date;

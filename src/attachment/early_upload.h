@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The contract between the writer, the leader and the worker for the upload of a file that is still open.
+ * Write-back begins to upload a large file while it is still being written, in several *early attempts*. The writer,
+ * the leader and the worker share these sizes and rules:
  *
- * - Once the file is closed, the response to a report of an early attempt has its size in wanted_end. Older leaders leave that 0.
+ * - When a worker reports an early attempt and the file is closed by then, wanted_end in the response is the file's
+ *   size. Older leaders leave that 0.
  * - A task with an upload id and without WRITEBACK_AGAIN follows an early attempt of the same worker. So the object is not complete, and
  *   nobody has replaced that worker's parts.
  */
@@ -13,8 +15,9 @@
 #include "base/bound.h"
 #include "base/cleanup.h"
 
-#define EARLY_PART_BYTES    (UINT64_C(16) << 20) /* the default of part_size */
-#define EARLY_FIRST_GROWTHS 4u /* the first attempt is short: it may show that the store's ETags prove nothing */
+#define EARLY_PART_BYTES (UINT64_C(16) << 20) /* the default of part_size */
+/* The first attempt is short, since it may show that the store's ETags cannot verify the uploaded parts. */
+#define EARLY_FIRST_GROWTHS 4u
 #define EARLY_LATER_GROWTHS 16u
 
 /* Returns the file size at which an upload begins. A writer also commits each time the file has grown by this size.
@@ -24,8 +27,8 @@ static inline uint64_t early_upload_start(uint64_t part_bytes)
     return min(max(part_bytes, EARLY_PART_BYTES), (uint64_t)bound(writeback_early_bytes));
 }
 
-/* Returns the offset at which one attempt ends. done_bytes: the bytes that earlier attempts have sent. is_sure: the
- * file is closed, and the worker will recognise its parts. */
+/* Returns the file offset at which one upload attempt ends. done_bytes: the bytes that earlier attempts have sent.
+ * is_sure: the file is closed, and the worker will recognise the parts that it has uploaded. */
 static inline uint64_t early_upload_end(uint64_t done_bytes, bool is_sure)
 {
     return done_bytes +

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Objects that only grow: Azure's append blobs. Such an object has a version that begins with GROWING_MARK, and keeps it
- * until it is replaced. So if two objects of one key have that same version, the longer one begins with the shorter.
+ * Recognizes objects that only grow, which are Azure's append blobs. Such an object has a version that begins with
+ * GROWING_MARK, and keeps it until it is replaced. So if two objects of one key have that same version, the longer one
+ * begins with the shorter.
  *
- * In a read-only attachment its inode stays, and gets a new base_version for each length. Workers carry the cached chunks
- * over. The inode never shows ATTR_READ_ONLY, because mounts believe that such a file does not change.
+ * In a read-only attachment, a growing object keeps its inode, and gets a new base_version for each length. Workers
+ * keep the cached chunks. The inode never shows ATTR_READ_ONLY, because mounts assume that a file with that flag does
+ * not change.
  */
 #pragma once
 

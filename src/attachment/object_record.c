@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and rewrites the records of objects (object_record.h). */
+/* Parses and rewrites the text records that hold a file's S3 metadata: ETag, headers, tags and checksums
+ * (object_record.h). */
 #include "attachment/object_record.h"
 
 #include <ctype.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Matches keys against special_names.def. A prefix counts as a table if its top level has only table files, directories
- * such as day=1, and names that begin with '.' or '_' (cli/sync/sync_removed.c).
+ * Matches keys against the well-known file names of special_names.def. cli/sync/sync_removed.c uses the TABLE names: it
+ * treats a prefix as a table if its top level has only those, directories such as day=1, and names that begin with '.'
+ * or '_'.
  */
 #include "attachment/special_name.h"
 

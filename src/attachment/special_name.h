@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* File names of other programs that change what write-back does. special_names.def has all patterns. Any thread may
- * call this. */
+/* Recognizes well-known file names of other programs, such as _SUCCESS or *.tmp, that write-back treats specially.
+ * special_names.def has all patterns. Any thread. */
 #pragma once
 
 #include "base/text.h"
@@ -25,6 +25,6 @@ struct special_name {
 
 extern const struct special_name special_names[];
 
-/* Returns whether the key matches a pattern of this kind. `key` is a name or a path. Markers also have a scope, so
- * attachment_key_is_marker() matches those instead. */
+/* Returns whether the key matches a pattern of this kind. `key` is a name or a path. For SPECIAL_MARKER, call
+ * attachment_key_is_marker() instead. */
 bool special_name_is(enum special_name_kind kind, struct text key);

@@ -18,8 +18,8 @@ static const char *const spellings[][2] = {
 /* The public clouds that we recognize by their host names. The first row of a scheme is its default. */
 static const struct cloud {
     const char *scheme, *domain;
-    /* The prefix of the service's label in a host. NULL: the first label is an account, which has a separate bucket
-     * namespace. */
+    /* How the label that names the service begins in a host name, as "s3" in s3.amazonaws.com. NULL: the host's first
+     * label is an account, which has a separate bucket namespace. */
     const char *service;
 } clouds[] = {
     {"r2", ".r2.cloudflarestorage.com"},  {"s3", ".amazonaws.com", "s3"},
@@ -62,7 +62,7 @@ static bool same_word(struct text a, struct text b)
     return a.n == b.n && (!a.n || strncasecmp(a.p, b.p, a.n) == 0);
 }
 
-static bool is(struct text t, const char *word)
+static bool word_is(struct text t, const char *word)
 {
     return same_word(t, text_of(word));
 }
@@ -70,13 +70,13 @@ static bool is(struct text t, const char *word)
 static bool ends_with(struct text t, const char *end)
 {
     const uint32_t n = (uint32_t)strlen(end);
-    return t.n >= n && is((struct text){t.p + t.n - n, n}, end);
+    return t.n >= n && word_is((struct text){t.p + t.n - n, n}, end);
 }
 
 static bool begins(struct text t, const char *start)
 {
     const uint32_t n = (uint32_t)strlen(start);
-    return t.n >= n && is((struct text){t.p, n}, start);
+    return t.n >= n && word_is((struct text){t.p, n}, start);
 }
 
 /* Returns the text after the mark, or an empty text if the mark is missing. */
@@ -88,7 +88,7 @@ static struct text after(struct text t, const char *mark)
     return t.n ? (struct text){t.p + n, t.n - n} : TEXT("");
 }
 
-static bool differ(struct text a, struct text b)
+static bool are_known_to_differ(struct text a, struct text b)
 {
     return a.n && b.n && !same_word(a, b);
 }
@@ -111,14 +111,14 @@ static struct address address_of(struct text url)
     a.host = split(&a.port, a.port.n && *a.port.p == '[' ? ']' : ':');
     if (a.port.n && *a.port.p == ':')
         split(&a.port, ':');
-    if (is(a.port, "80") || is(a.port, "443"))
+    if (word_is(a.port, "80") || word_is(a.port, "443"))
         a.port = TEXT("");
-    if (is(a.host, "localhost"))
+    if (word_is(a.host, "localhost"))
         a.host = TEXT("127.0.0.1");
     return a;
 }
 
-static bool lists(struct text addresses, struct text url, bool any_port)
+static bool list_has_address(struct text addresses, struct text url, bool any_port)
 {
     const struct address b = address_of(url);
     while (b.host.n && addresses.n) {
@@ -131,7 +131,7 @@ static bool lists(struct text addresses, struct text url, bool any_port)
 
 bool store_aliases_are_valid(struct text value)
 {
-    for (struct text rest = is(value, "none") ? TEXT("") : value; rest.n;) {
+    for (struct text rest = word_is(value, "none") ? TEXT("") : value; rest.n;) {
         const struct text url = trimmed(split(&rest, ','));
         if (!(begins(url, "http://") || begins(url, "https://") || begins(url, ARN)) || memchr(url.p, ' ', url.n) ||
             !address_of(url).host.n)
@@ -146,9 +146,9 @@ bool store_aliases_are_valid(struct text value)
  * domain of Azure, a jurisdiction of R2. */
 struct service {
     struct text endpoint;
-    const struct cloud *cloud;  /* NULL: an unknown cloud, or the endpoint selects the bucket */
+    const struct cloud *cloud;  /* NULL: an unknown cloud, or the endpoint itself names a bucket or access point */
     struct text realm, account; /* empty: not known */
-    bool is_any;                /* a job has named no endpoint */
+    bool is_any;                /* a job has named no endpoint, so any service matches */
 };
 
 static bool is_of(const struct cloud *c, const char *scheme)
@@ -159,7 +159,7 @@ static bool is_of(const struct cloud *c, const char *scheme)
 static const struct cloud *cloud_at(struct text host)
 {
     for (const struct cloud *c = clouds; c < clouds + array_size(clouds); c++)
-        if (ends_with(host, c->domain) || is(host, c->domain + 1))
+        if (ends_with(host, c->domain) || word_is(host, c->domain + 1))
             return c;
     return NULL;
 }
@@ -167,12 +167,13 @@ static const struct cloud *cloud_at(struct text host)
 static const struct cloud *default_cloud(const struct store_name *s)
 {
     for (const struct cloud *c = clouds; c < clouds + array_size(clouds); c++)
-        if (is(s->scheme, c->scheme) || is(s->family, c->scheme))
+        if (word_is(s->scheme, c->scheme) || word_is(s->family, c->scheme))
             return c;
     return NULL;
 }
 
-/* Strips the labels before the service's label. Returns false if they name another bucket or an access point. */
+/* Strips the labels before the service's label from *host, as "b." from b.s3.amazonaws.com. Returns false if they name
+ * another bucket or an access point. */
 static bool find_service(const struct cloud *c, struct text bucket, struct text *host)
 {
     struct text front = TEXT("");
@@ -190,14 +191,14 @@ static bool find_service(const struct cloud *c, struct text bucket, struct text 
 static bool is_of_s3(struct text host)
 {
     const struct text word = before(before(host, '.'), '-');
-    return (is(word, "s3") || is(word, "s3express")) && !after(host, ".elb.").n && !begins(host, "s3-accesspoint") &&
-           !begins(host, "s3-object-lambda") && !begins(host, "s3-outposts");
+    return (word_is(word, "s3") || word_is(word, "s3express")) && !after(host, ".elb.").n &&
+           !begins(host, "s3-accesspoint") && !begins(host, "s3-object-lambda") && !begins(host, "s3-outposts");
 }
 
 static struct text partition_of(struct text host, struct text region)
 {
     for (size_t i = 0; i < array_size(partitions); i++)
-        if (after(host.n && !is(host, "s3.amazonaws.com") ? host : region, partitions[i]).n)
+        if (after(host.n && !word_is(host, "s3.amazonaws.com") ? host : region, partitions[i]).n)
             return text_of(partitions[i]);
     return TEXT("global");
 }
@@ -213,7 +214,7 @@ static void place_in_azure(const struct store_name *s, struct service *v)
         v->realm = TEXT(AZURE_DOMAIN);
     if (v->realm.n)
         v->cloud = cloud_at(v->realm);
-    if (v->cloud) /* ACCOUNT-secondary and its like are further hosts of the account */
+    if (v->cloud) /* hosts such as ACCOUNT-secondary belong to the same account */
         v->account = before(v->account, '-');
 }
 
@@ -221,7 +222,8 @@ static void place_in_azure(const struct store_name *s, struct service *v)
  * the host of a public cloud does not count as an endpoint. */
 static struct text endpoint_of(const struct store_name *s)
 {
-    const bool in_url = is(s->family, "oss") ? s->any_service : !s->endpoint.n && !cloud_at(address_of(s->host).host);
+    const bool in_url =
+        word_is(s->family, "oss") ? s->any_service : !s->endpoint.n && !cloud_at(address_of(s->host).host);
     return in_url && s->host.n ? s->host : s->endpoint;
 }
 
@@ -236,7 +238,7 @@ static struct service service_of(const struct store_name *s)
     if (at.host.n && v.cloud && v.cloud->service &&
         (at.path.n || !find_service(v.cloud, s->bucket, &at.host) || (is_of(v.cloud, "s3") && !is_of_s3(at.host))))
         v.cloud = NULL;
-    if (is(s->family, "az"))
+    if (word_is(s->family, "az"))
         place_in_azure(s, &v);
     else if (is_of(v.cloud, "s3") && (!v.is_any || s->region.n))
         v.realm = partition_of(at.host, s->region);
@@ -258,13 +260,13 @@ bool store_name_parse(struct text url, struct store_name *ret)
         s.key.n--;
     s.family = s.scheme;
     for (size_t i = 0; i < array_size(spellings); i++)
-        if (is(s.scheme, spellings[i][0]))
+        if (word_is(s.scheme, spellings[i][0]))
             s.family = text_of(spellings[i][1]);
-    if (is(s.family, "oss")) { /* the host is BUCKET.ENDPOINT, and bucket names of OSS have no dots */
+    if (word_is(s.family, "oss")) { /* the host is BUCKET.ENDPOINT, and bucket names of OSS have no dots */
         s.bucket = split(&host, '.');
         s.host = host;
     }
-    if (is(s.family, "az")) { /* CONTAINER@ACCOUNT.DOMAIN */
+    if (word_is(s.family, "az")) { /* CONTAINER@ACCOUNT.DOMAIN */
         s.bucket = split(&host, '@');
         s.account = before(host, '.');
         s.host = s.account.n < host.n ? host : TEXT("");
@@ -281,11 +283,11 @@ static void take_connection_string(struct store_name *s, struct text settings)
     while (settings.n) {
         struct text value = split(&settings, ';');
         const struct text name = trimmed(split(&value, '='));
-        if (is(name, "AccountName") && !s->account.n)
+        if (word_is(name, "AccountName") && !s->account.n)
             s->account = trimmed(value);
-        else if (is(name, "BlobEndpoint") && !s->endpoint.n)
+        else if (word_is(name, "BlobEndpoint") && !s->endpoint.n)
             s->endpoint = trimmed(before(value, '?'));
-        else if (is(name, "EndpointSuffix"))
+        else if (word_is(name, "EndpointSuffix"))
             s->domain = trimmed(value);
     }
 }
@@ -294,17 +296,17 @@ void store_name_set(struct store_name *s, struct text name, struct text value)
 {
     if (!value.n)
         return;
-    if (is(name, "endpoint"))
+    if (word_is(name, "endpoint"))
         s->endpoint = value;
-    else if (is(name, "account"))
+    else if (word_is(name, "account"))
         s->account = value;
-    else if (is(name, "region"))
+    else if (word_is(name, "region"))
         s->region = value;
-    else if (is(name, "aliases"))
+    else if (word_is(name, "aliases"))
         s->aliases = value;
-    else if (is(name, "namenodes"))
+    else if (word_is(name, "namenodes"))
         s->namenodes = value;
-    else if (is(name, "connection_string"))
+    else if (word_is(name, "connection_string"))
         take_connection_string(s, value);
 }
 
@@ -332,8 +334,8 @@ bool store_name_is_within(const struct store_name *s, const struct store_name *t
 
 /* ---- comparing ---- */
 
-/* Compares two stores by the parameter `aliases`. A list of aliases is taken to be complete, so an address that is
- * not in it belongs to another store. */
+/* Decides about two addresses that did not match. If either store has the parameter `aliases`, that list is taken to be
+ * complete, so the stores differ. Otherwise they may still be the same. */
 static enum store_match match_by_aliases(const struct store_name *a, const struct store_name *b)
 {
     return a->aliases.n || b->aliases.n ? STORE_OTHER : STORE_UNSURE;
@@ -343,26 +345,28 @@ static enum store_match match_by_aliases(const struct store_name *a, const struc
  * HTTPS. */
 static enum store_match compare_hosts(const struct store_name *a, const struct store_name *b)
 {
-    const bool other_protocol = !same_word(a->scheme, b->scheme) || is(a->scheme, "hdfs");
+    const bool other_protocol = !same_word(a->scheme, b->scheme) || word_is(a->scheme, "hdfs");
     enum store_match match = STORE_OTHER;
     for (struct text hosts = b->bucket; hosts.n;) {
         const struct text host = split(&hosts, ',');
         const bool any_port = other_protocol || !address_of(host).port.n || !address_of(before(a->bucket, ',')).port.n;
-        if (lists(a->bucket, host, any_port) || lists(a->namenodes, host, false) || lists(a->aliases, host, false))
+        if (list_has_address(a->bucket, host, any_port) || list_has_address(a->namenodes, host, false) ||
+            list_has_address(a->aliases, host, false))
             return STORE_SAME;
-        if (lists(a->bucket, host, true))
+        if (list_has_address(a->bucket, host, true))
             match = match_by_aliases(a, b);
     }
     return match;
 }
 
-/* Returns whether a job means other NameNodes than those of s. Two clusters may give their nameservices the same
- * name. A job's endpoint lists the NameNodes that the job means. */
+/* Returns whether none of the NameNodes in the job's endpoint belongs to store s. The name of the nameservice is not
+ * enough, because two HDFS clusters may use the same name. */
 static bool names_other_namenodes(const struct store_name *job, const struct store_name *s)
 {
     for (struct text hosts = job->endpoint; hosts.n;) {
         const struct text host = split(&hosts, ',');
-        if (lists(s->bucket, host, true) || lists(s->namenodes, host, true) || lists(s->aliases, host, true))
+        if (list_has_address(s->bucket, host, true) || list_has_address(s->namenodes, host, true) ||
+            list_has_address(s->aliases, host, true))
             return false;
     }
     return job->endpoint.n;
@@ -384,10 +388,10 @@ static bool have_same_provider(const struct service *x, const struct service *y)
 static bool show_same_buckets(const struct service *x, const struct service *y)
 {
     const bool same_account = x->account.n && same_word(x->account, y->account);
-    if (lists(x->endpoint, y->endpoint, false))
+    if (list_has_address(x->endpoint, y->endpoint, false))
         return true;
     if (have_same_provider(x, y))
-        return !differ(x->realm, y->realm) && (x->cloud->service || same_account);
+        return !are_known_to_differ(x->realm, y->realm) && (x->cloud->service || same_account);
     return x->realm.n && same_word(x->realm, y->realm) && same_account && /* a private cloud of Azure */
            text_equal(address_of(x->endpoint).port, address_of(y->endpoint).port);
 }
@@ -406,22 +410,23 @@ static bool has_alias(const struct store_name *s, const struct service *other)
 static enum store_match compare_services(const struct store_name *a, const struct store_name *b)
 {
     const struct service x = service_of(a), y = service_of(b);
-    if (differ(x.account, y.account) ||
-        (have_same_provider(&x, &y) ? differ(x.realm, y.realm) : !same_word(a->family, b->family)))
+    if (are_known_to_differ(x.account, y.account) ||
+        (have_same_provider(&x, &y) ? are_known_to_differ(x.realm, y.realm) : !same_word(a->family, b->family)))
         return STORE_OTHER;
     if (show_same_buckets(&x, &y) || has_alias(a, &y) || has_alias(b, &x) || (x.is_any && !x.account.n) ||
         (y.is_any && !y.account.n))
         return STORE_SAME;
     if (x.is_any || y.is_any)
-        return x.account.n && y.account.n && !differ(x.realm, y.realm) ? STORE_SAME : match_by_aliases(a, b);
+        return x.account.n && y.account.n && !are_known_to_differ(x.realm, y.realm) ? STORE_SAME
+                                                                                    : match_by_aliases(a, b);
     if (x.cloud && y.cloud)
         return have_same_provider(&x, &y) ? match_by_aliases(a, b) : STORE_OTHER;
-    return x.endpoint.n || y.endpoint.n || differ(x.realm, y.realm) ? match_by_aliases(a, b) : STORE_SAME;
+    return x.endpoint.n || y.endpoint.n || are_known_to_differ(x.realm, y.realm) ? match_by_aliases(a, b) : STORE_SAME;
 }
 
 enum store_match store_compare(const struct store_name *a, const struct store_name *b)
 {
-    if (is(a->family, "hdfs") && is(b->family, "hdfs"))
+    if (word_is(a->family, "hdfs") && word_is(b->family, "hdfs"))
         return compare_clusters(a, b);
     return text_equal(a->bucket, b->bucket) ? compare_services(a, b) : STORE_OTHER;
 }

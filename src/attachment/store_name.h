@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The identity of a store: a service, an account and a bucket. A URL gives only some of these, and parameters give the
- * rest. Routing, attaching and copying all compare stores with store_compare(). A store_name borrows its texts. */
+/* Identifies a store by its service, account and bucket, to tell whether two URLs mean the same data. A URL gives only
+ * some of these, and parameters give the rest. The mapping of URLs to paths, attaching and copying all use
+ * store_compare(). A store_name borrows its texts. */
 #pragma once
 
 #include "wire/message.h"
@@ -14,7 +15,7 @@ struct store_name {
     struct text host;           /* the service's host, if a URL of Azure or OSS names it */
     struct text domain;         /* Azure's domain, from a connection string. The endpoint takes precedence */
     struct text region;         /* Amazon's region, because its partitions have separate bucket namespaces */
-    bool is_masked;             /* there is a connection string that we cannot read */
+    bool is_masked;             /* the store has a connection string, but its value is masked */
     struct text aliases, namenodes;
     bool any_service; /* an empty endpoint or account matches any, as in a job that names none */
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Estimates the savings of the cache (store_savings.h). A file of up to 1 MiB counts whole at each open. Only the high
- * figure covers reads that the kernel's cache or passthrough has served. */
+/* Estimates the store's fees that the cache has saved (store_savings.h). A file of up to 1 MiB counts as fully read at
+ * each open. Only the high estimate includes reads that the kernel's page cache or FUSE passthrough has served. */
 #include "attachment/store_savings.h"
 
 #include "base/cleanup.h"
@@ -33,8 +33,8 @@ static uint64_t cost_of_reads(const struct store_prices *prices, union store_usa
     return store_cost(prices, &u);
 }
 
-/* Returns the share of the usage that `part` is charged for. Bytes that no client miss has caused come from loads,
- * prefetching or listings. */
+/* Returns the fraction of the store's usage that the reads in `part` are charged for. They pay for their own cache
+ * misses. Downloads that no miss has caused (loads, prefetching, listings) are shared by the bytes read. */
 static double share_of(const union store_usage *usage, const struct rec_served *all, const struct rec_served *part)
 {
     const double fetched = (double)max(max(usage->downloaded, all->fetched_bytes), (uint64_t)1);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tiers, and the parameters of an attachment that say how workers cache it: tier, cache_share, ttl and evict (docs/operating/disks.md). */
+/* Parses the tiers of cache media (memory, SSD, HDD), and the parameters of an attachment that say how workers cache
+ * it: tier, cache_share, ttl and evict (docs/operating/disks.md). */
 #pragma once
 
 #include <stdbool.h>
@@ -35,7 +36,7 @@ const char *tier_set_format(unsigned set, char out[TIER_SET_TEXT]);
 #define ATTACHMENT_TTL   "ttl"
 #define ATTACHMENT_EVICT "evict"
 
-/* All zero: no parameter is set. */
+/* An attachment's cache parameters. All zero: none is set. */
 struct attachment_cache {
     uint8_t tiers;         /* the set of allowed tiers, one bit each */
     uint8_t share_percent; /* the part of each volume that the attachment may fill */
@@ -43,8 +44,8 @@ struct attachment_cache {
     uint64_t evict_bytes; /* the parameter evict, which only scratch space has */
 };
 
-/* Returns 1 if `name` is one of the four parameters, and then sets its field. An empty value selects the default.
- * Errors: -EINVAL, and *expected (may be NULL) describes the valid values. */
+/* Applies one of the parameters tier, cache_share, ttl and evict, and returns 1. Returns 0 for any other name. An empty
+ * value selects the default. Errors: -EINVAL, and *expected (may be NULL) describes the valid values. */
 int attachment_cache_set(struct attachment_cache *c, struct text name, struct text value, const char **expected);
 
 bool attachment_is_cache_param(struct text name);
