@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A key file has one key a line (auth_key.h); the first is preferred. Empty lines and lines that begin with '#' are
- * ignored. In the file of a cluster key, a line "closed" or "tls" sets the cluster's access mode from its first start
- * on.
+ * Reads and writes the files that hold cluster keys and client keys. A key file has one key a line (auth_key.h); the
+ * first is preferred. Empty lines and lines that begin with '#' are ignored. In the file of a cluster key, a line
+ * "closed" or "tls" sets the cluster's access mode from its first start on.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creates, derives and parses keys, and proves and encrypts with them (auth_key.h). */
+/* Creates, derives and parses authentication keys, and computes HMACs and AES-SIV with them (auth_key.h). */
 #include "auth/auth_key.h"
 
 #include <assert.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A key is an id and a secret of 256 bits. As text it is ID:SECRET, and the two parts can serve as AWS_ACCESS_KEY_ID and
+ * Creates the keys that authenticate Curvine's programs, and computes HMACs and encrypts with them. A key is an id and
+ * a secret of 256 bits. As text it is ID:SECRET, and the two parts can serve as AWS_ACCESS_KEY_ID and
  * AWS_SECRET_ACCESS_KEY:
  *
  *      CV 3F09A1 5D41402ABC4B 7E2C9B10F3D8 : 64 hexadecimal digits
@@ -48,11 +49,11 @@ void auth_key_new_cluster(struct auth_key *ret);
 /* Derives the key with this id, which `cluster` has issued. The id may also be that of `cluster` itself. */
 void auth_key_derive(const struct auth_key *cluster, struct text id, struct auth_key *ret);
 
-/* Errors: -CV_KEY_BAD. */
+/* Parses "ID:SECRET". Errors: -CV_KEY_BAD. */
 int auth_key_parse(struct text text, struct auth_key *ret);
 char *auth_key_format(const struct auth_key *k, char out[AUTH_KEY_TEXT]);
 
-/* Computes the HMAC-SHA-256 of a message, under a key that serves this purpose alone. */
+/* Computes the HMAC-SHA-256 of a message, under a subkey that is derived from k for this purpose alone. */
 void auth_key_prove(const struct auth_key *k, const char *purpose, struct text message, uint8_t ret[AUTH_PROOF_SIZE]);
 /* Verifies a proof of auth_key_prove() in constant time. */
 bool auth_key_check(const struct auth_key *k, const char *purpose, struct text message, struct text proof);

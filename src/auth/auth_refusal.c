@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queues refusals for the audit log, and drops repeated ones (auth_refusal.h). */
+/* Queues refused connections and requests for the audit log, and drops repeated ones (auth_refusal.h). */
 #include "auth/auth_refusal.h"
 
 #include <pthread.h>
@@ -60,7 +60,7 @@ void auth_refusal_note(const struct rec_refusal *refusal)
     all.count += kept;
     all.skipped = kept ? 0 : all.skipped + fresh;
     pthread_mutex_unlock(&all.lock);
-    if (kept || (fresh && (r.skipped & (r.skipped - 1)) == 0)) /* a flood is logged at powers of two */
+    if (kept || (fresh && (r.skipped & (r.skipped - 1)) == 0)) /* while the queue is full, log only at powers of two */
         log_warn(-(int)r.error, "refused " TEXT_FMT " (" TEXT_FMT ") of " TEXT_FMT " on " TEXT_FMT, TEXT_ARG(r.op),
                  TEXT_ARG(r.about), TEXT_ARG(r.address), TEXT_ARG(r.host));
 }

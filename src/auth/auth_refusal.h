@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queues refusals for the audit log. A daemon notes them here, and passes them to the leader when it checks in
- * (settings/check_in.h). A refusal that repeats a recent one is left out, since refused programs retry. Any thread. */
+/* Queues refused connections and requests for the audit log. A daemon notes them here, and passes them to the leader
+ * when it checks in (settings/check_in.h). A refusal that repeats a recent one is left out, since refused programs
+ * retry. Any thread. */
 #pragma once
 
 #include "wire/message.h"

@@ -60,7 +60,7 @@ int auth_permits(const struct auth_principal *p, uint16_t type)
     bool by_role = p->role < AUTH_DAEMON && row.who & 1u << p->role;
     if (by_role && (!p->subtree || row.scope == SCOPE_PART))
         return 0;
-    if (!message_desc(type)) /* an unknown message gets its own error, so that a newer client falls back */
+    if (!message_desc(type)) /* a distinct error lets a newer client fall back to an older message */
         return -CV_UNKNOWN_MESSAGE;
     if (p->proof != AUTH_BY_CLIENT_KEY)
         return p->proof == AUTH_BY_KERNEL ? -EPERM : -CV_KEY_NEEDED;

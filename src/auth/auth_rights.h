@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The identity of a connection's peer, and the messages that it may send (auth_rights.def). Pure functions. */
+/* Describes the authenticated peer of a connection (its principal), and decides by auth_rights.def which messages it
+ * may send. Does no I/O. */
 #pragma once
 
 #include "auth/auth_key.h"
@@ -15,13 +16,13 @@ enum auth_proof {
 struct auth_principal {
     enum auth_proof proof;
     enum auth_role role;
-    uint64_t holder; /* the holder of the peer's key (wire/access.h) */
+    uint64_t holder; /* a hash of the name under which the peer's key was issued (wire/access.h) */
     char key[AUTH_ID_SIZE + 1], name[AUTH_NAME_MAX + 1];
     uint64_t subtree; /* the inode of the directory to which the key is confined; 0: the whole namespace */
     enum auth_squash squash;
-    uint32_t uid, gid; /* with AUTH_BY_KERNEL the peer's ids, otherwise the ids of squashed users */
+    uint32_t uid, gid; /* with AUTH_BY_KERNEL the peer's ids, otherwise the ids to which squashing maps its users */
     bool encrypted;
-    bool knows_keys; /* the peer's program supports this handshake */
+    bool knows_keys; /* the peer's program is new enough to support authentication by keys */
     bool loopback;   /* the peer has connected by TCP from this host */
 };
 
@@ -46,7 +47,7 @@ enum auth_role auth_role_of(const char *name);
  * -CV_UNKNOWN_MESSAGE. */
 int auth_permits(const struct auth_principal *p, uint16_t type);
 
-/* The further right that a worker's client needs for a message. */
+/* The right on the addressed file or job that a client needs for a request to a worker, in addition to its role. */
 enum auth_need {
     NEED_NOTHING = 0,
     NEED_STAT = FILE_STAT,

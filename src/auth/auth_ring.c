@@ -35,7 +35,7 @@ struct auth_ring {
     enum access_mode stored; /* the mode in access_path; only the thread of auth_ring_obey() uses it */
     int store_error;
     pthread_mutex_t lock; /* guards the fields below */
-    bool mode_is_set;     /* the mode no longer follows the key files */
+    bool mode_is_set;     /* the access mode was set explicitly, so the key files no longer change it */
     struct source sources[SOURCES_MAX];
     struct auth_file *files; /* the keys of each source, in a mapping that core dumps omit */
     unsigned count;
@@ -185,8 +185,8 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     return 0;
 }
 
-/* Adds the user's client.key as a source, if it exists. That is checked only now, because a home directory may hang
- * later. */
+/* Adds the user's client.key as a source, if it exists. Its existence is checked only once, at the start, because a
+ * home directory on a network file system may hang later. */
 static int add_home(struct auth_ring *r)
 {
     const char *configs = unless_empty(getenv("XDG_CONFIG_HOME")), *home = unless_empty(getenv("HOME"));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The key ring of one program: its keys, its certificates, and whether the cluster is closed. A ring
+ * Holds a program's keys and certificates, and the cluster's access mode (open, closed or tls), in a *key ring*. A ring
  * reads its files again while it is in use, so new keys and certificates need no restart. If a file is missing or
  * damaged, the ring keeps its previous content. The keys lie in memory that core dumps leave out. Any thread. NULL is a
  * ring of an open cluster without keys.
@@ -9,8 +9,9 @@
  *
  *      the option key, the option key_file, $CURVINE_KEY, $CURVINE_KEY_FILE, cluster.key_file
  *
- * If none is, it uses the first key of the cluster that it finds in cluster.key beside its configuration, ~/.config/curvine/client.key, and
- * client.key beside its configuration. Wherever the key is from, every server on TCP must then prove it, too.
+ * If none is, it uses the first key of the cluster that it finds in cluster.key beside its configuration,
+ * ~/.config/curvine/client.key, and client.key beside its configuration. Once a client has a key, every server on TCP
+ * must prove that it knows that key too.
  */
 #pragma once
 
@@ -50,23 +51,24 @@ int auth_cluster_key_path(const struct config *config, const char *config_path, 
 uint64_t auth_ring_refresh(struct auth_ring *r, uint32_t age_ms);
 
 enum access_mode auth_ring_mode(const struct auth_ring *r); /* never returns ACCESS_UNSET */
-/* Sets the mode that a master has found in its namespace, before it serves. Any thread; the next auth_ring_obey()
- * stores it. */
+/* Sets the access mode that a master has found in its namespace, before it serves. Any thread. The next
+ * auth_ring_obey() writes the mode to disk. */
 void auth_ring_adopt(struct auth_ring *r, enum access_mode mode);
-/* Sets the mode that an authenticated server has reported. Daemons ignore it. */
+/* On a client, sets the access mode that an authenticated server has reported. Daemons ignore the call. */
 void auth_ring_receive_mode(struct auth_ring *r, enum access_mode mode);
-/* Sets the mode that the leader has reported, which may be ACCESS_UNSET. A daemon stores its mode, so this may wait for
- * the disk. Clients ignore it. */
+/* On a daemon, sets the access mode that the leader has reported, which may be ACCESS_UNSET. The daemon stores its mode
+ * in a file, so this may wait for the disk. Clients ignore the call. */
 void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
 
-/* Notes the daemon's new data directory. Call it on the thread that calls auth_ring_obey(). */
+/* Sets the data directory in which a daemon stores its access mode. Call it on the thread that calls
+ * auth_ring_obey(). */
 void auth_ring_move(struct auth_ring *r, const char *data_dir);
 
 bool auth_ring_has_key(struct auth_ring *r);
 /* Returns the file from which a daemon has its cluster key, or NULL. */
 const char *auth_ring_cluster_file(struct auth_ring *r);
-/* Chooses the key for a server with these issuers. A key that was named is chosen in any case. Returns false if there
- * is none. */
+/* Chooses the key to present to a server. `issuers` lists the issuer ids of that server's cluster keys. A key that the
+ * user has named is chosen in any case. Returns false if there is none. */
 bool auth_ring_choose(struct auth_ring *r, struct text issuers, struct auth_key *ret);
 /* Returns the concatenated issuers of the ring's cluster keys. The first one issues new keys. The result borrows
  * from `out`. */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The certificates of one program, and its contexts for TLS 1.3. The handshake binds the proofs of both ends to the TLS session
- * (rpc/rpc_handshake.h). So a certificate need not be checked, and a daemon without one makes its own in memory. With a site's authority,
- * clients check the chain and the name as well. The owner does the locking.
+ * Loads a program's certificates, and creates its sessions of TLS 1.3. The handshake binds the key proofs of both ends
+ * to the TLS session (rpc/rpc_handshake.h). So a certificate need not be checked, and a daemon without one makes its
+ * own in memory. With a site's certificate authority, clients check the chain and the name as well. The caller does the
+ * locking.
  */
 #pragma once
 
@@ -30,7 +31,7 @@ int auth_tls_load(struct auth_tls *t);
 /* Creates a client's session if `host` is given, else a server's. Returns NULL after a failure, which it logs. */
 struct ssl_st *auth_tls_session(struct auth_tls *t, const char *host);
 
-/* Returns the time from which cv health warns of a certificate with this lifetime. */
+/* Returns when cv health begins to warn that a certificate with this lifetime will expire. */
 uint64_t auth_tls_warn_ns(uint64_t begins_ns, uint64_t ends_ns);
 
 /* Returns the reason of OpenSSL's last failure on this thread, as a static text. */

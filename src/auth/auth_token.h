@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A token lets its bearer use a key at a gateway's WebHDFS until some time. It does not reveal the secret, and is
- * invalid once the key is. It has the form of Hadoop's delegation tokens: identifier, password, kind and service, each
- * after its length, in URL-safe Base64. The identifier is the key's id and the token's expiry; the password proves it.
- * Some clients of a model hub send only tokens of "hf_" and letters or digits. For them a token is that prefix, then
- * identifier and password in hex. Any thread.
+ * Creates and verifies bearer tokens, which let their holder use a key at a gateway's WebHDFS until they expire. A
+ * token does not reveal the secret, and is invalid once the key is. It has the form of Hadoop's delegation tokens:
+ * identifier, password, kind and service, each after its length, in URL-safe Base64. The identifier is the key's id and
+ * the token's expiry, and the password is its HMAC. Some clients of a model hub send only tokens of "hf_" and letters
+ * or digits. For them a token is that prefix, then identifier and password in hex. Any thread.
  */
 #pragma once
 
@@ -24,6 +24,6 @@ struct auth_token {
 char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *service, bool tls,
                       char out[AUTH_TOKEN_TEXT]);
 char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, char out[AUTH_TOKEN_TEXT]);
-/* Parses either form. Returns false if the text is no token of ours. */
+/* Parses a token in Hadoop's form or in the "hf_" form. Returns false if the text is no token of ours. */
 bool auth_token_parse(const char *text, struct auth_token *ret);
 bool auth_token_check(const struct auth_token *t, const struct auth_key *k);

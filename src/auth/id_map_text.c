@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses and prints the id map of a key (id_map_text.h). */
+/* Parses and prints the map that translates a client's uids and gids into the cluster's (id_map_text.h). */
 #include "auth/id_map_text.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-/* Moves *text past the number and the character after it. Returns that character, or -1. */
+/* Parses a number, and moves *text past it and the character after it. Returns that character, or -1 if there is no
+ * valid number. */
 static int take_number(const char **text, uint32_t *ret)
 {
     char *end;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses and prints the id map of a key, in the form that users write. */
+/* Parses and prints a key's id map, which translates a client's uids and gids into the cluster's, in the form that
+ * users write. */
 #pragma once
 
 #include "wire/id_map.h"
