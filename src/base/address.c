@@ -21,7 +21,8 @@ int address_split(const char *text, uint16_t default_port, char host[ADDRESS_HOS
     } else {
         colon = strrchr(text, ':');
         end = colon ? colon : text + strlen(text);
-        if (memchr(text, ':', (size_t)(end - text))) /* in a bare IPv6 address, the port is ambiguous */
+        /* Refuse an IPv6 address without brackets: its port is ambiguous. */
+        if (memchr(text, ':', (size_t)(end - text)))
             return -EINVAL;
     }
     if (end - text >= ADDRESS_HOST_MAX)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads files of keys and certificates in the encodings that editors and tools produce. Only their ASCII matters.
- * Comments may be in any encoding. */
+/* Reads PEM files of keys and certificates, in any text encoding that editors and tools produce. Only their ASCII
+ * matters, so comments in them may be in any encoding. */
 #pragma once
 
 #include "base/text.h"

@@ -12,7 +12,8 @@ static inline uint64_t bits_run(uint32_t first, uint32_t count)
     return !count ? 0 : (count >= 64 ? ~0ull : (1ull << count) - 1) << first;
 }
 
-/* Returns the set of the pieces, of `piece` bytes each, that the n bytes from `offset` on touch. */
+/* Divides a range into units of `piece` bytes, and returns the set of the units that the n bytes from `offset` on
+ * touch. */
 static inline uint64_t bits_touched(uint32_t offset, uint32_t n, uint32_t piece)
 {
     return n ? bits_run(offset / piece, (offset + n - 1) / piece - offset / piece + 1) : 0;

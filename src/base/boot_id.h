@@ -4,7 +4,7 @@
 
 #include "base/uuid.h"
 
-/* Errors: those of open(2) and read(2); -EINVAL the kernel's text is not a UUID. */
+/* Reads the boot id. Errors: those of open(2) and read(2); -EINVAL the kernel's text is not a UUID. */
 int boot_id_read(struct uuid *ret);
 
 /* Formats the id into `out`, or "" if it cannot be read. Returns `out`. */

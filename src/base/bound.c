@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The values of the bounds, and CV_TEST_BOUNDS (bound.h). */
+/* Holds the size limits of caches, tables and queues, and lowers them for tests as CV_TEST_BOUNDS says (bound.h). */
 #include "base/bound.h"
 
 #include <ctype.h>

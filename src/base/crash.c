@@ -60,8 +60,8 @@ void crash_report(const siginfo_t *info)
     backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), STDERR_FILENO);
 }
 
-/* Reports the crash. After the return, a fault happens again, so the earlier handler and the core dump get the place
- * of the fault. */
+/* Restores the previous handler, and reports the crash. On return the faulting instruction runs again, so that handler
+ * and the core dump see the real place of the fault. */
 static void on_signal(int number, siginfo_t *info, void *context)
 {
     (void)sigaction(number, &signals[index_of(number)].before, NULL);
@@ -77,7 +77,7 @@ void crash_report_init(const char *program)
     program_name = program;
     test_log = secure_getenv("CV_TEST_CRASH_LOG");
     void *frame;
-    (void)backtrace(&frame, 1); /* the first call loads a library, which the handler must not do */
+    (void)backtrace(&frame, 1); /* load backtrace()'s library now, since a signal handler must not do that */
     const struct sigaction action = {.sa_sigaction = on_signal, .sa_flags = SA_SIGINFO | SA_ONSTACK};
     for (size_t i = 0; i < array_size(signals); i++)
         (void)sigaction(signals[i].number, &action, &signals[i].before);

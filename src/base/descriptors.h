@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How a process divides its limit of open files. Each use that grows with the load gets a share of the soft limit, and
- * stays within it. The rest is for descriptors that cannot wait or be closed: loops, listeners, logs, and the files of
- * RocksDB. In the library, the rest is left to the program.
+ * Divides a process's limit of open files into budgets. Each use that grows with the load gets a *share* of the soft
+ * limit, and stays within it. The rest is for descriptors that cannot wait or be closed: loops, listeners, logs, and
+ * the files of RocksDB. In libcurvine, the rest is left to the application.
  *
  * The counts cover the whole process, however many handles and loops it has. Any thread may call these functions.
  */
@@ -40,20 +40,20 @@ void descriptors_raise_limit(enum descriptor_program program);
 uint64_t descriptors_original_limit(void);
 void descriptors_restore_limit(void); /* restores the original limit; call it between fork() and exec() */
 
-/* Returns the share, at least 1, of the limit that descriptors_refresh() last read. */
+/* Returns how many descriptors this use may have, at least 1, by the limit that descriptors_refresh() last read. */
 uint32_t descriptors_share(enum descriptor_use use);
 /* Rereads the limit, which a program may change while it uses the library. This makes a system call, so call it only
  * before opening a descriptor. */
 void descriptors_refresh(void);
 
 void descriptors_add(enum descriptor_use use, int count);
-/* Returns the unused part of the share; negative if it is exceeded. */
+/* Returns how many more descriptors this use may open; negative if it is over its budget. */
 int64_t descriptors_left(enum descriptor_use use);
 void descriptors_reset_counts(void); /* call it in a forked child, which cannot use its parent's handles */
 
-/* Returns how long a connection may stay idle if its pool has space for `space` more: a minute, a second if the pool is
- * full, and 0 if it is overfull. So busy connections replace idle ones, without a list that all loops would have to
- * share. Callers check once every descriptors_idle_ns(0). */
+/* Returns how long a connection may stay idle if its budget allows `space` more descriptors: a minute, a second if the
+ * budget is used up, and 0 if it is exceeded. So busy connections replace idle ones, without a list that all loops
+ * would have to share. Callers check once every descriptors_idle_ns(0). */
 uint64_t descriptors_idle_ns(int64_t space);
 
 /* Returns whether a new descriptor is in the last eighth of the limit. The kernel gives out the lowest free number, so

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Classifies the errors of file operations: a failed disk, or a passing shortage (disk_error.h). */
+/* Classifies the errors of file operations: a failed disk, or a temporary shortage of descriptors or memory
+ * (disk_error.h). */
 #include "base/disk_error.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small local files that are read whole and replaced whole. These calls wait for the disk. */
+/* Reads small local files whole, and replaces them atomically. These calls wait for the disk. */
 #pragma once
 
 #include <fcntl.h>
@@ -27,5 +27,5 @@ struct file_content {
 int file_replace(int dir_fd, const char *path, const struct file_content *content);
 int file_replace_in(const char *dir, const char *name, const struct file_content *content);
 
-/* Makes the names in a directory durable. */
+/* Calls fsync() on a directory, so that its entries survive a power cut. */
 int file_sync_dir(const char *dir);

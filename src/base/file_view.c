@@ -12,8 +12,8 @@
 #include "base/cleanup.h"
 
 #define FDS_MAX       (1 << 17)
-#define VIEWS_MAX     16384 /* views of a process: a quarter of the default of vm.max_map_count */
-#define QUESTIONS_MIN 16    /* queries before a file gets a view, or a larger one */
+#define VIEWS_MAX     16384 /* the most cached mappings of a process: a quarter of the default vm.max_map_count */
+#define QUESTIONS_MIN 16    /* queries of a file before it gets a cached mapping, or a larger one */
 #define BYTES_MIN     (64ull << 20)
 
 struct view {
@@ -36,8 +36,8 @@ static struct descriptor *descriptor_of(int fd)
     return fd >= 0 && fd < FDS_MAX ? &descriptors[fd] : NULL;
 }
 
-/* Returns the limit for all views: an eighth of the address space. The address of a stack variable approximates the
- * size of that space. */
+/* Returns the most bytes of all cached mappings: an eighth of the address space. The address of a stack variable
+ * approximates the size of that space. */
 static uint64_t bytes_max(void)
 {
     struct rlimit limit;
@@ -70,7 +70,7 @@ void file_view_allow(int fd)
     struct descriptor *d = descriptor_of(fd);
     if (!d)
         return;
-    assert(!d->view); /* an old view would map another file */
+    assert(!d->view); /* a mapping left from this descriptor number would be of another file */
     d->questions = 0;
     d->allowed = true;
 }

@@ -12,14 +12,16 @@ void heap_limit_arenas(void)
     mallopt(M_ARENA_MAX, (int)host_defaults()->malloc_arenas);
 }
 
-/* mallopt(3): when a mapped chunk is freed, malloc keeps up to twice its size from then on. A setting would end that adaptation. */
+/* Raises malloc's trim threshold by freeing one large chunk: malloc then keeps up to twice that size (mallopt(3)).
+ * Setting the threshold directly would turn off its dynamic adjustment. */
 void heap_keep_free(size_t bytes)
 {
     void *volatile chunk = malloc(bytes / 2);
     free(chunk);
 }
 
-/* A trim locks one arena at a time. The pause keeps that below a thousandth of the time, however large the heap is. */
+/* A trim locks one arena at a time. The next one waits 1,000 times as long as this one took, so trims take less than a
+ * thousandth of the time, however large the heap is. */
 void heap_trim_if_due(uint64_t *due_ns)
 {
     const uint64_t began_ns = clock_ns();

@@ -11,6 +11,7 @@
 #define HEAP_TRIM_MS 10000 /* the least time between two trims of the heap */
 
 void heap_limit_arenas(void); /* call it before the second thread starts */
-/* Makes free() leave so many bytes at the top of an arena. Otherwise short-lived buffers would get new pages each time. */
+/* Makes free() keep up to so many bytes at the top of an arena, so that short-lived buffers need no new pages each
+ * time. */
 void heap_keep_free(size_t bytes);
 void heap_trim_if_due(uint64_t *due_ns);

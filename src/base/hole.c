@@ -15,8 +15,8 @@ static bool is_zero(const uint8_t *p, uint32_t n)
     return p[0] == 0 && memcmp(p, zeros, min(n, SAMPLE)) == 0;
 }
 
-/* Queries the file system for a hole at this offset. With larger pages, the zeros after a truncation count as data
- * up to the end of their page. */
+/* Returns whether the file has a hole at this offset. On a host with pages above 4 KiB, also checks the next page,
+ * since the zeros after a truncation count as data up to the end of their page. */
 static bool is_hole(int fd, uint64_t offset)
 {
     const off_t at = (off_t)offset, page = getpagesize(), next = (at + page - 1) / page * page;
@@ -33,7 +33,8 @@ bool hole_was_read(int fd, uint64_t offset, const uint8_t *p, uint32_t n)
             return true;
         in_zeros = zero;
     }
-    /* The page in which the file was truncated ends with zeros, and the hole follows it. */
+    /* Also check zeros at the very end of the read. They may be the rest of the page in which the file was truncated,
+     * and then the hole begins at the next page. */
     return !in_zeros && n >= SAMPLE && is_zero(p + n - SAMPLE, SAMPLE) &&
            is_hole(fd, (offset + n + PAGE - 1) / PAGE * PAGE);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Detects reads from holes. A cached file that is truncated and then written further on has a hole where content was.
- * Reading it gives zeros and no error. So readers query the file system about zeros that could be such a hole. */
+/* Detects that a read of a cache file has returned zeros from a hole instead of data. A cache file that is truncated
+ * and then written further on has a hole where content was, and reading it gives no error. So when a read returns
+ * zeros, we ask the file system whether they are a hole. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The cores and memory that this process may use, and all defaults that follow from them.
+ * Finds the cores and memory that this process may use, and derives the defaults of thread counts and cache sizes from
+ * them.
  *
  * Tests simulate another host: CV_TEST_HOST=64,512 in the environment of any program means 64 cores and 512 GiB.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Annotations for the thread sanitizer. It knows that send(2) happens before the recv(2) of its bytes, but it needs
- * these macros for io_uring and splice(2). */
+/* Tells the thread sanitizer that a send happens before the receive of its bytes. It knows that for send(2) and
+ * recv(2), but needs these macros for io_uring and splice(2). */
 #pragma once
 
 #include <unistd.h>

@@ -21,8 +21,8 @@ void link_table_fini(struct link_table *t); /* does not free the elements */
 void link_table_add(struct link_table *t, struct link *l, uint64_t key);
 void link_table_remove(struct link_table *t, struct link *l);
 
-/* link_table_find() returns the first link with this key, and the next function the following one with the key of l,
- * or NULL. */
+/* link_table_find() returns the first element with this key, and link_table_next() the next one with the key of l. Both
+ * return NULL if there is none. */
 struct link *link_table_find(const struct link_table *t, uint64_t key);
 static inline struct link *link_table_next(const struct link *l)
 {

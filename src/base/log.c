@@ -135,7 +135,7 @@ static int line_prefix(char *line, size_t size, enum log_level level, enum style
 static void emit(enum log_level level, int r, const char *format, va_list args)
 {
     char line[2048], raw[sizeof(line)];
-    size_t size = sizeof(line) - 1; /* the newline always fits */
+    size_t size = sizeof(line) - 1; /* leave a byte for the newline */
     int saved_errno = errno;
     enum style s = line_style();
     const size_t prefix = (size_t)line_prefix(line, size, level, s);
@@ -145,7 +145,7 @@ static void emit(enum log_level level, int r, const char *format, va_list args)
         m = snprintf(raw + n, size - n, ": %s (%s)", cv_error_text(r), cv_error_name(r));
         n = min(n + (size_t)max(m, 0), size - 1);
     }
-    for (size_t i = 0; i < n; i++) /* one event is one line, whatever a file name holds */
+    for (size_t i = 0; i < n; i++) /* replace control characters, so that a file's name cannot split the line */
         if (raw[i] == '\n')
             raw[i] = ' ';
     n = prefix + printable_copy((struct text){raw, (uint32_t)n}, line + prefix, size - prefix);
@@ -184,6 +184,6 @@ _Noreturn void log_fatal(int r, const char *format, ...)
     va_end(args);
     if (r == -EIO || r == -ENOSPC || r == -EROFS || r == -EDQUOT)
         signal(SIGABRT,
-               SIG_DFL); /* a failed disk is not reported as a crash (crash.h), so the line above stays the last */
+               SIG_DFL); /* a failed disk is no crash: skip the report of crash.h, so that our error is the last line */
     abort();
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The log: one line per event on stderr. Under systemd, lines carry the <level> prefix that journald reads. Elsewhere
- * they have a time and the level, coloured on a terminal. The level may change while running (log_set_level, any
- * thread).
+ * Writes the log: one line per event on stderr. Under systemd, lines carry the <level> prefix that journald reads.
+ * Elsewhere they have a time and the level, coloured on a terminal. The level may change while running (log_set_level,
+ * any thread).
  *
  * Only the code that decides what to do about an error logs it, once: "return log_error(r, "open '%s'", path);" logs
  * "open '/x': no such file or directory (ENOENT)" and returns r. Lines are lower case, and begin with the action that
@@ -21,7 +21,7 @@ enum log_level log_get_level(void);       /* any thread may call this */
 /* Sets the name shown in each line, usually the program's. The string is not copied. */
 void log_set_name(const char *name);
 
-/* Installs a callback. From now on tap() also gets each warning and error too, on the thread that logs it. */
+/* Installs a callback that also gets each warning and error, on the thread that logs it. */
 void log_set_tap(void (*tap)(enum log_level level, int r, const char *text, size_t n));
 
 /* Redirects the log. From now on sink() gets each line in place of stderr, without time and name. NULL restores

@@ -25,7 +25,8 @@ static int query_root(const char *point)
     return statx(AT_FDCWD, point, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
 }
 
-/* Runs in the child, which may call only async-signal-safe functions. If it hangs, it must not hold our output open. */
+/* Makes the query in the forked child, which may call only async-signal-safe functions. Closes stdout and stderr first,
+ * so that a child that hangs does not hold them open. */
 static void run_in_child(int (*question)(const char *), const char *point, int response_fd)
 {
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
@@ -54,7 +55,8 @@ static int probe(int (*question)(const char *), const char *point, uint32_t wait
         error = EIO;
     close(pair[0]);
     if (pid > 0) {
-        /* A child that hangs in the kernel cannot be waited for. It exits when the mount's server responds or ends. */
+        /* After a timeout, do not wait for the child, which may hang in the kernel. It exits when the mount's server
+         * responds or ends. */
         kill(pid, SIGKILL);
         waitpid(pid, NULL, error == ETIMEDOUT ? WNOHANG : 0);
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The spellings of a path of the namespace that cv and the library share. */
+/* Converts the ways to write a path of Curvine's namespace (":/x", "cv:///x") into a plain path, for cv and
+ * libcurvine. */
 #pragma once
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The limits for the headers that an upload can give an object. The gateway refuses other headers before it
- * acknowledges a write. */
+/* Validates the HTTP headers that an S3 client may store with an object, and defines their limits. The gateway refuses
+ * other headers before it acknowledges a write. */
 #pragma once
 
 #include <string.h>

@@ -15,7 +15,7 @@
 #include "base/file_view.h"
 
 #define STEP_PAGES   256
-#define UID_UNMAPPED 65534 /* how a user namespace shows an owner over whom its root has no power */
+#define UID_UNMAPPED 65534 /* the uid that a user namespace shows for an unmapped owner; its root has no rights there */
 
 #if !defined(SYS_cachestat) && (defined(__x86_64__) || defined(__aarch64__) || defined(__powerpc64__))
 #define SYS_cachestat 451
@@ -58,7 +58,8 @@ static bool cachestat_has(int fd, uint64_t offset, size_t n)
             cachestat_works = true;
         return counts[0] == (offset + n - 1) / page - offset / page + 1;
     }
-    /* EOPNOTSUPP and EBADF concern only this file. A seccomp filter may give any other error. */
+    /* Stop using cachestat(2) after any error that a seccomp filter may have given. Only EOPNOTSUPP and EBADF concern
+     * just this file. */
     if (errno != EOPNOTSUPP && errno != EBADF) {
         refused = true;
         cachestat_works = false;

@@ -22,8 +22,8 @@ void page_cache_query_under_filter(void);
  * returns false if the kernel refuses the query. `mapped` is where the caller has mapped these bytes, or NULL. */
 bool page_cache_has(int fd, uint64_t offset, size_t n, const void *mapped);
 
-/* Like page_cache_has(), for a caller to whom a wrong "no" costs only time. Where cachestat(2) works, a "no" takes one
- * call instead of three. */
+/* Like page_cache_has(), but may wrongly return false, for a caller to whom that costs only time. Where cachestat(2)
+ * works, a false result then takes one system call instead of three. */
 bool page_cache_surely_has(int fd, uint64_t offset, size_t n);
 
 /* Returns whether the kernel has cachestat(2) and this process may call it. */

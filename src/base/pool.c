@@ -8,7 +8,7 @@
 #include "base/bound.h"
 #include "base/list.h"
 
-/* Objects start one maximal alignment after the slab's link. */
+/* The bytes at the start of a slab that link it to the next one, padded so that the objects are aligned. */
 #define SLAB_HEAD (sizeof(max_align_t))
 
 /* ---- sanitizer builds: an allocation for each object, on a list while it is in use ---- */

@@ -56,8 +56,8 @@ static __attribute__((format(printf, 2, 0))) int format_again(char **ret, const 
     return n;
 }
 
-/* The text is formatted twice, once without the newlines of the format. The results differ exactly at those newlines,
- * which are kept. */
+/* Formats the text twice, once with the format's newlines replaced. The results differ exactly at those newlines, which
+ * tells them from the arguments' newlines. */
 char *printable_format(const char *format, va_list args)
 {
     char *flat_format cleanup(freep) = strdup(format), *text cleanup(freep) = NULL, *flat cleanup(freep) = NULL;
@@ -93,7 +93,8 @@ void print_text(FILE *to, const char *format, ...)
     fputs(text ?: "out of memory\n", to);
 }
 
-/* $'...' has no quote inside, so a shell that does not know this form still runs nothing. */
+/* Uses $'...' for a word that needs escapes. That has no quote inside, so even a shell that does not know this form
+ * runs nothing from the word. */
 const char *shell_word(struct text word, char out[SHELL_WORD_SIZE])
 {
     bool plain = word.n > 0, escapes = false;

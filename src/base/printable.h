@@ -11,7 +11,8 @@
 /* Writes whole characters while they fit, and a zero. Returns the length. 4 * text.n + 1 bytes always suffice. */
 size_t printable_copy(struct text text, char *out, size_t size);
 
-/* Formats and escapes. Only the format itself can end a line. The caller frees the result; NULL: no memory. */
+/* Formats a text and escapes it. Newlines in the format stay, and those in the arguments are escaped. The caller frees
+ * the result; NULL: no memory. */
 char *printable_format(const char *format, va_list args) __attribute__((format(printf, 1, 0)));
 /* Like fprintf(), but escapes the arguments as printable_format() does. */
 void print_text(FILE *to, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The slow-operation log of a process (slow.h). */
+/* Logs slow operations, and queues them for the report to the leader (slow.h). */
 #include "base/slow.h"
 
 #include <inttypes.h>
@@ -84,7 +84,7 @@ void slow_log(const char *op, int error, const struct hops *hops, const struct s
     va_start(args, format);
     vsnprintf(s.about, sizeof(s.about), format, args);
     va_end(args);
-    for (char *p = s.about; *p; p++) /* the text contains file names */
+    for (char *p = s.about; *p; p++) /* replace control characters, which file names may contain */
         if ((unsigned char)*p < ' ' || *p == '\x7f')
             *p = '?';
     hops_note(&s.hops, HOP_self, clock_ns());

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The slow-operation log of a process. A request carries a struct hops, and each time it returns from a hop, it records
- * the time spent there. That costs one addition, with a timestamp that the caller has anyway. A request that took
- * log.slow_ms or longer is logged with its hops, and is queued here until it is reported to the leader (cv log slow).
- * Any thread may call these functions. */
+/* Logs a process's slow operations, with the time that each has spent in each stage (*hop*), such as the master or the
+ * disk. A request carries a struct hops, and records the time whenever a stage ends. That costs one addition, with a
+ * timestamp that the caller has anyway. A request that took log.slow_ms or longer is logged, and is queued here until
+ * it is reported to the leader (cv log slow). Any thread may call these functions. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* HOP(name): docs/operating/monitoring.md says what each of them covers. */
+/* The stages in which an operation can spend time. docs/operating/monitoring.md says what each covers. */
 #define HOPS_(HOP) HOP(self) HOP(master) HOP(data) HOP(disk) HOP(bucket) HOP(queue) HOP(journal) HOP(leases)
 enum hop {
 #define HOP(name) HOP_##name,
@@ -23,7 +23,7 @@ struct hops {
     uint64_t ns[HOP_COUNT];
 };
 
-/* Charges the time since the last note to this hop. */
+/* Adds the time since the last call to this stage. */
 static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 {
     if (now_ns <= h->last_ns)
@@ -59,8 +59,8 @@ struct slow_op {
 void slow_set_limit(uint64_t ms); /* sets the threshold; 0: no operation counts as slow */
 bool slow_is(uint64_t took_ns);
 
-/* Logs an operation that has just ended. The time since its last note counts as HOP_self. `format` describes the
- * operation. */
+/* Logs a slow operation that has just ended. The time since its last hops_note() counts as HOP_self. `format` describes
+ * the operation. */
 void slow_log(const char *op, int error, const struct hops *hops, const struct slow_subject *subject,
               const char *format, ...) __attribute__((format(printf, 5, 6)));
 

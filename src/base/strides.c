@@ -18,7 +18,7 @@ static bool have_equal_jumps(const struct strides *s, uint64_t a, uint64_t b)
     return max(to_a, to_b) - min(to_a, to_b) < SLACK_BYTES;
 }
 
-/* Returns the shortest of the periods that repeat the most of the last jumps. */
+/* Returns the period that explains the most of the latest jumps, and of equally good ones the shortest. */
 static uint32_t find_period(const struct strides *s, uint64_t last)
 {
     const uint32_t jumps = (uint32_t)min(last, (uint64_t)STRIDES_RANGES - 1);

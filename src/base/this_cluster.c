@@ -37,7 +37,8 @@ static bool is_in_own_mount(const char *directory)
     return fd >= 0 && ioctl(fd, CLUSTER_IOCTL, &id) == 0 && uuid_equal(id, this_cluster());
 }
 
-/* Checks the path from the top down, because a lookup inside the mount might wait for the calling thread. */
+/* Checks the path's components from the top down, and stops at our mount. A lookup inside that mount might wait for the
+ * calling thread, and so deadlock. */
 bool this_cluster_has_path(const char *path)
 {
     char start[PATH_MAX];

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The id of the cluster that this process works for. A cluster must not attach itself as a store, under whatever
- * address or path. So each request to a store names the cluster, and a gateway refuses requests from its cluster. A
+/* Keeps the id of this process's cluster, to prevent loops: a cluster must not attach itself as a store, under whatever
+ * address or path. So each request to a store names the cluster, and a gateway refuses requests from its own cluster. A
  * mount reports its cluster through an ioctl. Any thread may call these functions. */
 #pragma once
 

@@ -11,7 +11,7 @@
 #include "base/old_glibc.h"
 
 #define POLL_NS                                                                                                        \
-    (60 * NS_PER_S) /* a wait does not count the time of a suspended host, so a long one reads the clock again */
+    (60 * NS_PER_S) /* the longest single wait, since a wait does not count time while the host is suspended */
 
 struct launch {
     char name[16];

@@ -30,12 +30,13 @@ void thread_stop(struct thread *t);
 /* For the owner: requests that the thread ends, and waits for that. The thread need not have started. */
 void thread_join(struct thread *t);
 
-/* The thread itself calls these to wait until the deadline. thread_wake() ends a rest, but not a sleep. Both return
- * false when the thread must end. */
+/* The thread itself calls these to wait until the deadline. thread_wake() ends thread_rest() early, but not
+ * thread_sleep(). Both return false when the thread must end. */
 bool thread_rest(struct thread *t, uint64_t until_ns);
 bool thread_sleep(struct thread *t, uint64_t until_ns);
 
-/* Starts a thread that waits for something else, such as a queue or a socket. If ret is NULL, the thread is detached. */
+/* Starts a plain named thread, without struct thread's waking and stopping, for one that waits on a queue or a socket.
+ * If ret is NULL, the thread is detached. */
 int thread_spawn(const char *name, size_t stack_bytes, void *(*run)(void *arg), void *arg, pthread_t *ret);
 
 /* The timed waits below return false if the time ran out. thread_cond_wait() may also wake spuriously, as

@@ -29,9 +29,9 @@ static int start_thread(struct thread_pool *p)
     return r;
 }
 
-/* Wakes or starts one thread at a time, and that thread summons the next. So a burst of short tasks ends before each
- * has a thread. */
-static void summon(struct thread_pool *p)
+/* Wakes or starts one thread for the queued tasks, unless one is already on its way. That thread then wakes the next.
+ * So a burst of short tasks does not start a thread for each. */
+static void wake_one_thread(struct thread_pool *p)
 {
     if (p->summoned || !p->queued)
         return;
@@ -65,7 +65,7 @@ static struct thread_task *next_task(struct thread_pool *p, struct idler *self)
         p->queued--;
         pthread_cond_signal(&p->not_full);
     }
-    summon(p);
+    wake_one_thread(p);
     return task;
 }
 
@@ -74,7 +74,7 @@ static void enqueue(struct thread_pool *p, struct thread_task *task, void (*run)
     *task = (struct thread_task){.link = LIST_INIT(task->link), .run = run, .runs = 1};
     list_push_back(&p->tasks, &task->link);
     p->queued++;
-    summon(p);
+    wake_one_thread(p);
 }
 
 /* ---- the pool ---- */
@@ -157,7 +157,7 @@ void thread_pool_share(struct thread_pool *p, struct thread_task *task, unsigned
     task->runs = runs;
     list_push_front(&p->tasks, &task->link);
     p->queued++;
-    summon(p);
+    wake_one_thread(p);
     pthread_mutex_unlock(&p->mutex);
 }
 

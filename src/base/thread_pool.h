@@ -40,7 +40,8 @@ void thread_pool_fini(struct thread_pool *p);
 /* Tasks start in their order of arrival. _post never blocks. _push blocks while THREAD_POOL_QUEUE tasks are queued. */
 void thread_pool_post(struct thread_pool *p, struct thread_task *task, void (*run)(struct thread_task *task));
 void thread_pool_push(struct thread_pool *p, struct thread_task *task, void (*run)(struct thread_task *task));
-/* Runs a task that is not queued `runs` more times, before all other tasks. Never blocks. */
+/* Makes the pool run a task `runs` more times, possibly in parallel, before all other tasks. The task must not be
+ * queued. Never blocks. */
 void thread_pool_share(struct thread_pool *p, struct thread_task *task, unsigned runs);
 
 /* Calls `run` on up to `count` threads at once, including the caller, and waits for all. */

@@ -25,7 +25,7 @@ size_t utf8_length(const unsigned char *p)
     else if (p[0] == 0xf4)
         high = 0x8f;
     for (size_t i = 1; i < n; i++, low = 0x80, high = 0xbf)
-        if (p[i] < low || p[i] > high) /* a terminating zero is below low */
+        if (p[i] < low || p[i] > high) /* this also stops at the string's terminating zero */
             return 0;
     return n;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A list with the names of the extended attributes that users have set or removed, and that a store has yet to get.
- * Each ends with a NUL. An empty name says that any attribute that the inode has may have been set.
+ * Lists the names of a file's extended attributes that users have set or removed since its last upload. Each name ends
+ * with a NUL. An empty name says that any attribute that the inode has may have been set.
  *
- * In a task, a name is removed if the task has no value for it. An empty list there replaces all attributes of the previous object.
+ * In an upload task, a listed name without a value is removed from the object. An empty list there replaces all
+ * attributes of the previous object.
  */
 #pragma once
 
