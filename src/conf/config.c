@@ -196,7 +196,8 @@ int config_set(struct config *c, const char *assignment)
     return config_assign(c, ref, "--set", equals + 1, NULL, 0);
 }
 
-/* Returns the origin of the first non-default option that the sentence names, or NULL if all are at their defaults. */
+/* Returns where the option that an error message is about was set: the origin of the first non-default option that
+ * `sentence` names. NULL: all are at their defaults. */
 static const char *origin_of(const struct config *c, uint32_t section, const char *sentence)
 {
     const struct option_section *s = c->sections[section];
@@ -307,7 +308,7 @@ const char *config_client_path(char *out, size_t size)
         snprintf(out, size, "%s", path);
     else if (config_local_dir(NULL, local, sizeof(local)) == 0 && config_local_is_set_up(local))
         snprintf(out, size, "%s/curvine.yaml", local);
-    else if (rust_path && *rust_path) /* the Rust Curvine's file comes last, because this host may run both */
+    else if (rust_path && *rust_path) /* last, the file of the Rust project named Curvine: a host may run both */
         snprintf(out, size, "%s", rust_path);
     else
         return NULL;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The configuration of one process: the sections of its tables (conf/options.h). Values come from the defaults, then
- * curvine.yaml, then --set, and later ones win:
+ * Loads and validates the configuration of one process, by the option tables of conf/options.h. Values come from the
+ * defaults, then curvine.yaml, then --set, and later ones win:
  *
  *     master:
  *       port: 8995
@@ -105,8 +105,8 @@ int config_find_dynamic(const struct option_section *const *sections, struct tex
  * call. */
 void config_adopt(struct config *c, const struct config *from);
 
-/* Returns the file of the installed programs: the one below this program's install prefix (make install PREFIX=...) if
- * it exists, or else /etc/curvine/curvine.yaml. The result is thread-local. */
+/* Returns the path of the installed curvine.yaml: the one below this program's install prefix (make install PREFIX=...)
+ * if it exists, or else /etc/curvine/curvine.yaml. The result is thread-local. */
 const char *config_installed_path(void);
 
 /* Returns the file that is read when none is named: $CURVINE_CONFIG, or else the installed one. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dynamic options, which change while a program runs. A change is validated on a copy, and then adopted field by field. */
+/* Changes dynamic options while a program runs. A change is validated on a copy of the configuration, and then applied
+ * field by field. */
 #include <assert.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The internals that config.c shares with the readers of YAML and TOML files. */
+/* Declares the private state of a configuration, which config.c shares with the readers of YAML and TOML files. */
 #pragma once
 
 #include "conf/config.h"
@@ -35,7 +35,7 @@ const char *config_odd(const char *s);
 
 int config_set_origin(struct config *c, struct option_ref ref, const char *origin);
 
-/* Returns whether the file is named *.toml. Such a file is the configuration of the Rust Curvine. Only its masters'
- * addresses are read. */
+/* Returns whether the file is named *.toml. Such a file is the configuration of the Rust project that is also named
+ * Curvine. Only its masters' addresses are read. */
 bool config_is_toml(const char *path);
 int config_load_toml(struct config *c, const char *name, const char *text);

@@ -10,9 +10,9 @@
 #include "base/cleanup.h"
 #include "conf/config_internal.h"
 
-#define KEY_SIZE  256 /* a longer TOML key is truncated, because we read no such key */
+#define KEY_SIZE  256 /* a longer TOML key is truncated, which is harmless: all keys that we read are shorter */
 #define DEPTH_MAX 32
-#define HOSTS_MAX 16 /* one more than cluster.masters takes, so that option refuses a longer list */
+#define HOSTS_MAX 16 /* one more than cluster.masters allows, so that a longer list is refused, not truncated */
 #define BARE      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
 
 enum field { CLIENT_HOST, CLIENT_PORT, JOURNAL_HOST, MASTER_HOST, MASTER_PORT, FIELDS };
@@ -99,7 +99,8 @@ static bool read_value(struct scanner *s, const char *key, unsigned depth)
     for (enum field f = 0; f < FIELDS; f++)
         if (strcmp(key, field_keys[f]) == 0 && s->count[f] < HOSTS_MAX)
             s->values[f][s->count[f]++] = word;
-    return strcmp(key, ".client.master_addrs") != 0; /* an address without its table must not be lost silently */
+    /* Refuse a master's address that is a plain value, not a table, rather than skip it. */
+    return strcmp(key, ".client.master_addrs") != 0;
 }
 
 static bool read_pair(struct scanner *s, const char *table, unsigned depth)
@@ -144,7 +145,7 @@ int config_load_toml(struct config *c, const char *name, const char *text)
     if (s.count[CLIENT_HOST] != s.count[CLIENT_PORT])
         return config_refuse(c, "%s: client.master_addrs: each address needs a hostname and a port", name);
 
-    /* The Rust Curvine's client prefers the lists of hosts in the same order. */
+    /* Choose the list of hosts in the order that the client of the Rust project named Curvine uses. */
     const enum field hosts = s.count[CLIENT_HOST] ? CLIENT_HOST : s.count[JOURNAL_HOST] ? JOURNAL_HOST : MASTER_HOST;
     struct buf masters cleanup(buf_fini) = {0};
     for (uint32_t i = 0; i == 0 || i < s.count[hosts]; i++) {

@@ -16,7 +16,8 @@
 
 /* A list longer than this is refused whatever the table says. */
 #define LIST_ITEMS_MAX 1024
-/* A configuration needs three levels. The time that libyaml takes grows with the square of the depth. */
+/* The deepest nesting that is parsed, because libyaml's time grows with the square of the depth. A configuration needs
+ * three levels. */
 #define DEPTH_MAX 32
 
 struct reader {
@@ -55,8 +56,8 @@ static bool has_odd(const char *line)
     return *config_odd(line) && line[strspn(line, " ")] != '#';
 }
 
-/* Finds the last line up to line `last` that satisfies is_so(), and copies it to `out`. Returns its number, or 0.
- * libyaml reports where it fails, not where the mistake began. */
+/* Finds the last line up to line `last` that satisfies is_so(), and copies it to `out`. Returns its number, or 0. That
+ * locates a mistake, since libyaml reports only where it fails, which may be later. */
 static uint32_t find_back(const struct reader *r, uint32_t last, bool (*is_so)(const char *line), char *out,
                           size_t size)
 {
@@ -97,7 +98,7 @@ static void refuse_syntax(struct reader *r)
 }
 
 /* Moves to the next event. Returns false at the end of the input, or after a syntax error. */
-static bool next(struct reader *r)
+static bool next_event(struct reader *r)
 {
     if (r->ended)
         return false;
@@ -136,7 +137,7 @@ static void skip(struct reader *r)
             refuse(r, line_of(r), "a value is nested more than %d levels deep", DEPTH_MAX);
             r->ended = true;
         }
-    } while (depth && next(r));
+    } while (depth && next_event(r));
 }
 
 /* Returns the text of a scalar event, or NULL if it holds a zero byte. */
@@ -175,7 +176,7 @@ static void read_list(struct reader *r, struct option_ref ref, const char *where
     if (!items)
         return note(r, -ENOMEM);
     bool good = true;
-    while (next(r) && r->event.type != YAML_SEQUENCE_END_EVENT) {
+    while (next_event(r) && r->event.type != YAML_SEQUENCE_END_EVENT) {
         const char *s = r->event.type == YAML_SCALAR_EVENT ? scalar(r) : NULL;
         if (!s || n == LIST_ITEMS_MAX) {
             if (good)
@@ -225,13 +226,13 @@ static void read_value(struct reader *r, struct option_ref ref, uint32_t line)
 /* Reads a section's mapping, from its first event to its last. */
 static void read_section(struct reader *r, struct config_section *filled, const struct option_section *s)
 {
-    while (next(r) && r->event.type != YAML_MAPPING_END_EVENT) {
+    while (next_event(r) && r->event.type != YAML_MAPPING_END_EVENT) {
         uint32_t line = line_of(r);
         const char *key = r->event.type == YAML_SCALAR_EVENT ? scalar(r) : NULL;
         if (!key) {
             refuse(r, line, "%s: a key must be plain text", s->name);
             skip(r);
-            if (next(r))
+            if (next_event(r))
                 skip(r);
             continue;
         }
@@ -247,7 +248,7 @@ static void read_section(struct reader *r, struct config_section *filled, const 
         } else if (known) {
             *seen = line;
         }
-        if (!next(r))
+        if (!next_event(r))
             return;
         if (known)
             read_value(r, ref, line);
@@ -259,7 +260,7 @@ static void read_section(struct reader *r, struct config_section *filled, const 
 /* Reads the top mapping, from its first event to its last. */
 static void read_sections(struct reader *r)
 {
-    while (next(r) && r->event.type != YAML_MAPPING_END_EVENT) {
+    while (next_event(r) && r->event.type != YAML_MAPPING_END_EVENT) {
         uint32_t line = line_of(r);
         const char *name = r->event.type == YAML_SCALAR_EVENT ? scalar(r) : NULL;
         const struct option_section *s = name ? option_find_section(r->c->sections, text_of(name)) : NULL;
@@ -282,7 +283,7 @@ static void read_sections(struct reader *r)
                 refuse(r, line, "%s: given twice, first on line %u", s->name, filled->seen_section);
             filled->seen_section = line;
         }
-        if (!next(r))
+        if (!next_event(r))
             return;
         if (!s) {
             skip(r);
@@ -298,7 +299,7 @@ static void read_sections(struct reader *r)
 static void read_document(struct reader *r)
 {
     bool any = false;
-    while (next(r) && r->event.type != YAML_STREAM_END_EVENT) {
+    while (next_event(r) && r->event.type != YAML_STREAM_END_EVENT) {
         switch (r->event.type) {
         case YAML_DOCUMENT_START_EVENT:
             if (any)

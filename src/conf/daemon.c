@@ -260,7 +260,7 @@ int daemon_new(const struct daemon_program *program, int argc, char **argv, stru
         log_error(r, "start");
         return DAEMON_FAILED;
     }
-    if (!d->arguments[0]) /* without a command, the daemon is going to run */
+    if (!d->arguments[0]) /* log the start only for a real run, not for a command such as "format" */
         log_info("%s " CV_VERSION ", configuration: %s", program->name, d->path ? d->path : "none, all defaults");
     *ret = take(d);
     return DAEMON_OK;
@@ -401,7 +401,7 @@ int daemon_run(struct daemon *d)
 void daemon_stop(struct daemon *d)
 {
     uint64_t one = 1;
-    ssize_t written = write(d->stop_fd, &one, sizeof(one)); /* the write fails only if the eventfd is set already */
+    ssize_t written = write(d->stop_fd, &one, sizeof(one)); /* a failure is harmless: the eventfd is then set already */
     (void)written;
 }
 

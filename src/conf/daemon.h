@@ -29,7 +29,7 @@
 #include "conf/http.h"
 #include "conf/metrics.h"
 
-/* The exit statuses of a daemon. A restart does not help against DAEMON_USAGE, so the units have
+/* The exit statuses of a daemon. A restart does not help against DAEMON_USAGE, so the systemd units have
  * RestartPreventExitStatus=2. */
 enum daemon_status { DAEMON_OK = 0, DAEMON_FAILED = 1, DAEMON_USAGE = 2 };
 
@@ -48,16 +48,17 @@ struct daemon_program {
     /* Returns the daemon's commands, as lines for --help and the manual page; may be NULL. */
     const char *(*commands)(void);
 
-    /* The functions below may be NULL. They are called only while daemon_run() runs, so they may use the parts that are
-     * started before it and stopped after it. `arg` is the value of daemon_set_arg(). */
-    /* Called when dynamic options have changed, to apply those that the parts do not read by themselves. Any thread,
-     * one at a time. */
+    /* The functions below may be NULL. They are called only while daemon_run() runs, so they may use the daemon's
+     * components that start before it and stop after it. `arg` is the value of daemon_set_arg(). */
+    /* Called when dynamic options have changed, to apply those that the daemon's components do not reread by
+     * themselves. Any thread, one at a time. */
     void (*reload)(void *arg, const struct config *config);
     /* A list option that the program can apply while it runs. After each reload of the files, take_list() gets the list
      * and its origin. It returns 0, or logs why the old list stays. */
     const char *dynamic_list; /* the option's name, such as "worker.dirs" */
     int (*take_list)(void *arg, const struct option_list *list, const char *origin);
-    /* Called by the watchdog and by /healthz, on either thread. Returns 0, or a negative code when only a restart helps. */
+    /* Called by the watchdog on the main thread, and by /healthz on the HTTP thread. Returns 0, or a negative code when
+     * only a restart helps. */
     int (*healthy)(void *arg);
     /* Called by /readyz, on the HTTP thread. Returns 0, or a negative code with the reason in `why` ("no leader yet"). */
     int (*ready)(void *arg, char *why, size_t why_size);
@@ -97,11 +98,11 @@ struct daemon_overlay {
     void (*apply)(struct daemon_overlay *o, const struct option_section *const *own, struct config **config);
 };
 
-/* Applies an overlay, now and after each reload. NULL only forgets the overlay. Any thread may call this once the parts
- * exist. */
+/* Applies the cluster's settings (the overlay) on top of the files, now and after each reload. NULL only forgets the
+ * overlay. Any thread may call this once the daemon's components have started. */
 void daemon_set_overlay(struct daemon *d, struct daemon_overlay *o);
 
-/* Returns the registry in which the daemon's threads count. */
+/* Returns the daemon's registry of metrics. */
 struct metrics *daemon_metrics(const struct daemon *d);
 
 /* Opens the HTTP port with the pages /metrics /metrics.json /healthz /readyz /config /status. Port 0 opens none. Logs
@@ -115,7 +116,8 @@ uint16_t daemon_http_port(const struct daemon *d);
  * daemon_fail() (DAEMON_FAILED), and while it waits serves SIGHUP and the watchdog. */
 int daemon_run(struct daemon *d);
 
-/* Makes daemon_run() return DAEMON_FAILED. Any thread calls this after it has logged the failure of an essential part. */
+/* Makes daemon_run() return DAEMON_FAILED. Any thread calls this after it has logged the failure of an essential
+ * component. */
 void daemon_fail(struct daemon *d);
 
 /* Stops the daemon as SIGTERM does. Any thread may call this. */

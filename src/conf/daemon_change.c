@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies changed options in a running daemon: the files as they were last read, plus the overlay. */
+/* Applies changed options in a running daemon, after a reload of its files or a change of the cluster's settings. Those
+ * settings, the *overlay*, override the files. */
 #include "base/log.h"
 #include "base/slow.h"
 #include "conf/common_options.h"
@@ -7,7 +8,7 @@
 
 struct change {
     const struct config *running, *fresh;
-    bool reload; /* the files were reloaded; otherwise the overlay has changed */
+    bool reload; /* the files were reloaded; false: the cluster's settings have changed */
     uint32_t dynamic, waiting;
     const struct option_def *list; /* the option that daemon_program.dynamic_list names */
 };
@@ -62,7 +63,7 @@ static void apply_dynamic_list(struct daemon *d, const struct config *fresh, str
     pthread_mutex_unlock(&d->lock);
 }
 
-/* Applies the files and the overlay to the running daemon. The caller holds change_lock. */
+/* Applies the files, with the cluster's settings on top, to the running daemon. The caller holds change_lock. */
 static void put_into_effect(struct daemon *d, bool reload)
 {
     struct config *fresh;

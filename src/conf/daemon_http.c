@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The pages of a daemon's HTTP port. They run on the HTTP thread. */
+/* Serves the pages of a daemon's HTTP port: /metrics, /healthz, /readyz, /config and /status. They run on the HTTP
+ * thread. */
 #include <assert.h>
 #include <errno.h>
 #include <microhttpd.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that daemon.c (start and stop), daemon_change.c (dynamic options) and daemon_http.c (pages) share. */
+/* Declares the private state of a daemon's main(), which daemon.c (start and stop), daemon_change.c (dynamic options)
+ * and daemon_http.c (pages) share. */
 #pragma once
 
 #include <pthread.h>

@@ -107,8 +107,8 @@ int data_dirs_check(const struct config *c, const char *dir, struct uuid cluster
             own = &dirs[i];
     for (const struct data_dir *d = dirs; own && d < dirs + DATA_DIRS; d++) {
         struct uuid theirs;
-        /* A user's private cluster may run beside the installed one, with a configuration that does not name all
-         * directories. */
+        /* When formatting for a user's private cluster, skip the system-wide directories. Both clusters may run on one
+         * host, and the private configuration need not name all directories. */
         if (d == own || (d->host && !own->host))
             continue;
         int e = data_dir_cluster(d, &theirs);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The data directories of one host, and which cluster they belong to. Journal, master and worker of a host serve one
- * cluster, so each tool that formats a directory first compares it with the others.
+ * Finds the data directories of one host, and checks that they all belong to one cluster. Journal, master and worker of
+ * a host serve one cluster, so each tool that formats a directory first compares it with the others.
  *
  * Only a program knows the format of its directory. So the tool runs that program ("cv-journal whose"), which works
  * even while the daemon is running.
@@ -17,7 +17,7 @@ struct data_dir {
     const char *section; /* "journal" */
     const char *program; /* "cv-journal" */
     char path[4096];
-    bool host; /* the directory belongs to the installed programs: a default, or named in /etc/curvine */
+    bool host; /* a directory of the system-wide installation: a default, or named in /etc/curvine */
 };
 
 #define DATA_DIRS 3
@@ -41,8 +41,8 @@ int data_dir_is_empty(const char *path);
  * identify the data: other files, damage, or no permission. */
 int data_dir_cluster(const struct data_dir *d, struct uuid *ret);
 
-/* Implements "cv-master whose" and "cv-worker whose". r and cluster are the result of reading their directory. Prints
- * the id, and returns the exit status. */
+/* Implements "cv-master whose" and "cv-worker whose", which print the id of the cluster that a data directory belongs
+ * to. r and cluster are the result of reading that directory. Returns the exit status. */
 int data_dir_whose(int r, struct uuid cluster);
 
 /* Checks, before `dir` is formatted for `cluster`, that the other data directories of this host belong to that cluster

@@ -24,7 +24,7 @@ int dir_lock_sign(int fd)
     int n = snprintf(text, sizeof(text), "%ld\n", (long)getpid());
     if (ftruncate(fd, 0) < 0 || pwrite(fd, text, (size_t)n, 0) != n)
         return -errno;
-    /* An flock cannot be tested without taking it. An additional record lock can be tested. */
+    /* Also take a record lock, which dir_lock_holder() can test. An flock cannot be tested without taking it. */
     (void)fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_WRLCK});
     return 0;
 }
@@ -51,8 +51,8 @@ int dir_lock(const char *dir, int *ret_fd, pid_t *ret_holder)
     return 0;
 }
 
-/* Returns whether /proc/locks lists this lock. Daemons of version 0.1 have only the flock. The kernel lists it: "7:
- * FLOCK ADVISORY WRITE 1234 08:01:5678 0 EOF". */
+/* Returns whether /proc/locks shows that `pid` has an flock on this file, in a line such as "7: FLOCK  ADVISORY  WRITE
+ * 1234 08:01:5678 0 EOF". That finds daemons of version 0.1, which take no record lock. */
 static bool is_listed(int fd, pid_t pid)
 {
     char line[256];

@@ -10,7 +10,7 @@
  * lock; -ENOENT, -EACCES and other errno of open. */
 int dir_lock(const char *dir, int *ret_fd, pid_t *ret_holder);
 
-/* Publishes the holder's pid, for a caller that took the flock of DIR/lock itself. Errors: errno. */
+/* Writes our pid into the lock file, for a caller that took the flock of DIR/lock itself. Errors: errno. */
 int dir_lock_sign(int fd);
 
 /* Finds the holder of the lock. This neither takes the lock nor writes, so it does not disturb a daemon that is

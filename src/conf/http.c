@@ -85,7 +85,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     return respond(connection, strcmp(url, "/") == 0 ? MHD_HTTP_OK : MHD_HTTP_NOT_FOUND, TEXT_TYPE, &body);
 }
 
-/* We bind the socket here. libmicrohttpd could bind the socket itself, but would not report why that failed. */
+/* We bind the socket ourselves, because libmicrohttpd would not report why a bind failed. */
 int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port)
 {
     char service[8];
@@ -127,8 +127,8 @@ static void on_connection(void *arg, struct MHD_Connection *connection, void **c
         http_credentials_release(*credentials);
 }
 
-/* Starts libmicrohttpd on a new socket. libmicrohttpd owns the socket even if its start fails, because some versions
- * close it then. */
+/* Starts libmicrohttpd on a new socket. We never close that socket, even if the start fails, because some versions of
+ * the library close it then. */
 static int open_port(struct http *h, const char *address, uint16_t port)
 {
     struct MHD_OptionItem tls[] = {

@@ -97,7 +97,8 @@ static int parse(const struct pem *pem, struct http_credentials *out)
     return r;
 }
 
-/* Installs the content of c->tried. read_error is the result of the pem_read() that filled it. */
+/* Parses the certificate and key that were just read into c->tried, and makes them current if they are valid.
+ * read_error is the result of that read. */
 static int use_tried(struct http_certificate *c, int read_error)
 {
     struct http_credentials *fresh = read_error ? NULL : calloc(1, sizeof(*fresh));
@@ -146,8 +147,8 @@ void http_certificate_life(struct http_certificate *c, uint64_t *ret_begins_ns, 
 
 /* ---- connections ---- */
 
-/* A certificate callback that is never used. libmicrohttpd does not start without a certificate or such a callback.
- * No handshake calls it, because each connection gets other credentials. */
+/* A dummy certificate callback, because libmicrohttpd does not start without a certificate or such a callback. No
+ * handshake calls it: http_certificate_serve() gives each connection its credentials. */
 static int no_certificate(gnutls_session_t session, const gnutls_datum_t *authorities, int authority_count,
                           const gnutls_pk_algorithm_t *algorithms, int algorithm_count, gnutls_pcert_st **ret_chain,
                           unsigned *ret_length, gnutls_privkey_t *ret_key)
@@ -169,7 +170,7 @@ struct http_credentials *http_certificate_serve(struct http_certificate *c, stru
     credentials->refs++;
     pthread_mutex_unlock(&c->lock);
     gnutls_session_t session = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
-    /* If this call fails, the TLS handshake fails. */
+    /* The result is ignored, since an error makes the TLS handshake fail anyway. */
     (void)gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials->tls);
     return credentials;
 }

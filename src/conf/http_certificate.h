@@ -8,7 +8,7 @@
 #include "conf/http.h"
 
 struct http_certificate;
-struct http_credentials; /* one version of the files */
+struct http_credentials; /* one loaded version of the certificate and its key */
 
 /* Loads the certificate. The names of the files are borrowed. Errors: -ENOMEM; -CV_TLS_FAILED, which is logged. */
 int http_certificate_new(const struct http_tls *files, struct http_certificate **ret);
@@ -20,8 +20,8 @@ void http_certificate_refresh(struct http_certificate *c);
 /* Returns the validity period of the current certificate, in ns since 1970. */
 void http_certificate_life(struct http_certificate *c, uint64_t *ret_begins_ns, uint64_t *ret_ends_ns);
 
-/* Returns the option that replaces a certificate at the start of the server. For NULL, it returns the end of the list
- * of options. */
+/* Returns the option to pass to MHD_start_daemon() in place of a fixed certificate. For NULL, returns the item that
+ * ends the list of options. */
 struct MHD_OptionItem http_certificate_option(const struct http_certificate *c);
 /* Gives a new connection the current certificate. Call this at MHD_CONNECTION_NOTIFY_STARTED. Release the result
  * when the connection has closed. Both functions accept NULL. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expands METRICS_DEF into the fields of a thread's block (see conf/metrics.h). It has no include guard, because each
- * set includes it. */
+/* Expands the metrics table METRICS_DEF into the fields of the struct in which one thread counts (see conf/metrics.h).
+ * It has no include guard, because each set of metrics includes it. */
 #define COUNTER(name, help)                         struct counter name;
 #define COUNTERS(name, label, count, names, help)   struct counter name[count];
 #define HISTOGRAM(name, help)                       struct histogram name;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ends an expansion of METRICS_DEF. */
+/* Undefines the row macros after an expansion of a metrics table (METRICS_DEF), so that the next expansion can define
+ * them differently. */
 #undef COUNTER
 #undef COUNTERS
 #undef HISTOGRAM

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The registry of metrics. For each set it has the blocks of the threads, and one block with the counts of threads that
- * have ended. Blocks hold only counters, so summing them means adding arrays of words. */
+/* Keeps a daemon's metrics, and sums them for a scrape. For each set it has one struct of counters (a *block*) for each
+ * thread, and one with the counts of threads that have ended. Blocks hold only counters, so summing them means adding
+ * arrays of words. */
 #include "conf/metrics_internal.h"
 
 #include <assert.h>
@@ -193,8 +194,8 @@ static void free_families(const struct metric_set *set, void *gauges)
             free(((struct gauge_family *)((char *)gauges + set->rows[i].offset))->items);
 }
 
-/* Adds one metric of a block to the sums. Skips empty histograms, because each heartbeat sums the blocks of all
- * loops, and most of their histograms are empty. */
+/* Adds one thread's value of one metric to the sums. Skips empty histograms, because each heartbeat sums the counters
+ * of all loops, and most of their histograms are empty. */
 static void add_row(uint64_t *sums, const struct counter *block, const struct metric *row)
 {
     size_t at = row->offset / sizeof(*sums);
@@ -207,7 +208,7 @@ static void add_row(uint64_t *sums, const struct counter *block, const struct me
     }
 }
 
-/* Returns the sums of all blocks of a set. The caller holds the lock. */
+/* Returns the counters of a set, summed over all threads. The caller holds the lock. */
 static uint64_t *sum_blocks(const struct set_state *s)
 {
     uint64_t *sums = malloc(s->set->block_size + 1);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Metrics are declared once as rows of a .def file. Counting costs one add, and a scrape sums the counts.
+ * Counts a daemon's metrics, and exports them for Prometheus and as JSON. Metrics are declared once, as rows of a .def
+ * file. Counting costs one add, and a scrape sums the counts.
  *
  *     COUNTER(block_reads, "blocks served to clients")                                     worker/conf/worker_metrics.def
  *     COUNTERS(requests, op, OP_COUNT, op_names, "requests by operation")      an array, labelled by a const char *[]
@@ -68,7 +69,7 @@ struct histogram {
 
 static inline uint32_t histogram_bucket(uint64_t value)
 {
-    uint64_t v = value ? value - 1 : 0; /* bounds belong to the bucket below them, as Prometheus has it */
+    uint64_t v = value ? value - 1 : 0; /* a value on a boundary belongs to the lower bucket, as in Prometheus */
     if (v < 4)
         return (uint32_t)v;
     uint32_t octave = 63 - (uint32_t)__builtin_clzll(v);
@@ -92,7 +93,7 @@ static inline void histogram_add(struct histogram *h, uint64_t value)
 uint64_t histogram_quantile(const struct histogram *h, double q);
 uint64_t histogram_count(const struct histogram *h);
 
-/* A labelled gauge while it is being filled. */
+/* A gauge with one value for each label, which a scrape fills. */
 struct gauge_family {
     struct gauge_item {
         char label[96]; /* a longer label is truncated */
@@ -113,7 +114,7 @@ struct metric {
     const char *name, *help;
     enum metric_kind kind;
     bool total;                /* the metric is read like a gauge, but exported as a counter */
-    uint32_t offset;           /* the metric's place in a thread's block, or in the struct of gauges */
+    uint32_t offset;           /* the metric's offset in a thread's struct of counters, or in the struct of gauges */
     uint32_t count;            /* the elements of an array metric; otherwise 1 */
     const char *label;         /* the label's name for an array or family; otherwise NULL */
     const char *const *labels; /* the label's values for an array; NULL: the indexes */
@@ -137,11 +138,11 @@ int metrics_new(struct metrics **ret);
 struct metrics *metrics_free(struct metrics *m);
 DEFINE_CLEANUP(struct metrics *, metrics_free)
 
-/* Allocates a zeroed block of the set's struct, in which the calling thread counts. It shares no cache line. Errors:
- * -ENOMEM; -ENOSPC too many sets. */
+/* Allocates a zeroed struct of the set's counters (a *block*), in which the calling thread counts. It shares no cache
+ * line. Errors: -ENOMEM; -ENOSPC too many sets. */
 int metrics_block_new(struct metrics *m, const struct metric_set *set, void *ret);
 
-/* Frees a thread's block. Its counts stay in the sums. */
+/* Frees a thread's struct of counters. Its counts stay in the sums. */
 void metrics_block_free(struct metrics *m, const struct metric_set *set, void *block);
 
 /* Registers the function that computes the gauges of a set. `fill` is called at each scrape, on the scraping thread,
@@ -150,8 +151,8 @@ void metrics_block_free(struct metrics *m, const struct metric_set *set, void *b
 int metrics_set_gauges(struct metrics *m, const struct metric_set *set, void (*fill)(void *arg, void *gauges),
                        void *arg);
 
-/* Returns the sum of all blocks of a set as the set's struct, which the caller frees. Returns NULL if memory runs out
- * or m is NULL. */
+/* Returns the counters of a set, summed over all threads, as the set's struct, which the caller frees. Returns NULL if
+ * memory runs out or m is NULL. */
 void *metrics_sum(struct metrics *m, const struct metric_set *set);
 
 /* Fills the set's struct of gauges, without the labelled ones. */

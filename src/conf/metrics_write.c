@@ -42,7 +42,7 @@ static int write_label(struct buf *out, const char *label, const char *value, co
     return r < 0 ? r : buf_printf(out, "\"%s", after);
 }
 
-/* Returns the i-th label of an array. */
+/* Returns the label of element i of an array metric: its name, or else its index. */
 static const char *label_at(const struct metric *row, uint32_t i, char number[16])
 {
     if (row->labels && row->labels[i])

@@ -58,7 +58,8 @@ void nearest_offer(struct nearest *n, const char *word)
     uint32_t d = distance(n->wanted, w), limit = max(1u, min(n->wanted.n, w.n) / 3);
     if (d > limit && n->wanted.n >= 3 && w.n > n->wanted.n && memcmp(w.p, n->wanted.p, n->wanted.n) == 0)
         d = limit;
-    /* A letter is left out more often than it is mistyped or added. */
+    /* On a tie, prefer a word that is one letter longer than the typed text. Users leave a letter out more often than
+     * they mistype or add one. */
     const bool wins_tie = n->word && d == n->distance && w.n == n->wanted.n + 1 && strlen(n->word) <= n->wanted.n;
     if (d <= limit && (!n->word || d < n->distance || wins_tie)) {
         n->word = word;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Expands OPTIONS_DEF into the rows of struct option_def (see conf/options.h). It has no include guard, because each
  * section includes it. */
-/* This macro fills two fields of the row: type and form. */
+/* Each OPTION_TYPE_ macro fills two fields of a row: type and form. */
 #define OPTION_TYPE_bool      OPTION_BOOL, .form = OPTION_ANY
 #define OPTION_TYPE_u32       OPTION_U32, .form = OPTION_ANY
 #define OPTION_TYPE_u64       OPTION_U64, .form = OPTION_ANY

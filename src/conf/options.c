@@ -174,8 +174,8 @@ static int parse_number(const struct option_def *o, const char *s, uint64_t *ret
     }
 }
 
-/* Returns the bounds of the table. An empty bound is unlimited. The bounds are part of the code, so parsing them cannot
- * fail. */
+/* Returns an option's lowest and highest value, from its row. An empty bound is unlimited. The bounds are part of the
+ * code, so parsing them cannot fail. */
 static void bounds(const struct option_def *o, uint64_t *ret_low, uint64_t *ret_high)
 {
     *ret_low = 0;
@@ -199,9 +199,8 @@ static bool in_bounds(const struct option_def *o, uint64_t value)
     return (value >= low && value <= high) || (o->form == OPTION_SPACE && value & OPTION_PERCENT);
 }
 
-/* Returns whether s is one printable line. A text must be one line that YAML can hold in quotes: UTF-8 without
- * control characters (including those from U+0080), Unicode line breaks and byte order marks. So every value that is
- * written out can be read back. */
+/* Returns whether s is one line that YAML can hold in quotes: UTF-8 without control characters (including those from
+ * U+0080), Unicode line breaks and byte order marks. So every value that is written out can be read back. */
 static bool one_line(const char *s)
 {
     for (const unsigned char *p = (const unsigned char *)s; *p;) {
@@ -223,7 +222,7 @@ static bool has_form(const struct option_def *o, const char *s)
     const char *name;
     if (!*s)
         return true;
-    if (utf8_lookalike(s, &name) == s) /* for example a typographic quote, which YAML does not know */
+    if (utf8_lookalike(s, &name) == s) /* refuse a leading typographic quote or the like: YAML takes it for text */
         return false;
     if (o->form == OPTION_ANY)
         return true;
@@ -235,7 +234,7 @@ static bool has_form(const struct option_def *o, const char *s)
         if (strncmp(s, "unix:", 5) == 0)
             return s[5] != '\0';
         return address_split(s, 1, host, port) == 0 && address_is_host(host) && strcmp(port, "0") != 0;
-    default: return *s != '~'; /* nothing expands a tilde */
+    default: return *s != '~'; /* refuse "~/...", since nothing would expand the tilde */
     }
 }
 
@@ -432,7 +431,8 @@ int option_format(const struct option_def *o, const void *options, struct buf *o
 
 int option_format_default(const struct option_def *o, struct buf *out)
 {
-    /* A struct of just this field, wide enough for any type. */
+    /* Set the default in a scratch variable that is wide enough for any type, as if it were a struct with only this
+     * field. */
     struct option_def alone = *o;
     struct option_list value = {0};
     alone.offset = 0;

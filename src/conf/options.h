@@ -45,10 +45,10 @@ enum option_type {
     OPTION_ENUM,     /* an enum, 4 bytes */
 };
 
-/* A value of the type space with this bit is a percentage, 1 to 50. */
+/* In an option of the type `space`, this bit marks a percentage, from 1 to 50, instead of bytes. */
 #define OPTION_PERCENT (1ull << 63)
 
-/* Returns the bytes that a value of the type space means on a file system of this size. */
+/* Converts an option of the type `space`, a size or a percentage, to bytes on a file system of this size. */
 static inline uint64_t option_space_bytes(uint64_t space, uint64_t total_bytes)
 {
     return space & OPTION_PERCENT ? total_bytes / 100 * (space & ~OPTION_PERCENT) : space;

@@ -33,8 +33,8 @@ void program_path(const char *name, char *out, size_t size)
     snprintf(out, size, "%s", name);
 }
 
-/* Gives the child an empty file as its configuration. A variable that names no file is an error, and the usual file may
- * be broken. */
+/* Points the child's CURVINE_CONFIG at an empty file. Unsetting it would select the usual file, which may be broken,
+ * and naming a missing file is an error. */
 static void use_empty_config(void)
 {
     char path[40];
