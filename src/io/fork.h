@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Closes descriptors in a forked child, for a library in a program that calls fork(2) without exec. The child has
- * copies of all descriptors and none of the threads. A socket that stays open there hides the parent's end from its
- * peer. So the child closes the descriptors that are marked here, before fork() returns. Any thread.
+ * Closes a library's descriptors in the child when the application calls fork(2) without exec. The child has copies of
+ * all descriptors and none of the threads. A socket that stays open there would keep its peer from noticing that the
+ * parent has exited. So the child closes the descriptors that are marked here, before fork() returns. Any thread.
  */
 #pragma once
 
@@ -15,8 +15,8 @@ void fork_unlock(void);
 
 /* Marks a descriptor to be closed in a forked child. The caller holds fork_lock(). Errors: -ENOMEM. */
 int fork_mark(int fd);
-void fork_unmark(int fd); /* close fd before the lock is released */
+void fork_unmark(int fd); /* the caller holds fork_lock(), and closes fd before it unlocks */
 
-/* Returns a number that grows by one in each child. An object that noted another number belongs to an ancestor.
- * Counts from the first fork_lock() on. */
+/* Returns a number that grows by one in each forked child. An object that was created under another number belongs to a
+ * parent process. Counts from the first fork_lock() on. */
 uint32_t fork_generation(void);

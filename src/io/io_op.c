@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Submits and cancels ops: stores the arguments in the op, registers it, and passes it to the backend. */
+/* Submits and cancels the asynchronous I/O operations of an event loop (loop.h). Stores the arguments in the io_op,
+ * registers it, and passes it to io_uring or epoll. */
 #include "io/fork.h"
 #include "io/loop_internal.h"
 #include "io/net.h"

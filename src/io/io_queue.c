@@ -10,7 +10,7 @@
 
 #define UNCOUNTED_THREADS_MAX 512u
 
-/* Takes the next task that may run. The caller holds the lock, as for the next two functions. */
+/* Takes the next task that may run. The caller holds the lock. */
 static struct io_task *take_next(struct io_queue *q)
 {
     struct io_task *task = list_empty(&q->waiting) ? NULL : list_entry(q->waiting.next, struct io_task, link);
@@ -83,7 +83,7 @@ static int push(struct io_queue *q, struct io_task *task, bool counts)
     if (r < 0)
         forget(q, task);
     pthread_mutex_unlock(&q->lock);
-    pthread_cond_signal(&q->filled); /* signal after the unlock, or the thread wakes only to wait for the lock */
+    pthread_cond_signal(&q->filled); /* after the unlock, so that the woken thread need not wait for the lock */
     return r;
 }
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A queue of calls that may block, and its threads: the file threads of a loop, or those of a disk.
- * A thread starts when a task could run and none is idle. Any thread.
+ * Runs blocking calls on a pool of threads, with a limit on how many run at once. Each event loop has such a queue,
+ * whose threads are its *file threads*, and so has each disk. A thread starts when a task could run and none is idle.
+ * Any thread.
  */
 #pragma once
 
@@ -52,5 +53,6 @@ int io_queue_push_now(struct io_queue *q, struct io_task *task);
 /* Removes a task that has not begun, and returns true. The caller then owns the task again. */
 bool io_queue_cancel(struct io_queue *q, struct io_task *task);
 
-/* Calls is_stuck() for every task, under the queue's lock. A running task that is stuck no longer counts against the limit. */
+/* Calls is_stuck() for every task, under the queue's lock. A running task that is stuck no longer counts against the
+ * limit, so that another one can start. */
 void io_queue_review(struct io_queue *q, bool (*is_stuck)(struct io_task *task, void *arg), void *arg);

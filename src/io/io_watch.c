@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Watches: an io_poll that is submitted again until the watch is stopped. */
+/* Watches the readiness of a library's descriptor, such as libcurl's sockets, by an io_poll that is submitted again
+ * until the watch is stopped (loop.h). */
 #include "io/loop_internal.h"
 
 #include <errno.h>

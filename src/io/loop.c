@@ -25,7 +25,7 @@
 #define SUSPEND_CHECK_NS NS_PER_S /* the longest sleep while timers run: see loop.h on suspend */
 
 #define NOBODY      ((pthread_t)0)
-#define HELP_ROUNDS 8 /* the most rounds of jobs that a helper runs, since jobs post further ones */
+#define HELP_ROUNDS 8 /* the most rounds of jobs in one loop_help(), since jobs post further ones */
 
 static _Thread_local struct {
     bool begun;
@@ -57,7 +57,8 @@ static int backend_new(enum loop_backend wanted, uint32_t entries, struct loop *
     if (wanted == LOOP_EPOLL)
         return loop_epoll_new(entries, ret);
     int r = loop_uring_new(entries, ret);
-    /* -ENOMEM falls back too: all rings of a user count against RLIMIT_MEMLOCK, again since Linux 6.14. */
+    /* Any other error falls back to epoll, also -ENOMEM: all rings of a user count against RLIMIT_MEMLOCK, again since
+     * Linux 6.14. */
     if (r >= 0 || wanted == LOOP_URING || r == -EMFILE || r == -ENFILE)
         return r;
     static atomic_flag said = ATOMIC_FLAG_INIT;
@@ -66,7 +67,7 @@ static int backend_new(enum loop_backend wanted, uint32_t entries, struct loop *
     return loop_epoll_new(entries, ret);
 }
 
-/* Frees the backend. The caller holds fork_lock(), as for the next function. */
+/* Frees the backend. The caller holds fork_lock(). */
 static void backend_free(struct loop *loop)
 {
     if (loop->hidden) {
@@ -132,7 +133,7 @@ static void *loop_thread_main(void *arg)
     if (pthread_getcpuclockid(pthread_self(), &clock) == 0)
         loop->health.clock = clock;
     loop->thread_result = loop_run(loop);
-    if (loop->thread_result < 0) { /* threads that post to the loop would wait for ever */
+    if (loop->thread_result < 0) { /* fatal, since threads that post to the loop would wait for ever */
         log_error(loop->thread_result, "loop %s cannot continue, ending the process", loop->name);
         _exit(EXIT_FAILURE);
     }
@@ -270,7 +271,7 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg)
     pthread_mutex_init(&c.lock, NULL);
     pthread_cond_init(&c.finished, NULL);
     loop_post(loop, &c.job);
-    wake(loop); /* a post after loop_help_begin() wakes nobody */
+    wake(loop); /* wake explicitly, since a post after loop_help_begin() does not */
     pthread_mutex_lock(&c.lock);
     while (!c.done)
         pthread_cond_wait(&c.finished, &c.lock);
@@ -412,15 +413,16 @@ int loop_run(struct loop *loop)
     return r;
 }
 
-/* ---- helping ---------------------------------------------------------------------------------------------------- */
+/* ---- loop_help(): a posting thread runs the sleeping loop's work ---- */
 
 static bool has_work(struct loop *loop)
 {
     return atomic_load(&loop->jobs) || loop->hooks || !list_empty(&loop->ready);
 }
 
-/* Runs the loop's work on a helper thread, which holds the lock. Returns whether the loop has to wake up. */
-static bool stand_in(struct loop *loop)
+/* Runs a sleeping loop's work on the calling thread, which holds loop->lock. Returns whether the loop's own thread must
+ * still be woken. */
+static bool run_on_helper(struct loop *loop)
 {
     pthread_t owner = atomic_exchange(&loop->owner, pthread_self());
     loop->helped = true;
@@ -433,7 +435,8 @@ static bool stand_in(struct loop *loop)
     }
     atomic_fetch_add_explicit(&loop->health.helped_ns, clock_ns() - loop->now, memory_order_relaxed);
     atomic_store(&loop->owner, owner);
-    /* Clear the flag before the last check for jobs: until now, other helpers left theirs to us. */
+    /* Clear the flag before the last check for jobs. While it is set, other threads in loop_help() do not wake the
+     * loop, and rely on us to run their jobs. */
     loop->helped = false;
     return loop->left_over || has_work(loop) || loop_timer_next(loop) < loop->wakes_at_ns;
 }
@@ -448,7 +451,7 @@ static void help_once(void)
     struct loop *loop = help.loop;
     bool wakes = loop && loop->asleep && !loop->helped;
     if (wakes && pthread_mutex_trylock(&loop->lock) == 0) {
-        wakes = loop->asleep && stand_in(loop);
+        wakes = loop->asleep && run_on_helper(loop);
         pthread_mutex_unlock(&loop->lock);
     }
     help.begun = false;

@@ -120,14 +120,15 @@ void loop_post(struct loop *loop, struct loop_job *job);
  * stopping and tests. If the loop does not run yet and its creator calls, fn runs directly. */
 int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg);
 
-/* A thread that would only wait for its jobs can run them itself, and so save two wake-ups. From loop_help_begin() on, its posts
- * wake nobody, so it must not wait for them. In loop_help() it takes the place of the loop that it has posted to, if that sleeps. It
- * must hold no lock then that a job takes. */
+/* Lets a thread that would only wait for its posted jobs run them itself, which saves two wake-ups. From
+ * loop_help_begin() on, the thread's posts do not wake the loop, so it must call loop_help() before it waits for them.
+ * loop_help() runs the loop's work on the calling thread if the loop sleeps. The caller must hold no lock then that a
+ * job takes. */
 void loop_help_begin(void);
 void loop_help(void);
 
-/* Defers a job if this thread only stands in for the loop (loop_help()), and then returns true. The thread runs the
- * job after it has left the loop. Call this on a loop. */
+/* Call this on a loop. If the thread is only running the loop's work in loop_help(), defers the job until that thread
+ * has left the loop, and returns true. */
 bool loop_help_defer(struct loop_job *job);
 
 /* ---- hooks: they run once at the end of an iteration ---- */

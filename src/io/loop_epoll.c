@@ -7,7 +7,7 @@
  * recvmsg, whose result ends at passed descriptors. File ops go to the file threads, except reads from the page cache.
  *
  * A library's descriptor, which is only polled, is registered only while the poll waits, since its owner may close it
- * without notice. A generation identifies the late events of a reused descriptor number.
+ * without notice. Each registration has a generation, so that late events for a reused descriptor number are ignored.
  */
 #include "base/old_glibc.h"
 #include "io/loop_internal.h"
@@ -25,7 +25,8 @@
 #include "base/error.h"
 
 #define EVENTS_MAX 256
-#define CHUNK      64 /* descriptors per allocation of the table, which never moves: lists point into it */
+/* The table of descriptors grows by so many entries. They never move, because lists point into them. */
+#define CHUNK 64
 
 struct fd_state {
     struct list waiting; /* the ops that wait for this descriptor, by io_op.link */
@@ -33,7 +34,7 @@ struct fd_state {
     bool known, registered;
     bool foreign;            /* the descriptor is a library's, and registered only for a poll */
     bool readable, writable; /* false: the last try drained or filled the socket, so wait for an event */
-    bool ended; /* epoll has reported the end of the stream, which follows the data without another event */
+    bool ended;              /* epoll has reported the end of the stream, so keep reading: no further event will come */
 };
 
 struct loop_epoll {
@@ -114,8 +115,8 @@ static void fd_unregister(struct loop_epoll *e, int fd, struct fd_state *f)
     f->readable = f->writable = true;
 }
 
-/* Resets the state of a number that the kernel has just issued. The old state is of a descriptor that was closed
- * without loop_close(). */
+/* Resets our state for a descriptor number that the kernel has just issued. Old state remains if the number's previous
+ * descriptor was closed without loop_close(). */
 static void fd_is_new(struct loop_epoll *e, int fd)
 {
     struct fd_state *f = fd_find(e, fd);
@@ -262,7 +263,8 @@ static void epoll_await_writable(struct loop *loop, struct io_op *op)
 {
     struct loop_epoll *e = epoll_of(loop);
     struct fd_state *f = fd_find(e, op->fd);
-    /* If a file thread found the socket full, the loop may have consumed the one event that says it is writable again. */
+    /* Rearm the socket, so that epoll reports its readiness again. While a file thread found the socket full, the loop
+     * may have consumed the one event that says it is writable. */
     int r = f->registered ? fd_arm(e, op->fd, f, EPOLL_CTL_MOD) : 0;
     if (r < 0) {
         io_ready(loop, op, r);
@@ -292,7 +294,7 @@ static int epoll_wait_ns(struct loop_epoll *e, uint64_t timeout_ns)
 {
     if (!e->no_pwait2) {
         struct timespec t = {.tv_sec = (time_t)(timeout_ns / NS_PER_S), .tv_nsec = (long)(timeout_ns % NS_PER_S)};
-        /* glibc has a wrapper since 2.35, but Red Hat 9 has an older glibc. */
+        /* Use the raw system call, because glibc has a wrapper only since 2.35, and Red Hat 9 is older. */
         int r = (int)syscall(SYS_epoll_pwait2, e->epoll_fd, e->events, EVENTS_MAX, timeout_ns == UINT64_MAX ? NULL : &t,
                              NULL, 0);
         if (r >= 0 || errno == EINTR)
@@ -338,7 +340,7 @@ static void epoll_reap(struct loop *loop)
     for (int i = 0; i < e->event_count; i++) {
         uint64_t data = e->events[i].data.u64;
         if (data == LOOP_WAKE_MARK)
-            continue; /* the wake eventfd is edge-triggered and never read: each write is one event */
+            continue; /* only a wake-up. The eventfd need not be read, since it is edge-triggered */
         int fd = (int)(uint32_t)data;
         struct fd_state *f = fd_find(e, fd);
         if (f->registered && f->generation == data >> 32)
@@ -355,7 +357,7 @@ static void epoll_forget(struct loop *loop, int fd)
         return;
     assert(list_empty(&f->waiting));
     if (f->registered)
-        fd_unregister(e, fd, f); /* a descriptor that was passed on stays open, and would keep reporting events */
+        fd_unregister(e, fd, f); /* close() is not enough: a copy that was passed on keeps the registration */
     f->readable = f->writable = true;
 }
 

@@ -69,7 +69,7 @@ static bool start_one(struct loop_group *g)
     return true;
 }
 
-/* Of equal loops the first is chosen, since it has connections that can be reused. */
+/* Among equally loaded loops the first is chosen, since it has connections that can be reused. */
 struct loop_choice loop_group_take(struct loop *owner)
 {
     struct loop_group *g = owner->group;
@@ -94,8 +94,9 @@ void loop_group_release(struct loop *owner, uint32_t index)
     owner->group->members[index - 1].transfers--;
 }
 
-/* Returns the loop's busy time since the last check. The loop's own count lacks the kernel's work inside
- * io_uring_enter, and an iteration that has not ended. */
+/* Returns how long loop i was busy since the last check. The loop's own count misses the kernel's work inside
+ * io_uring_enter, so the thread's CPU time counts if it is larger. A loop that is still in the same iteration counts as
+ * fully busy. */
 static uint64_t busy_since(struct loop_group *g, uint32_t i, uint64_t span_ns)
 {
     const struct loop *loop = g->members[i].loop;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A group of loops that move bytes for one control loop. A further loop starts when all others have work. Owner: the
- * control loop. */
+/* Spreads the transfers of one event loop, the *owner* or control loop, over helper loops on other threads. A further
+ * loop starts when all others have work. Only the owner may call. */
 #pragma once
 
 #include "io/loop.h"
@@ -24,7 +24,7 @@ struct loop_choice {
 struct loop_choice loop_group_take(struct loop *owner);
 void loop_group_release(struct loop *owner, uint32_t index); /* ends a transfer of loop_group_take(); any thread */
 
-/* Sizes the group for short transfers, of which many are under way even at a low rate. Starts `least` loops, and
+/* Sizes the group by CPU load, for short transfers, whose number says little about the load. Starts `least` loops, and
  * doubles their number when they are busy for more than a quarter of their time. Returns how many run. */
 uint32_t loop_group_grow(struct loop *owner, uint32_t least);
 /* Like loop_group_take(), but chooses among `count` running loops from number `first` on, wrapping around. Equal

@@ -10,8 +10,8 @@
 #include "io/fork.h"
 #include "io/loop_internal.h"
 
-/* The loops, by health.link. fork_lock() guards the list and keeps its loops from ending, because a forked child may
- * start loops, too. */
+/* All started loops, linked by health.link. fork_lock() guards the list and keeps its loops from ending. A plain mutex
+ * would not do, because a forked child may start loops too. */
 static struct list running = LIST_INIT(running);
 
 static void has_run(struct loop_job *job)

@@ -15,8 +15,8 @@
  * patience_ms, with the loop's name in which (size bytes). */
 int loops_healthy(uint32_t patience_ms, char *which, size_t size);
 
-/* The processor time of each loop since loop_start(), with what the kernel and helpers did for it. Loops of one name
- * count as one. */
+/* The processor time of each loop since loop_start(). It includes the kernel's work, and that of other threads in
+ * loop_help(). Loops of one name count as one. */
 struct loops_busy {
     struct loop_busy {
         char name[16];

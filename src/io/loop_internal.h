@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state that loop.c shares with its two backends, the timers and the file threads. Nobody else includes this.
+ * Declares the private state of an event loop, which loop.c shares with its two backends, the timers and the file
+ * threads. Nobody else includes this.
  *
  * The life of an op; io_finish() is the only way out, so done runs once:
  *
@@ -65,7 +66,7 @@ struct loop_health {
     struct loop_job job;
     _Atomic(uint64_t) requested_ns; /* any thread, atomic: when the job was posted; 0: it has run */
     _Atomic(clockid_t) clock;       /* any thread, atomic: the CPU clock of the loop's thread; 0: not known yet */
-    _Atomic(uint64_t) helped_ns;    /* any thread, atomic: time that other threads have spent in the loop's place */
+    _Atomic(uint64_t) helped_ns;    /* atomic: the time for which other threads have run the loop in loop_help() */
 };
 
 struct loop {
@@ -79,9 +80,9 @@ struct loop {
 
     /* The lock that loop_help() takes. The loop holds it except while it sleeps in the kernel. */
     pthread_mutex_t lock;
-    _Atomic(bool) helped; /* any thread, atomic: a helper has the lock */
-    bool left_over;       /* the helper has left work that only the loop's thread can do */
-    uint64_t wakes_at_ns; /* the first timer when the loop fell asleep */
+    _Atomic(bool) helped; /* atomic: another thread is running the loop's work in loop_help() */
+    bool left_over;       /* loop_help() has left work that only the loop's own thread can do */
+    uint64_t wakes_at_ns; /* when the sleeping loop will wake for its first timer */
 
     struct list all;   /* every op in flight, linked by io_op.all */
     struct list ready; /* ops whose result is known, linked by io_op.link */

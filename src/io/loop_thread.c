@@ -87,7 +87,7 @@ void io_to_thread(struct loop *loop, struct io_op *op)
     op->state = IO_STATE_THREAD;
     LOOP_COUNT(loop, works, 1);
     int r = io_queue_push(&loop->threads, &op->task);
-    if (r < 0) { /* blocking the loop is better than failing the op */
+    if (r < 0) { /* no thread: make the call here, since blocking the loop is better than failing the op */
         log_warn(r, "loop %s: cannot start a file thread, calling from the loop", loop->name);
         io_ready(loop, op, io_call(op));
     }

@@ -40,7 +40,7 @@ static struct loop_uring *uring_of(struct loop *loop)
 /* Returns a free SQE, after an early submission if necessary. NULL: the kernel takes no more now. */
 static struct io_uring_sqe *get_sqe(struct loop_uring *u)
 {
-    if (u->loop.helped) { /* the ring belongs to the thread that sleeps in it */
+    if (u->loop.helped) { /* in loop_help(): only the loop's own thread may submit to the ring */
         u->loop.left_over = true;
         return NULL;
     }
@@ -155,7 +155,8 @@ static void uring_leave(struct loop *loop)
     io_uring_unregister_ring_fd(&uring_of(loop)->ring); /* the registration belongs to the thread, not to the ring */
 }
 
-/* Tries a send without the ring, which a helper thread cannot use. A socket is mostly writable. */
+/* Tries a send by a plain system call, for a thread in loop_help(), which cannot use the ring. That usually works,
+ * since a socket is mostly writable. */
 static bool send_directly(struct loop *loop, struct io_op *op)
 {
     if (op->kind != IO_SEND && op->kind != IO_SENDMSG)
@@ -220,7 +221,8 @@ static int uring_wait(struct loop *loop, uint64_t timeout_ns)
         pthread_mutex_lock(&loop->lock);
     }
     LOOP_COUNT(loop, enters, 1);
-    /* EBUSY and EAGAIN: completions must be drained first, or memory is short: the next iteration submits again. */
+    /* EBUSY and EAGAIN are no errors: completions must be drained first, or memory is short. The next iteration submits
+     * again. */
     return r >= 0 || r == -ETIME || r == -EINTR || r == -EBUSY || r == -EAGAIN ? 0 : r;
 }
 
@@ -231,7 +233,7 @@ static bool try_again(const struct io_op *op, int result)
 
 static void complete(struct loop_uring *u, struct io_op *op, int result)
 {
-    list_remove(&op->link); /* a cancellation that waits has nothing to cancel any more */
+    list_remove(&op->link); /* drop a queued cancellation of this op, which has now ended */
     if (op->state == IO_STATE_AWAIT) {
         if (result < 0 || op->cancelled) {
             io_finish(&u->loop, op, result < 0 ? result : -ECANCELED);
