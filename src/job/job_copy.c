@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The driver's half of a job with two ends: copy, export to a URI, and verify against one. It merges the listings of both ends and
- * gives each file that differs to a worker (worker/job/copy_task.h). No data passes through the driver.
+ * Drives the jobs that have a source and a destination: copy, export to a URI, and verify against one. It merges the
+ * listings of both ends and gives each file that differs to a worker (worker/job/copy_task.h). No data passes through
+ * the driver.
  *
  * The whole job fails if a store is unreachable for 32 files in a row.
  */
@@ -46,7 +47,8 @@ static uint8_t action_for(const struct rec_job *job, const struct job_entry *fro
         job_etag_is_checksum(from->identity.etag) && strcmp(from->identity.etag, to->identity.etag) == 0;
     if (job->kind == JOB_VERIFY)
         return job->flags & JOB_QUICK ? UNCHANGED : JOB_ACTION_COMPARE;
-    /* A bucket lists the time of the upload, which may be equal by chance. */
+    /* Times are compared only if the destination has a mode. A bucket has none, and lists the time of the upload, which
+     * may be equal by chance. */
     const bool same_time = to->mode && to->mtime_ns == from->mtime_ns;
     return (same_etag || same_time) && !(job->flags & JOB_CHECKSUM) ? UNCHANGED : JOB_ACTION_UPDATE;
 }
@@ -81,8 +83,8 @@ static int add_pair(struct job_pass *p, const struct job_listed *l, const char *
     return job_run_add(p->run, item);
 }
 
-/* Moves a walk to its next entry. A failed listing ends the job, because the names that it has not shown would count
- * as missing, and be deleted. */
+/* Moves a walk to its next entry. A failed listing stops the job, because the copy would take the unlisted names for
+ * missing, and delete them. */
 static int next_entry(struct job_pass *p, struct job_walk *w)
 {
     char why[JOB_WHY_SIZE];
@@ -144,7 +146,7 @@ static int copy_walk(void *pass)
 
 /* ---- open uploads: the job's record keeps them, so that another worker can continue them ---- */
 
-/* Records an open upload in the job. An empty id forgets the upload of that name. */
+/* Records an unfinished multipart upload in the job's record. An empty id removes the entry for that name. */
 static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
 {
     struct buf retained = {0};
@@ -161,7 +163,7 @@ static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
     pthread_mutex_unlock(&p->mutex);
 }
 
-/* Aborts an upload. Afterwards, `why` is empty unless parts remain in the store. */
+/* Aborts a multipart upload. Afterwards, `why` is empty unless parts remain in the store. */
 static int upload_abort(struct job_pass *p, const struct rec_job_upload *u, char why[JOB_WHY_SIZE])
 {
     const struct ufs_write w = {.kind = UFS_WRITE_ABORT, .key = u->name, .upload_id = u->id};
@@ -169,7 +171,8 @@ static int upload_abort(struct job_pass *p, const struct rec_job_upload *u, char
     return p->ends.to.ufs ? job_end_write(&p->ends.to, &w, why) : 0;
 }
 
-/* Finds the upload that an earlier driver left for this content, or gives "". Aborts one that was for other content. */
+/* Finds the multipart upload that an earlier driver of the job left for this content, or gives "". Aborts an upload of
+ * the same name that was for other content. */
 static void upload_find(struct job_pass *p, const struct msg_copy_task *m, char id[UFS_UPLOAD_ID_MAX])
 {
     char why[JOB_WHY_SIZE];
@@ -209,7 +212,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
     if (keep || !uploads.count)
         return;
     if (!p->ends.loop)
-        /* Aborting the uploads needs only the destination. */
+        /* The result is ignored: the source may fail to open, but aborting the uploads needs only the destination. */
         (void)job_ends_open(&p->ends, p->cv, &p->began.job, p->spec, why);
     rec_for_each (job_upload, u, &uploads) {
         struct buf path cleanup(buf_fini) = {0};
@@ -231,8 +234,8 @@ struct task {
     char upload[UFS_UPLOAD_ID_MAX];
 };
 
-/* Returns the tag of a source file. The tag is the same for the same content of the same source, in every job, so a
- * later copy recognises it at the destination. */
+/* Returns the tag of a source file: a hash of its path and version. Every job computes the same tag for the same
+ * content, so a later copy recognises the file at the destination. */
 static uint64_t tag_of(const struct job_item *item, const struct job_entry *e)
 {
     const char *etag = e->identity.etag;
@@ -241,8 +244,8 @@ static uint64_t tag_of(const struct job_item *item, const struct job_entry *e)
     return hash_bytes(hash_u64(hash_u64(place + e->identity.size) + time), etag, strlen(etag)) | 1;
 }
 
-/* Charges the bytes that the task wants to the rate limit. The wait is bounded for a running task, which must be
- * polled regularly. */
+/* Raises the bytes that a copy task may read to `wanted`, if the job's rate limit allows that within wait_ms. For a
+ * running task the caller keeps wait_ms short, because the task must be polled regularly. */
 static int grant_bytes(struct job_pass *p, struct task *t, uint64_t wanted, uint32_t wait_ms)
 {
     const bool limited = job_run_limit(p->run);
@@ -298,7 +301,7 @@ static int task_follow(struct job_pass *p, struct job_item *item, struct task *t
 }
 
 /* Returns whether the error is transient: the loss of a master or of another worker causes it, or damage in transit. */
-static bool is_worth_another_try(int r)
+static bool is_transient(int r)
 {
     return r == -CV_STOPPING || r == -CV_DEADLINE || r == -CV_SESSION_ENDED || r == -CV_UNREACHABLE ||
            r == -CV_CLOSED || r == -CV_NO_WORKER || r == -CV_BAD_CHECKSUM || r == -CV_WRITES_LOST ||
@@ -306,7 +309,7 @@ static bool is_worth_another_try(int r)
 }
 
 /* Returns whether the whole job should fail, so that a million files do not fail one by one, each after its retries. */
-static bool is_hopeless(struct job_pass *p, int r)
+static bool should_fail_job(struct job_pass *p, int r)
 {
     if (r == -CV_UNREACHABLE || r == -CV_DEADLINE || r == -EROFS || r == -CV_READ_ONLY_MOUNT)
         return ++p->lost_in_a_row >= LOST_IN_A_ROW;
@@ -314,8 +317,8 @@ static bool is_hopeless(struct job_pass *p, int r)
     return false;
 }
 
-/* Returns whether this remark has not been noted yet. A property that the destination cannot hold is noted only for
- * the first such file, to leave space for failures in the record. */
+/* Returns true only the first time that it gets this text. So a remark, such as that the destination cannot store some
+ * attribute, is recorded for one file only. That leaves space for failures in the job's record. */
 static bool is_new_remark(struct job_pass *p, const char *text)
 {
     const uint64_t hash = hash_bytes(0, text, strlen(text)) | 1;
@@ -342,10 +345,10 @@ static int task_run(struct job_pass *p, struct job_item *item, const struct file
     char why[JOB_WHY_SIZE];
     upload_find(p, &t.request, t.upload);
     int r = task_follow(p, item, &t);
-    for (unsigned i = 1; is_worth_another_try(r) && i < TRIES && !job_run_wait(p->run, PACE_MS); i++)
+    for (unsigned i = 1; is_transient(r) && i < TRIES && !job_run_wait(p->run, PACE_MS); i++)
         r = task_follow(p, item, &t);
     snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(t.response.reason));
-    if (is_hopeless(p, r))
+    if (should_fail_job(p, r))
         job_run_stop(p->run, r, why);
     else if (r < 0 || (*why && is_new_remark(p, why)))
         job_run_note(p->run, item, r, "%s", why);

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The driver of a job: its passes and checkpoints (job_drive.h).
+ * Runs a job, such as a load or a copy, in passes over its files, and stores its checkpoints (job_drive.h).
  *
  * cv drives a job on the cache while it waits for it. A worker drives every copy and every detached job, and hands them over when it stops.
  *
- * The driver walks the files in the order of their paths. A file counts at the cursor only when all files before it have ended, so the counts of
- * files, bytes and failures are exact after any number of takeovers. The next driver checks the work beyond the cursor again.
+ * The driver walks the files in the order of their paths. A checkpoint has a cursor, which passes a file only when that
+ * file and all before it have ended. So the counts of files, bytes and failures are exact after any number of
+ * takeovers. The next driver checks the work beyond the cursor again.
  *
- * The tasks of a lost worker wait until it is back or counts as down. Then the next owner runs them, and a load passes over its files again.
+ * The tasks of a lost worker wait until it is back or counts as down. Then each block's next owner runs them, and a
+ * load makes another pass over its files.
  */
 #include "job/job_drive.h"
 
@@ -24,9 +26,10 @@
 #define RATE_MS            3000 /* the rate is an average over about this time */
 #define THREADS_PER_WORKER 32u
 #define LOAD_THREADS       128u /* threads of a load for each worker, since latency dominates for small files */
-#define GROUPED_FILES      256u /* files in groups at once, for each worker: a group waits for its slowest file */
-#define BATCH_THREADS      2u
-#define MENDS_MAX          3
+/* Small files that are fetched at once in groups, for each worker. A group waits for its slowest file. */
+#define GROUPED_FILES 256u
+#define BATCH_THREADS 2u
+#define MENDS_MAX     3
 
 struct drive {
     const struct job_driver *driver;
@@ -34,7 +37,7 @@ struct drive {
     struct job_record *record; /* the job as it was stored last */
     struct job_record now;     /* the job as it will be stored next */
     struct curvine_caller caller;
-    struct buf notes; /* the job's notes, from the beginning of the last stored page on */
+    struct buf notes; /* the job's notes (failures and remarks), from the start of the last stored page on */
     uint32_t first_note, note_count;
     uint64_t began_ms, stored_ms;
 };
@@ -48,7 +51,7 @@ void job_claim(struct rec_job *job, const char *name)
 
 /* ---- checkpoints ---------------------------------------------------------------------------------------------------------------- */
 
-/* Adopts the state and the limit that cv jobs has changed since our last checkpoint. */
+/* Adopts the state and the bandwidth limit that a user has changed with cv jobs since our last checkpoint. */
 static int apply_user_changes(struct drive *d)
 {
     struct job_record stored cleanup(job_record_fini) = {0};
@@ -62,7 +65,7 @@ static int apply_user_changes(struct drive *d)
     return job_record_set(d->record, &stored.job);
 }
 
-/* Stores `job`, which is that of d->record or of d->now. */
+/* Stores `job` at the leader, and retries if a user has changed the record. `job` points into d->record or d->now. */
 static int store_record(struct drive *d, struct rec_job *job, uint32_t page, struct text content)
 {
     assert(job == &d->record->job || job == &d->now.job);
@@ -77,7 +80,8 @@ static int store_record(struct drive *d, struct rec_job *job, uint32_t page, str
     }
 }
 
-/* The pages of notes are stored first. They count once the record with their cursor is stored. */
+/* Stores the job's new notes (failures and remarks) in pages, before the checkpoint. They become valid only when the
+ * checkpoint is stored too. */
 static int store_notes(struct drive *d)
 {
     assert(d->first_note % JOB_PAGE_NOTE_COUNT == 0);
@@ -180,8 +184,9 @@ static int pass_start(struct drive *d, struct job_pass *p)
         if (p->began.job.flags & JOB_EVERYWHERE && m->in && m->up &&
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
-    /* The first pass also loads the objects that are new in a bucket. Later passes use only known names. Free and unpin need no
-     * store: only a known name can have blocks, and a listing would replace the names of changed objects. */
+    /* The first pass refreshes the metadata, so it also finds the objects that are new in a bucket. Later passes use
+     * only names that the master knows. So do free and unpin: only a known name can have cached blocks, and a listing
+     * would replace the names of changed objects. */
     const bool fresh = first && steps != &job_free_steps;
     const bool groups = steps->group && p->began.job.kind == JOB_LOAD && !d->spec->threads && !p->everyone.n;
     const struct job_run_options o = {
@@ -197,7 +202,7 @@ static int pass_start(struct drive *d, struct job_pass *p)
     return job_run_start(&o, &p->run);
 }
 
-/* The pass has run to its end: the job ends, or another pass follows. */
+/* Handles a pass that has run to its end: either ends the job, or prepares the next pass. */
 static void pass_ended(struct rec_job *job, enum job_pass_kind next)
 {
     assert(job->state == JOB_RUNNING);
@@ -263,7 +268,7 @@ static int pass_run(struct drive *d)
     r = r ? r : pass_follow(d, &p);
     job_run_free(p.run);
     if (r == 0 && now->flags & JOB_TWO_ENDS) {
-        if (now->state != JOB_WAITING) /* the next driver adopts the tasks that run */
+        if (now->state != JOB_WAITING) /* on a handover the tasks keep running, and the next driver adopts them */
             job_copy_stop(&p, now->state == JOB_PAUSED, keep_note, d);
         now->uploads = wire_list_of(&p.uploads, p.upload_count);
         r = job_record_set(&d->now, now);

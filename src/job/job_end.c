@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens the ends of a copy, and wraps the operations of their stores in blocking calls (job_end.h). */
+/* Opens the source and the destination of a copy job, and wraps the operations of their stores in blocking calls
+ * (job_end.h). */
 #include "job/job_end.h"
 
 #include <errno.h>
@@ -127,7 +128,7 @@ static int call_store(const struct job_end *e, struct call *c, char *why)
     client_thread_wait(e->loop, &c->ended, call_cancel, &c->op);
     sem_destroy(&c->ended);
     c->op.watch = NULL;
-    /* An abort's message reports the parts that remain. */
+    /* A successful abort keeps its message too, because that reports the parts that remain in the store. */
     const bool aborts = c->write && c->write->kind == UFS_WRITE_ABORT;
     snprintf(why, JOB_WHY_SIZE, "%s", c->op.result < 0 || aborts ? c->op.message : "");
     return c->op.result;
@@ -198,7 +199,7 @@ static int open_here(void *arg)
     struct opening *o = arg;
     struct ufs_param *params cleanup(freep) = calloc(o->params->count + 1, sizeof(*params));
     char *texts cleanup(freep) =
-        malloc(o->params->bytes + 1); /* the lengths on the wire take at least as many bytes as the zeros */
+        malloc(o->params->bytes + 1); /* enough for the terminating zeros, which replace the encoded lengths */
     char *at = texts;
     unsigned n = 0;
     if (!params || !texts)
@@ -281,7 +282,7 @@ static int source_open(struct job_end *e, const struct rec_job_end *given, char 
         snprintf(why, JOB_WHY_SIZE, "there is nothing at %.200s%.200s", e->shown, e->only);
     if (r < 0 || entry.type != UFS_DIRECTORY)
         return r;
-    e->only[0] = '\0'; /* an empty directory */
+    e->only[0] = '\0'; /* the source is no file, so treat it as an empty directory */
     end_close(e);
     return end_open(e, given, why);
 }

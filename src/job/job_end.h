@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One end of a copy: a directory of the namespace or of a store, behind one set of blocking calls. Names are relative
- * to it. Any thread but the loop's may call, and gives up as client/rpc/client_thread.h says. `why` has JOB_WHY_SIZE
- * bytes and gets the reason of an error.
+ * Gives a copy job one set of blocking calls for its source and its destination (its *ends*). An end is a directory of
+ * the namespace or of a store, and names are relative to it. Any thread but the loop's may call. A call is cancelled as
+ * client/rpc/client_thread.h says. `why` has JOB_WHY_SIZE bytes and gets the reason of an error.
  */
 #pragma once
 
@@ -32,7 +32,7 @@ struct ufs_watch *job_watch_init(struct job_watch *w, const struct job_end *e);
 
 struct job_entry {
     enum ufs_type type;
-    struct ufs_identity identity; /* in the namespace the version of the content stands for mtime_ns */
+    struct ufs_identity identity; /* for a file of the namespace, identity.mtime_ns holds the content's version */
     uint64_t inode;               /* 0 in a store */
     uint64_t mtime_ns;
     uint32_t mode, uid, gid; /* mode 0: not known */
@@ -46,8 +46,9 @@ struct job_entry job_entry_of_object(const struct ufs_entry *e);
 /* Returns whether the ETag is an MD5, or with "-N" that of N parts. Other ETags cannot be compared between objects. */
 bool job_etag_is_checksum(const char *etag);
 
-/* Both ends of a copy, with a loop for their stores. All zero before job_ends_open(); job_ends_close() is due in every case.
- * Errors: -ENOENT there is no such source; -EPERM a store in a job without JOB_STORES; those of the stores. */
+/* The source and the destination of a copy, with an event loop for their stores. Zero it before job_ends_open(), and
+ * call job_ends_close() even after an error. Errors: -ENOENT there is no such source; -EPERM a store in a job without
+ * JOB_STORES; those of the stores. */
 struct job_ends {
     struct loop *loop;
     struct job_end from, to;
@@ -56,7 +57,7 @@ struct job_ends {
 };
 int job_ends_open(struct job_ends *e, struct curvine *cv, const struct rec_job *job, const struct rec_job_spec *spec,
                   char *why);
-/* Opens only e->to, which is a store. */
+/* Opens only the destination e->to, which must be a store. */
 int job_ends_open_store(struct job_ends *e, const struct rec_job_end *store, char *why);
 /* Creates the directory of an absent destination. Its parent must exist. */
 int job_ends_make(struct job_ends *e, const struct rec_job_spec *spec, char *why);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The jobs free and unpin. Any worker may hold blocks of a file, so every worker gets every batch of inodes.
+ * Runs the jobs free and unpin, which drop or unpin a file's cached blocks. Any worker may hold blocks of a file, so
+ * every worker gets every batch of inodes.
  *
- * Mounts keep bytes too, until the file's metadata changes. With max_staleness=never it would not change, even if the object has.
- * So in such attachments, a second pass of free renews the metadata of the known files.
+ * Mounts cache a file's bytes too, until its metadata changes. With max_staleness=never the metadata would not change,
+ * even if the object has. So in such attachments, a second pass of free refreshes the metadata of the known files.
  */
 #include "attachment/attachment_staleness.h"
 #include "base/bytes.h"

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the layouts of a load's files in pages of the leader's catalog, which saves a request for each file. A
- * read-only file's layout never changes, so it needs no lease. */
+/* Fetches the layouts of a load job's files from the leader in bulk, one page of consecutive inode numbers at a time.
+ * That saves a request for each file. A read-only file's layout never changes, so it needs no lease. */
 #include "client/rpc/client_query.h"
 #include "job/job_pass.h"
 #include "wire/catalog.h"
 #include "wire/meta_flags.h"
 
-#define PAGE_MISSES 32u /* so many requests for layouts cost the leader about as much as a page */
+#define PAGE_MISSES 32u /* a page is fetched after so many misses, which cost the leader about as much as the page */
 #define PAGES_KEPT  8u
 
 struct layouts {
@@ -30,8 +30,9 @@ static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
                 (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
 }
 
-/* Finds a file's layout in the catalog's pages. A page grows while its directories are listed. So it is fetched
- * again whenever the misses have doubled. After a page that was used well, the next one is fetched at once. */
+/* Returns a file's layout from the cached pages, and fetches the file's page if that pays. A page gains files while
+ * their directories are listed, so it is fetched again whenever its misses have doubled. If the page before was used
+ * often, this one is fetched at its first use. */
 static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, uint64_t inode)
 {
     const uint64_t page = inode / CATALOG_PAGE_INODES;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Resolves the paths that a job lists into its items. Each lookup may be a request to a bucket, so many run at once.
+ * Resolves the paths that the user gave to a job into the job's items, one for each file. Each lookup may be a request
+ * to a bucket, so many run at once.
  *
  * The leader either lists a directory or sends a HEAD for each file (master_import_plan.c). For 13 files or more in a directory, the job
  * pays at most twice the price of the cheaper method. It may pay more with -r, times=metadata, attributes=metadata, prefetch=no,
@@ -22,7 +23,8 @@
 struct batch {
     const struct job_end *from, *to;
     struct client_thread as;
-    bool query_if_unknown; /* the pass uses known names, but a path that the user has typed may be new */
+    /* Free and unpin avoid the store, but do look up a given path that the master does not know. */
+    bool query_if_unknown;
     unsigned count;
     _Atomic unsigned taken;
     struct job_listed paths[BATCH_PATHS];
@@ -112,7 +114,8 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
     b->as = client_thread;
     b->query_if_unknown = (job->kind == JOB_FREE || job->kind == JOB_UNPIN) && job->pass == JOB_PASS_WORK;
     struct directories directories cleanup(directories_fini) = {0};
-    if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) { /* only files count, and a HEAD finds those */
+    /* Only files are wanted, so a HEAD can replace a listing. */
+    if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) {
         b->as.head_flags |= OP_WANTS_FILE;
         directories_count(&directories, paths, job->cursor_path);
     }
@@ -126,8 +129,8 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
         l->number = number;
         l->after = number == job->cursor_path ? after : "";
         memcpy(l->path, path, strlen(path) + 1);
-        /* The first path goes alone, because many concurrent lookups would make the master list the directories above
-         * it. */
+        /* The first path is looked up alone, because many concurrent lookups would make the master list the directories
+         * above it. */
         if (b->count == BATCH_PATHS || (directories.capacity && number == job->cursor_path))
             r = batch_run(p, b, each);
     }
@@ -154,7 +157,7 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
     item->is_file = true;
     item->inode = e->inode;
     item->in_catalog = in_read_only_tree && kind == JOB_LOAD;
-    /* Free and unpin count the cached bytes instead. */
+    /* The item's bytes count towards the job's total. Free and unpin count the cached bytes instead, so they get 0. */
     item->bytes = kind == JOB_FREE || kind == JOB_UNPIN ? 0 : range.end - range.begin;
     return job_run_add(p->run, item);
 }

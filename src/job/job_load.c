@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The jobs load, pin and verify. Each block of a file is a part: its owner fetches it, or checks it. With
- * JOB_EVERYWHERE a clean block is a part for each worker. These parts follow each other, so the workers copy a block
- * from each other while it is fetched.
+ * Runs the jobs load, pin and verify. Each block of a file is one unit of work, a *part*: the worker that owns the
+ * block fetches or checks it. With JOB_EVERYWHERE a clean block is a part for each worker. These parts follow each
+ * other, so the workers copy a block from each other while it is fetched.
  *
  * After a timeout, an ended session or a change of the leader, a load tries a block at least three times.
  */
@@ -19,17 +19,19 @@
 #define BLOCK_MS         300000 /* one attempt at a block */
 #define AGAIN_MS         1000
 #define CHUNK            (1u << 20)
-#define STEPS_PER_SECOND 8          /* under a rate limit, a block is fetched in so many steps a second */
-#define LARGE_BYTES      (4u << 20) /* fewer large blocks saturate the network, and more would wait past their deadlines */
-#define TRIES            3
+#define STEPS_PER_SECOND 8 /* under a rate limit, a block is fetched in so many requests a second */
+/* Larger blocks have their own, lower limit of concurrent fetches: a few saturate the network, and more would miss
+ * their deadlines. */
+#define LARGE_BYTES (4u << 20)
+#define TRIES       3
 
-/* The bytes [begin, end) of a block. */
+/* One unit of work: the bytes [begin, end) of a block. */
 struct part {
     struct block_place place;
     uint32_t begin, end;
     uint64_t worker; /* the worker that must get the block; 0: its owner, or a replica */
     bool counts;     /* the part's bytes count towards the file's progress */
-    int error;       /* the error of a grouped attempt that began at requested_ms; 0: no attempt counts */
+    int error;       /* the error of the first attempt, made by load_group() at requested_ms; 0: none counts */
     uint64_t requested_ms;
 };
 
@@ -38,7 +40,8 @@ static uint32_t workers_of(const struct job_pass *p)
     return max((uint32_t)(p->everyone.n / sizeof(uint64_t)), 1u);
 }
 
-/* Returns the part with this number. A written block is one part: for the other workers it is empty. */
+/* Returns a file's part with this number. With JOB_EVERYWHERE each block has a part for each worker. A block with
+ * written data is handled only once, so its other parts are empty. */
 static struct part part_of(const struct job_pass *p, const struct job_item *item, uint32_t number)
 {
     const uint32_t place = number % workers_of(p);
@@ -56,7 +59,7 @@ static uint32_t chunks_of(uint32_t begin, uint32_t end)
     return (end + CHUNK - 1) / CHUNK - begin / CHUNK;
 }
 
-/* Returns whether the error is transient. A failover can cause these. */
+/* Returns whether the error is one of the transient ones that a failover can cause. */
 static bool is_passing(int r)
 {
     return r == -CV_DEADLINE || r == -CV_SESSION_ENDED || r == -CV_NOT_LEADER;
@@ -99,7 +102,7 @@ static int add_part(const struct block_place *place, void *arg)
 
 static int add_parts(struct splitting *c, const struct job_item *item)
 {
-    static const struct cluster_map no_map; /* each part finds its owner when it runs */
+    static const struct cluster_map no_map; /* empty, because each part looks up its worker only when it runs */
     const struct job_layout known = job_layouts_find(c->pass, item), *l = &known;
     if (!l->base_version)
         return cluster_each_block(c->pass->cv, &no_map, item->inode, add_part, c);
@@ -134,9 +137,9 @@ static int split_file(void *pass, struct job_item *item)
 
 /* ---- load and pin ------------------------------------------------------------------------------------------------------------------- */
 
-/* Fetches a block within a limit on concurrent fetches (slots). A block that is being fetched cannot be evicted, so
- * a small cache takes fewer blocks at once than there are threads. A block that finds no space closes a slot, and is
- * fetched again when others are done. Successes open the slots again. */
+/* Fetches a block within an adaptive limit on concurrent fetches (slots). A block that is being fetched cannot be
+ * evicted, so a small cache takes fewer blocks at once than there are threads. A block that finds no space lowers the
+ * limit, and is fetched again when others are done. Successes raise the limit again. */
 static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_call *c)
 {
     int r;
@@ -169,15 +172,16 @@ static int fill_in_slot(struct job_pass *p, const struct part *part, struct job_
 }
 
 /* Fetches a block, and retries until the job's deadline, which counts from the last progress. Adds to *fetched. */
-static int fill_patiently(struct job_pass *p, const struct part *part, const struct msg_block_fill *m,
-                          uint64_t *fetched)
+static int fill_with_retries(struct job_pass *p, const struct part *part, const struct msg_block_fill *m,
+                             uint64_t *fetched)
 {
     uint64_t moved_ms = part->error ? part->requested_ms : clock_ms();
     for (unsigned failures = 0, attempt = 0;; attempt++) {
         struct msg_block_fill_response a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
         const int r = !attempt && part->error ? part->error : fill_in_slot(p, part, &c);
-        *fetched += part->worker ? a.missed : a.filled; /* several workers may wait for one fetch */
+        /* `filled` would count one fetch for each worker that waits for it. */
+        *fetched += part->worker ? a.missed : a.filled;
         moved_ms = r == -CV_STORE_WORKS ? clock_ms() : moved_ms;
         if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES))
             continue;
@@ -203,7 +207,7 @@ static int fill_range(struct job_pass *p, struct job_item *item, const struct pa
     const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, m.block.base_length - m.first * CHUNK) : 0;
     uint64_t fetched = 0;
     int r = cost ? job_run_pace(p->run, cost, UINT32_MAX) : 0;
-    r = r ? r : fill_patiently(p, part, &m, &fetched);
+    r = r ? r : fill_with_retries(p, part, &m, &fetched);
     job_run_refund(p->run, cost - min(cost, fetched));
     if (r < 0)
         return job_run_note(p->run, item, r, "fetch block %u: %s%s", m.block.index, cv_error_text(r),
@@ -227,8 +231,8 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
     return r;
 }
 
-/* Handles the response to a grouped fetch. After an error, the item keeps its part. An attempt at a lost or full
- * worker does not count. */
+/* Handles the response to one fetch of load_group(). After an error, the item keeps its part, so that load_part()
+ * retries it. A lost or full worker does not count as a failed attempt. */
 static void take_response(struct job_pass *p, struct job_item *item, const struct client_question *q)
 {
     struct part *part = item->data;
@@ -296,7 +300,8 @@ static int load_begin(void *pass, struct job_item *item)
     return r == 0 && p->began.job.kind == JOB_PIN ? admit_pin(p, item) : r;
 }
 
-/* Walks the files of a load. The cache's state before and after the pass shows whether another pass is needed. */
+/* Walks the files of a load. Compares the workers and their eviction counts before and after, to see whether blocks may
+ * have been lost and another pass is needed. */
 static int load_walk(void *pass)
 {
     struct job_pass *p = pass;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside src/job: the state that the steps of one pass share. Each line calls those below it:
+ * Declares the state of one pass of a job over its files, which the files of src/job share. Each line calls those below
+ * it:
  *
  *      job_drive.c     passes, checkpoints, and the commands of cv jobs
  *      job_load.c      load, pin, verify       job_free.c  free, unpin       job_copy.c  copy       job_export.c  export
@@ -24,8 +25,8 @@ struct job_pass {
     struct job_record began; /* the job as it was when this pass began or continued here */
     const struct rec_job_spec *spec;
     struct job_run *run;
-    bool impatient;    /* a person waits: fail when no worker is left */
-    bool known_only;   /* use only known names, without a request to a store */
+    bool impatient;    /* a user is waiting, so fail at once when no worker is left */
+    bool known_only;   /* use only names that the master has already imported; do not list the store */
     uint64_t began_ms; /* when this driver took the job */
     unsigned threads;
     _Atomic enum job_pass_kind next; /* the pass that must follow; JOB_PASS_WORK: none */
@@ -43,10 +44,10 @@ struct job_pass {
     /* Slots limit how many blocks a load fetches at once (job_load.c). */
     pthread_cond_t slot_free;
     unsigned slots_open, slots_used, slots_good;
-    unsigned large_slots;        /* free slots for large blocks */
+    unsigned large_slots;        /* how many more large blocks may be fetched at once */
     uint64_t pin_space;          /* bytes that may still be pinned */
-    bool of_team;                /* the job's key is for a subtree */
-    uint64_t members, evictions; /* job_workers_query_cache() at the first start of the pass; 0: not known yet */
+    bool of_team;                /* the job's key is confined to a subtree, as a team's key is */
+    uint64_t members, evictions; /* job_cache_state when the pass first began; 0: not known yet */
 
     pthread_mutex_t layouts_mutex; /* guards the layouts, also while a page is fetched */
     struct layouts *layouts;
@@ -71,7 +72,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
 struct job_listed {
     uint32_t number;
     char path[JOB_PATH_SIZE];
-    const char *after; /* the cursor below this path, or "" */
+    const char *after; /* where to resume below this path, or "" */
     struct job_found {
         int error;
         char why[JOB_WHY_SIZE];
@@ -79,7 +80,8 @@ struct job_listed {
     } from, to;
 };
 
-/* Calls each() for the listed paths from the cursor on, in order, with their entries at both ends. `to` may be NULL. */
+/* Calls each() in order for the paths that the user gave, from the job's cursor on. each() gets the result of the
+ * path's lookup in the source and in the destination. `to` may be NULL. */
 int job_listed_each(struct job_pass *p, struct text paths, const struct job_end *from, const struct job_end *to,
                     int (*each)(struct job_pass *p, const struct job_listed *l));
 
@@ -104,7 +106,7 @@ struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *it
 
 int job_workers_refresh(struct job_pass *p);
 
-/* Returns the first owner of the block that is up, or 0. */
+/* Returns the first worker in the block's hash order that is up, or 0. */
 uint64_t job_workers_owner(struct job_pass *p, uint64_t inode, uint32_t index);
 /* Returns whether this error means that the worker is lost. */
 bool job_workers_is_loss(int error);
@@ -126,15 +128,16 @@ static inline void job_call_fini(struct job_call *c)
  * response's. */
 int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c);
 
-/* Calls the worker that a reader of this block would use: its first owner that is up. *worker is the one to prefer
- * while it is up, or 0. It becomes the one that responded. */
+/* Calls the worker that a reader of this block would use: the first in the block's hash order that is up. If *worker is
+ * not 0 and is up, calls that one instead. *worker receives the worker that responded. */
 int job_workers_call_owner(struct job_pass *p, uint64_t inode, uint32_t index, uint64_t *worker, struct job_call *c);
 
 /* Calls all workers that are up in parallel, and then each() for every response. */
 int job_workers_call_all(struct job_pass *p, struct job_call *c,
                          void (*each)(uint64_t worker, const void *response, void *arg), void *arg);
 
-/* If members and evictions are the same at two times, the cache has lost nothing in between. Neither is ever 0. */
+/* The state of all workers' caches. If `members` and `evictions` are the same at two times, the cache has lost nothing
+ * in between. Neither is ever 0. */
 struct job_cache_state {
     uint64_t members, evictions, pinned_bytes, free_bytes;
     uint64_t subtree; /* the directory to which the job's key is confined, or 0 */

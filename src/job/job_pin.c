@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The budget for pins. A team may pin half of the space that the others have left. Workers do not know who owns a pin,
- * so the team's tree is walked. */
+/* Limits how many bytes a job may pin in the cache. A team, whose key is confined to a subtree, may pin half of the
+ * space that the others have left. Workers do not know who owns a pin, so the job walks the team's subtree to count its
+ * pins. */
 #include <sys/stat.h>
 
 #include "base/bytes.h"
@@ -68,8 +69,8 @@ static int find_earlier(const struct rec_job *job, void *arg)
     return job->kind == JOB_PIN && job->state == JOB_RUNNING && job->id < p->began.job.id ? -EALREADY : 0;
 }
 
-/* Waits for earlier pin jobs, because concurrent ones would each take the whole budget. A key for a subtree lists only
- * its own jobs. */
+/* Waits for earlier pin jobs to end, because concurrent ones would each take the whole budget. A key that is confined
+ * to a subtree sees only its own jobs, and so waits only for those. */
 static int wait_in_queue(struct job_pass *p)
 {
     int r;
@@ -89,7 +90,7 @@ int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret)
     if (r < 0 || (r = job_workers_query_cache(p, true, ret)) < 0)
         return r;
     const uint64_t limit = ret->free_bytes / 100 * PINNED_PERCENT, space = limit - min(limit, ret->pinned_bytes);
-    uint64_t own = ret->pinned_bytes; /* the fallback, if the key may not walk all of its tree */
+    uint64_t own = ret->pinned_bytes; /* the team's pinned bytes; all pins, if its tree cannot be walked */
     if (ret->subtree && own && (r = count_pinned(p, ret->subtree, &own)) < 0 && r != -EACCES)
         return r;
     p->of_team = ret->subtree;

@@ -82,7 +82,7 @@ int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struc
     return 0;
 }
 
-/* Has the leader encrypt a store's parameters, which borrow from *body afterwards. */
+/* Asks the leader to encrypt a store's parameters. Afterwards *params borrows from *body. */
 static int encrypt_params(struct curvine *cv, struct wire_list *params, struct buf *body)
 {
     struct msg_seal_params_response a;
@@ -111,8 +111,8 @@ static int put_spec(struct curvine *cv, struct rec_job *job, const struct rec_jo
     int r = 0;
     for (uint32_t page = 0; r == 0 && page < job->spec_pages; page++) {
         const size_t at = (size_t)page * JOB_PAGE_BYTES;
-        /* Until the last page, the job has a made-up driver, so that no worker claims it before its spec is
-         * complete. */
+        /* Until the last page is stored, the job has a random driver id, so that no worker takes the job over before
+         * its spec is complete. */
         job->driver = page + 1 < job->spec_pages ? random_u64() : driver;
         r = job_record_put(cv, job, page, (struct text){encoded + at, (uint32_t)min(n - at, (size_t)JOB_PAGE_BYTES)});
     }

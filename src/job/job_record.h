@@ -6,7 +6,7 @@
 #include "client/curvine.h"
 #include "wire/job.h"
 
-/* A job that owns the memory of its texts. All zero is an empty one. */
+/* A copy of a job's record that owns the memory of its texts. A zeroed struct is empty. */
 struct job_record {
     struct rec_job job;
     struct buf body;
@@ -19,8 +19,8 @@ int job_record_set(struct job_record *r, const struct rec_job *job);
 /* Replaces *ret by the stored job. Errors: -ENOENT. */
 int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret);
 
-/* Stores the next version of the job, and a page unless content is empty. Errors: -CV_CONFLICT somebody else changed
- * it. */
+/* Stores the next version of the job's record. Unless `content` is empty, also stores it as page `page` of the job's
+ * spec or notes. Errors: -CV_CONFLICT somebody else has changed the record. */
 int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struct text content);
 
 /* Stores a new job, and sets its id. Errors: -CV_TABLE_FULL; -E2BIG the spec is too large; -EPERM. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the items of one pass on a pool of threads, and settles them in order (job_run.h). */
+/* Processes the files of one pass of a job on a pool of threads, and moves the job's cursor over them in order
+ * (job_run.h). */
 #include "job/job_run.h"
 
 #include <assert.h>
@@ -24,10 +25,10 @@ struct job_run {
 
     pthread_mutex_t mutex; /* guards the fields below, and the items once they are added */
     pthread_cond_t window_shrank, over, pace;
-    bool called;                       /* work is queued */
+    bool called;                       /* the task `work` is posted to the pool */
     struct list window, fresh, parted; /* all items; those that have not begun; those with parts left to take */
     uint64_t window_count;
-    unsigned grouped; /* items in group() */
+    unsigned grouped; /* the number of items that are in steps->group() now */
     struct rate rate;
     struct job_run_view view;
     struct buf notes;
@@ -143,7 +144,7 @@ static void item_end(struct job_run *run, struct job_item *item)
 {
     assert(!item->ended && item->parts_ended == item->parts_taken);
     struct rec_job_counters last = {.files = item->is_file, .bytes = item->bytes - item->counters.bytes};
-    if (run->stopped) /* the item's error may only be a result of the stop */
+    if (run->stopped) /* leave the item unfinished, since the stop may have caused its error */
         return;
     if (item->error) {
         const struct rec_job_note note = note_of(item);
@@ -178,7 +179,7 @@ static bool has_work(const struct job_run *run)
 }
 
 /* Posts pending work to the thread pool. Threads start on demand, so that a job of one file costs one thread. */
-static void call_thread(struct job_run *run)
+static void post_work(struct job_run *run)
 {
     if (run->stopped || run->called || !has_work(run))
         return;
@@ -194,7 +195,7 @@ static void work_on_part(struct job_run *run)
     if (item->parts_taken == item->parts)
         list_remove(&item->queue);
     if (!item->error) {
-        call_thread(run);
+        post_work(run);
         pthread_mutex_unlock(&run->mutex);
         int r = run->o.steps->part(run->o.arg, item, number);
         pthread_mutex_lock(&run->mutex);
@@ -216,7 +217,7 @@ static void work_on_fresh(struct job_run *run)
     while (is_group ? n < JOB_GROUP_MAX && next_joins_group(run)
                     : steps->batch && n < JOB_BATCH_MAX && !list_empty(&run->fresh));
     run->grouped += is_group ? n : 0;
-    call_thread(run);
+    post_work(run);
     pthread_mutex_unlock(&run->mutex);
     int r = is_group       ? steps->group(run->o.arg, items, n)
             : steps->batch ? steps->batch(run->o.arg, items, n)
@@ -262,7 +263,7 @@ int job_run_add(struct job_run *run, struct job_item *item)
         item_end(run, item);
     } else {
         list_push_back(&run->fresh, &item->queue);
-        call_thread(run);
+        post_work(run);
     }
     pthread_mutex_unlock(&run->mutex);
     return run->stopped ? -ECANCELED : 0;
@@ -307,7 +308,7 @@ int job_run_pace(struct job_run *run, uint64_t bytes, uint32_t wait_ms)
 {
     uint64_t now = clock_ns(), delay_ns;
     const uint64_t deadline = now + wait_ms * NS_PER_MS,
-                   slack_ns = 20 * NS_PER_MS; /* a late wake-up costs no bandwidth */
+                   slack_ns = 20 * NS_PER_MS; /* tolerance, so that a late wake-up costs no bandwidth */
     pthread_mutex_lock(&run->mutex);
     while ((delay_ns = rate_delay_ns(&run->rate, now, run->limit, slack_ns)) && !run->stopped && now < deadline) {
         thread_cond_wait(&run->pace, &run->mutex, min(now + delay_ns, deadline));

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One pass of a job over its files. A walker adds items in a fixed order, and a pool of threads works on them in any order.
+ * Runs one pass of a job over its files, on many threads. A walker adds an item for each file in a fixed order, and a
+ * pool of threads works on the items in any order.
  *
  *      settled ... settled | ended, running or waiting ... | not found yet
  *                        cursor          the window
  *
  * An item is settled when it and all items before it have ended. Only then does it move the cursor and count in the
  * counters that are stored with the cursor. So a pass that continues from a stored cursor counts every file exactly
- * once. This file does no I/O: the steps of a kind do. Any thread may call, unless noted.
+ * once. This file does no I/O: the callbacks in struct job_steps do. Any thread may call, unless noted.
  */
 #pragma once
 
@@ -19,13 +20,13 @@ struct job_run;
 
 struct job_item {
     uint32_t path_number; /* the index in the job's list of paths */
-    const char *listed;   /* the tail of `path`, from the listed path on */
-    const char *below;    /* the tail of `path` below the listed path; "": the item is the listed path */
+    const char *listed;   /* the end of `path`, from the path that the user gave on */
+    const char *below;    /* the part of `path` below the path that the user gave; may be "" */
     uint64_t inode;
-    bool in_catalog; /* a page of the leader's catalog may have the file's layout */
+    bool in_catalog; /* job_layouts_find() may have the file's layout */
     bool is_file;    /* the item counts in the total of files */
-    uint64_t bytes;  /* the item's share of the total; after job_run_add() only job_run_resize() changes it */
-    uint32_t parts;  /* the number of calls of the step part(); set by begin() */
+    uint64_t bytes;  /* the item's bytes in the job's total; after job_run_add() only job_run_resize() changes it */
+    uint32_t parts;  /* the number of calls of steps->part(); set by steps->begin() */
     void *data;      /* private data of the job's steps; freed with free() */
 
     /* The fields below are private to job_run.c. */
@@ -38,13 +39,14 @@ struct job_item {
     char path[]; /* the path as it is shown to the user */
 };
 
-/* The steps of a kind of job. A negative result of walk() ends the pass; that of another step fails its items. */
+/* The callbacks (steps) that implement one kind of job. A negative result of walk() ends the pass. A negative result of
+ * another step fails that step's items. */
 struct job_steps {
     int (*walk)(void *arg);
     int (*begin)(void *arg, struct job_item *item);
     int (*part)(void *arg, struct job_item *item, uint32_t number); /* the parts of an item run at the same time */
     int (*batch)(void *arg, struct job_item **items, unsigned n); /* instead of begin(): up to JOB_BATCH_MAX at once */
-    /* Like batch(), but only for small items, and without a rate limit. */
+    /* Makes a first attempt at several small items from one thread. Not used while the job has a rate limit. */
     int (*group)(void *arg, struct job_item **items, unsigned n);
 };
 #define JOB_BATCH_MAX   1000
@@ -55,7 +57,7 @@ struct job_run_options {
     const struct job_steps *steps;
     void *arg;
     unsigned threads;
-    unsigned grouped_max;       /* no group begins while so many items are in group(); 0: it is not used */
+    unsigned grouped_max;       /* the limit of items that are in steps->group() at once; 0: group() is not used */
     struct client_thread as;    /* the identity of all threads of the pass; job_run.c sets give_up */
     const struct rec_job *from; /* the checkpoint to resume: cursor, settled counters, limit, number of stored notes */
     /* Called at once when an item fails, on any thread; may be NULL. */
@@ -66,7 +68,8 @@ struct job_run_options {
 /* Starts a pass. *ret is set before the first step runs. Errors: -ENOMEM; -EAGAIN no thread. */
 int job_run_start(const struct job_run_options *o, struct job_run **ret);
 
-/* Makes the steps give up. Their items stay unsettled. error < 0: the whole pass has failed, for this reason. */
+/* Cancels the running steps. The cursor does not pass their items. error < 0: the whole pass has failed, and `why` is
+ * the reason. */
 void job_run_stop(struct job_run *run, int error, const char *why);
 
 /* Stops the run, waits for its threads and frees it. Do not call it from a step. */
@@ -87,8 +90,8 @@ struct job_run_view {
     char why[JOB_WHY_SIZE];
 };
 
-/* Copies the progress of the pass to *ret. Unless notes is NULL, the notes that were settled since the last call
- * move to its end, as a list of job_note. Returns their number. */
+/* Copies the progress of the pass to *ret. Unless `notes` is NULL, appends the notes of the items that the cursor has
+ * passed since the last call, as a list of job_note. Returns the number of those notes. */
 uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf *notes);
 
 /* --- for steps ------------------------------------------------------------------------------------------------------------------ */
@@ -97,8 +100,8 @@ uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf 
  * reports. */
 struct job_item *job_item_new(uint32_t path_number, const char *top, const char *listed, const char *below);
 
-/* Passes an item to the run, and waits while the window is full. An item with an error ends at once. Errors:
- * -ECANCELED; -ENOMEM. */
+/* Adds an item to the pass. Waits while too many items lie beyond the cursor. An item with an error ends at once.
+ * Errors: -ECANCELED; -ENOMEM. */
 int job_run_add(struct job_run *run, struct job_item *item);
 
 /* Waits until all items have ended. walk() calls this after its last item. Errors: -ECANCELED. */
@@ -106,15 +109,15 @@ int job_run_drain(struct job_run *run);
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);
 
-/* Adds to the item's counters. Its share of the total grows if the bytes exceed it. */
+/* Adds to the item's counters. If the counted bytes exceed item->bytes, raises that and the job's total. */
 void job_run_count(struct job_run *run, struct job_item *item, const struct rec_job_counters *more);
 
 /* Records why the item fails, or with error 0 a remark about it. Only the first note counts. Returns error. */
 int job_run_note(struct job_run *run, struct job_item *item, int error, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* job_run_limit() returns the bandwidth limit; 0: none. job_run_pace() waits up to wait_ms until it lets more bytes
- * pass, and charges them. Errors: -EAGAIN not yet; -ECANCELED. */
+/* job_run_limit() returns the bandwidth limit; 0: none. job_run_pace() waits up to wait_ms until the limit allows more
+ * bytes, and charges them. Errors: -EAGAIN not yet; -ECANCELED. */
 uint64_t job_run_limit(const struct job_run *run);
 int job_run_pace(struct job_run *run, uint64_t bytes, uint32_t wait_ms);
 void job_run_refund(struct job_run *run, uint64_t bytes);

@@ -15,12 +15,13 @@
 #include "client/rpc/client_thread.h"
 
 #define KEPT_PAGES 64 /* pages that are kept while a listing's order is checked; later ones are listed twice */
-#define LIST_TRIES 20 /* the master keeps listing a huge directory of a bucket after our deadline */
+/* Tries of a listing that times out: the master continues to list a huge directory after our deadline. */
+#define LIST_TRIES 20
 
 /* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
 
-/* Sets w->name from a path of the tree walker. The walk calls its top "/". Below it, a directory's name ends with a
- * '/'. Returns whether it fits. */
+/* Sets w->name to a path of the tree walker without its leading '/'. A subdirectory's name gets a trailing '/'. Returns
+ * whether the name fits. */
 static bool set_name(struct job_walk *w, const char *path, bool directory)
 {
     return (size_t)snprintf(w->name, sizeof(w->name), "%s%s", path + 1, directory && path[1] ? "/" : "") <
@@ -106,8 +107,8 @@ static int list_page(struct job_walk *w, struct ufs_cursor *c, int (*each)(const
     return job_end_list(w->end, w->prefix, w->start, c, (uint32_t)bound(job_page), each, w, w->why);
 }
 
-/* Lists the whole store, and checks its order. A copy deletes the names that its source's listing has skipped. So
- * the order must be known before the first name is used. */
+/* Lists the whole store once, to check that it returns its keys in order. A copy deletes the names that its source's
+ * listing seems to have skipped. So the order must be known before the first name is used. */
 static int list_and_check(struct job_walk *w)
 {
     struct ufs_cursor rest cleanup(ufs_cursor_fini) = {0};

@@ -2,8 +2,8 @@
 /*
  * Walks all entries below a directory, except directories, in the bytewise order of their paths, as a bucket lists its
  * keys. One order for the namespace and for stores lets a cursor be a name, and lets a copy merge the walks of its two
- * ends. A bucket whose order is not known is listed to its end before the first name is given. Memory is bounded,
- * unless its directories have to be sorted. One thread.
+ * ends. A bucket whose order is not known is listed to its end before the first name is returned. Memory is bounded,
+ * unless the store's directories have to be sorted. A walk belongs to one thread.
  */
 #pragma once
 
@@ -11,7 +11,8 @@
 #include "job/job_end.h"
 
 struct job_walk {
-    /* What job_walk_next() found, relative to the directory. After an error: the directory that cannot be listed, and why. */
+    /* The entry that job_walk_next() found, with its name relative to the directory. After an error, `name` is the
+     * directory that cannot be listed, and `why` has the reason. */
     char name[JOB_PATH_SIZE];
     struct job_entry entry;
     bool is_read_only; /* the entry lies in a read-only attachment */
@@ -30,9 +31,9 @@ struct job_walk {
     bool more, sorted;
 };
 
-/* Starts a walk of the directory `name` of the end, which has this inode in the namespace. Leaves out names up to
- * `after`, and those that the patterns of spec do not want. The arguments are borrowed. job_walk_fini() is due in
- * every case. Errors: -ENOMEM; -ENAMETOOLONG. */
+/* Starts a walk of the directory `name` of a copy's source or destination. `inode` is that directory's, if it is in the
+ * namespace. Leaves out names up to `after`, and those that the patterns of spec exclude. The arguments are borrowed.
+ * Call job_walk_fini() even after an error. Errors: -ENOMEM; -ENAMETOOLONG. */
 int job_walk_init(struct job_walk *w, const struct job_end *end, const struct rec_job_spec *spec, const char *name,
                   uint64_t inode, const char *after);
 void job_walk_fini(struct job_walk *w);

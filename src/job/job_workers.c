@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls of a pass to workers. The loss of a worker fails no file: the call waits until the worker is back or another takes over. */
+/* Sends a job's requests to workers. The loss of a worker fails no file: the call waits until the worker is back or
+ * another takes over. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -10,7 +11,7 @@
 
 #define MAP_MS       1000 /* a cluster map that is older than this is fetched again */
 #define AGAIN_MS     200
-#define LOST_MS      120000 /* how long to wait for a worker that is up for the master, but unreachable for us */
+#define LOST_MS      120000 /* how long to wait for a worker that the master counts as up, but that we cannot reach */
 #define OWNERS_MAX   16
 #define RESPONSE_BIT 0x8000
 
@@ -52,7 +53,8 @@ static bool is_up(const struct cluster_map *m, uint64_t worker)
     return false;
 }
 
-/* Handles a worker that does not respond (0: none is up): pauses before the next try, or fails the pass. */
+/* Pauses before the next try after `worker` has not responded, or fails the pass if waiting is useless. `worker` is 0
+ * if no worker is up. */
 static int wait_after_loss(struct job_pass *p, uint64_t worker, uint64_t *since_ms)
 {
     char why[JOB_WHY_SIZE];
