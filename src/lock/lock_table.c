@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of file locks (lock_table.h). */
+/* Stores byte-range file locks by inode and owner, and splits and merges their ranges as fcntl(2) does
+ * (lock_table.h). */
 #include "lock/lock_table.h"
 
 #include <errno.h>
@@ -60,8 +61,8 @@ bool lock_holder_covers(const struct lock_holder *h, const struct rec_lock *l)
     return next > l->last;
 }
 
-/* A lock replaces the ranges that it overlaps or touches by at most three: their remainders on either side, and the
- * lock itself. */
+/* The change that a new lock makes to an owner's sorted ranges. It replaces those that it overlaps or touches, [from,
+ * to), by at most three: their remainders on either side, and the lock itself. */
 struct splice {
     uint32_t from, to, count;
     struct lock_range with[3];

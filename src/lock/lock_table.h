@@ -33,8 +33,9 @@ enum lock_action {
 enum lock_outcome {
     LOCK_DONE,
     LOCK_REFUSED,    /* another lock conflicts */
-    LOCK_UNREPORTED, /* this leader lacks the session's current locks: the client must send locks_tell */
-    LOCK_LATER,      /* a new leader waits for other sessions to report their locks, or a holder has yet to confirm */
+    LOCK_UNREPORTED, /* the leader lacks the session's current locks, so the client must report them (locks_tell) */
+    /* Retry: other sessions have yet to report to a new leader, or the lock's holder has yet to confirm it. */
+    LOCK_LATER,
 };
 
 struct lock_range {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lock requests, wait queues and deadlock detection (locks.h). */
+/* Grants, refuses and queues requests for file locks, wakes the waiting ones, and detects deadlocks (locks.h). */
 #include "lock/locks.h"
 
 #include <assert.h>
@@ -8,7 +8,7 @@
 
 #include "base/bound.h"
 
-#define RIVALS_MAX 16 /* woken requests that a sleeping one is compared with; beyond this number, too many may wake */
+#define RIVALS_MAX 16 /* the most woken requests that a waiting one is checked against; with more, too many may wake */
 
 /* ---- waiting ---- */
 
@@ -154,9 +154,9 @@ static bool would_deadlock(struct locks *t, struct locker *k, const struct rec_l
 
 /* ---- requests ---- */
 
-/* Returns whether the holder may have closed the file before the request was first made. If so, the holder gets a
- * question. */
-static bool is_in_doubt(struct locks *t, struct locker *holder, uint64_t *question)
+/* Returns whether a conflicting lock may be stale, because its holder may have closed the file before this request was
+ * first made. If so, asks the holder's mount to confirm its locks. *question is the number of that query. */
+static bool needs_confirmation(struct locks *t, struct locker *holder, uint64_t *question)
 {
     if (!*question || !holder->confirms)
         return false;
@@ -181,14 +181,14 @@ static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg
     ret->outcome = blocker ? LOCK_REFUSED : t->unreported ? LOCK_LATER : LOCK_DONE;
     ret->session = blocker ? locker_of(blocker)->link.key : 0;
     ret->question = msg->question;
-    if (blocker && msg->action != LOCK_QUEUE && is_in_doubt(t, locker_of(blocker), &ret->question))
+    if (blocker && msg->action != LOCK_QUEUE && needs_confirmation(t, locker_of(blocker), &ret->question))
         ret->outcome = LOCK_LATER;
     if (ret->outcome == LOCK_DONE && msg->action == LOCK_QUEUE && !(w && w->woken)) {
         const struct rivals rivals = rivals_of(lock_queue_find(t, l->inode));
         struct lock_waiter *rival = rivals_find(&rivals, l);
-        if (rival && w) /* this request retries without being woken: the rival's client may be dead */
+        if (rival && w) /* a waiter retries on its own: the woken request's client may be dead, so drop that */
             waiter_remove(t, rival);
-        else if (rival) /* otherwise a program that locks in a loop would starve other hosts */
+        else if (rival) /* let the woken request go first, or a program that locks in a loop starves other hosts */
             ret->outcome = LOCK_REFUSED;
     }
     if (ret->outcome == LOCK_DONE && msg->action != LOCK_TEST)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's file locks, and the requests that wait for them. Locks are not stored as rows. Clients report them to a
- * new leader. That leader grants no lock until each session whose row says that it uses locks has reported or ended.
+ * Manages the leader's file locks (fcntl and flock), and the requests that wait for them. Locks are only in memory, so
+ * clients report them to a new leader. That leader grants no lock until each session whose row says that it uses locks
+ * has reported or ended.
  *
  * The leader never grants a lock to a waiting request. It wakes the request, and the client retries. So a client always
  * knows which locks it holds, and a dead client gets none. Requests are woken in their order of arrival, and only those
@@ -23,11 +24,12 @@
 struct locker {
     struct link link; /* key: session */
     struct lock_account account;
-    uint64_t round; /* the number of the session's last locks_tell; 0: it has not reported to this leader */
-    /* Counts the session's woken requests since its last report, and the confirmation queries sent to it. */
+    uint64_t round; /* the number of the session's last report of its locks (locks_tell); 0: none to this leader */
+    /* Counts the wake-ups for the session since its last report: of its waiting requests, and to ask it to confirm its
+     * locks. */
     uint64_t wakes;
     bool confirms;
-    /* The numbers of the last confirmation query that was sent, and of the last that was confirmed. */
+    /* The numbers of the last request to the session to confirm its locks, and of the last that it has confirmed. */
     uint64_t requested, confirmed;
     struct list waiters;
     uint32_t waiter_count;
@@ -65,7 +67,8 @@ void locks_fini(struct locks *t);
 
 struct locker *locker_find(const struct locks *t, uint64_t session);
 struct locker *locker_get(struct locks *t, uint64_t session); /* a new locker has not reported yet. NULL: no memory */
-/* Releases all locks of the session, and drops its waiting requests. A new round begins. */
+/* Releases all locks of the session, and drops its waiting requests, before it reports its locks anew. `round` is the
+ * number of that report. */
 void locker_reset(struct locks *t, struct locker *k, uint64_t round);
 void locker_end(struct locks *t, uint64_t session);
 
@@ -76,5 +79,6 @@ static inline struct locker *locker_of(const struct lock_holder *h)
 
 struct lock_queue *lock_queue_find(const struct locks *t, uint64_t inode);
 
-/* Executes a valid MSG lock of the current round. Errors: -EDEADLK, -ENOLCK, -ENOMEM. */
+/* Executes a valid MSG lock that belongs to the session's current report (locker.round). Errors: -EDEADLK, -ENOLCK,
+ * -ENOMEM. */
 int locks_request(struct locks *t, struct locker *k, const struct msg_lock *msg, struct msg_lock_response *ret);
