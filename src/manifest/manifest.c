@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds, encodes and decodes manifests (manifest.h). */
+/* Builds, encodes and decodes the manifest of a metadata snapshot: the list of its files, with checksums
+ * (manifest.h). */
 #include "manifest/manifest.h"
 
 #include <errno.h>

@@ -37,10 +37,11 @@ struct manifest_file {
 };
 
 struct manifest {
-    uint64_t id;            /* random: distinguishes this checkpoint from every other, even of the same index */
-    struct uuid cluster;    /* the cluster whose state this is */
-    uint64_t index;         /* the snapshot has the state after this log entry */
-    uint64_t term, chain;   /* the term and chain hash of log entry `index`; 0: no journal has added them yet */
+    uint64_t id;         /* random: distinguishes this snapshot from every other, even of the same index */
+    struct uuid cluster; /* the cluster whose state this is */
+    uint64_t index;      /* the snapshot has the state after this log entry */
+    /* The term of log entry `index`, and the log's running hash there; 0: no journal has added them yet. */
+    uint64_t term, chain;
     uint64_t conf_index;    /* the log index of the Raft configuration in force at `index` */
     uint64_t created_ns;    /* wall clock, only for display */
     uint32_t state_version; /* LINK_STATE_VERSION of the master that made it */

@@ -172,7 +172,7 @@ int manifest_sync_dir(const char *dir)
     int fd cleanup(closep) = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
-#ifndef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests */
+#ifndef CV_TEST_NO_FSYNC /* with this macro, a test build omits the sync, to show that the power cut tests fail */
     if (fsync(fd) < 0)
         return -errno;
 #endif
@@ -275,7 +275,7 @@ int manifest_copy(const char *from, const char *to, const struct manifest *m, in
 
 int manifest_sync(const char *dir, const struct manifest *m)
 {
-#ifndef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests */
+#ifndef CV_TEST_NO_FSYNC /* with this macro, a test build omits the sync, to show that the power cut tests fail */
     for (uint32_t i = 0; i < m->file_count; i++) {
         int fd cleanup(closep) = open_in(dir, m->files[i].name, O_RDONLY);
         if (fd < 0)
