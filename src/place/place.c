@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Weighted rendezvous hashing in fixed point (place.h). */
+/* Chooses the workers for a block by weighted rendezvous hashing, in fixed-point arithmetic (place.h). */
 #include "place/place.h"
 
 #include <stddef.h>

@@ -19,7 +19,8 @@ struct place_member {
     uint64_t host, rack; /* hashes of the host's and the rack's name, for place_another(); rack 0: not known */
 };
 
-/* Writes the best `max` members that are `in` for block `index` of an inode to `ret`, best first. Returns their number. */
+/* Writes the ids of up to `max` workers for block `index` of an inode to `ret`, best first. Only members with the flag
+ * `in` count. Returns their number. */
 unsigned place_order(const struct place_member *members, unsigned count, uint64_t inode, uint32_t index, unsigned max,
                      uint64_t *ret);
 
@@ -29,8 +30,8 @@ unsigned place_order_ranked(const struct place_member *members, unsigned count, 
                             unsigned (*rank)(const void *arg, unsigned member), const void *arg, unsigned max,
                             uint64_t *ret);
 
-/* Chooses the member for one more replica of a block, in addition to those in `have`. The member is `in`, and on
+/* Chooses the worker for one more replica of a block, in addition to those in `have`. It has the flag `in`, and is on
  * another host than all of them. Another rack is preferred, and then the best score. Returns NULL if there is no such
- * member. */
+ * worker. */
 const struct place_member *place_another(const struct place_member *members, unsigned count, uint64_t inode,
                                          uint32_t index, const struct place_member *have, unsigned have_count);
