@@ -5,7 +5,7 @@
 #include "base/hash.h"
 
 #define REQUEST_BYTES 65536 /* a request to the master takes about as long as reading so many bytes */
-#define FETCH_FACTOR  4     /* a miss matters more than a hit */
+#define FETCH_FACTOR  4     /* a byte fetched from a store weighs so many times as much as one read from the cache */
 
 uint64_t heat_weight(const struct heat *h)
 {

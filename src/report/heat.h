@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the busiest inodes of a stream with a fixed array. It uses Space-Saving (Metwally, Agrawal, El Abbadi 2005)
- * within sets of HEAT_WAYS slots, so that counting takes constant time. A new inode replaces the lightest inode of its
- * set and inherits that rank, but not the amounts. So amounts are never too high, and an inode with more than a quarter
- * of its set's load stays. */
+/* Finds the busiest inodes for cv top, in fixed memory. It uses Space-Saving (Metwally, Agrawal, El Abbadi 2005) within
+ * sets of HEAT_WAYS slots, so that counting takes constant time. A new inode replaces the lightest inode of its set and
+ * inherits that rank, but not the amounts. So amounts are never too high, and an inode with more than a quarter of its
+ * set's load stays. */
 #pragma once
 
 #include "report/rows.h"
@@ -16,7 +16,7 @@ struct heat {
     uint64_t rank;
 };
 
-/* Combines bytes and requests into one number. */
+/* Returns an inode's load as one number, a weighted sum of its bytes and requests. */
 uint64_t heat_weight(const struct heat *h);
 void heat_sum(struct heat *h, const struct heat *more);
 

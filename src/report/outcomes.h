@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The outcomes of a program's requests to one worker or store since its last report. The leader rates workers and
- * stores by them (master/workers/master_service.h). The caller does the locking. */
+/* Counts a program's requests to one worker or store since its last report: how many, how slow, and how many failed.
+ * The leader rates workers and stores by them (master/workers/master_service.h). The caller does the locking. */
 #pragma once
 
 #include "report/rows.h"

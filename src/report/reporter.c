@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds the reports of a program (reporter.h). */
+/* Builds a program's load reports for cv top: its operations, log lines, memory and event loops (reporter.h). */
 #include "report/reporter.h"
 
 #include <fcntl.h>
@@ -12,8 +12,8 @@
 #include "base/log.h"
 #include "io/loop_health.h"
 
-#define LOG_LINES      4  /* log lines in one report; the log itself has them all */
-#define LOOPS_NAMED    3u /* loops that a report names; the metrics have them all */
+#define LOG_LINES      4  /* the most log lines in one report; the log itself has them all */
+#define LOOPS_NAMED    3u /* a report names only so many of the busiest loops; the metrics have them all */
 #define LOG_LINE_BYTES 300
 
 struct reported_op {

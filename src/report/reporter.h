@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes a program's reports from counters that only grow. A report covers the time since the previous one, so the
- * leader needs no history of the program, and a new leader understands the next report. A lost report is not repeated.
+ * Builds the load reports that a program sends to the leader for cv top, from counters that only grow. A report covers
+ * the time since the previous one, so the leader needs no history of the program, and a new leader understands the next
+ * report. A lost report is not repeated.
  *
  *      reporter_begin(r);
  *      reporter_op(r, "worker", "block_read", &histogram, true);       rows of operations, hot inodes, log lines
@@ -24,7 +25,8 @@
 #define LAYER_MASTER  "master"
 #define LAYER_WORKER  "worker"
 
-/* The abstract unix socket on which cv-fuse sends a first report to everybody who connects. The number is its pid. */
+/* The abstract unix socket on which cv-fuse sends a report, with its totals since the start, to everybody who connects.
+ * %d is its pid. */
 #define REPORT_SOCKET "curvine/mount/%d"
 
 struct reporter {
@@ -43,8 +45,8 @@ void reporter_fini(struct reporter *r);
 
 void reporter_begin(struct reporter *r);
 
-/* Adds the row of one operation to the report. `layer` and `name` must stay valid. If `own`, the operation counts
- * for the rate and latency in the row about the program. */
+/* Adds the row of one operation to the report. `layer` and `name` must stay valid. If `own`, the operation also counts
+ * towards the program's overall rate and latency. */
 void reporter_op(struct reporter *r, const char *layer, const char *name, const struct histogram *h, bool own);
 
 /* Adds the newest warnings and errors of this process, if reporter_keep_log() was called. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes and reads packed rows of cells (rows.h). */
+/* Writes and reads the compact rows and cells of load reports and of cv top's view (rows.h). */
 #include "report/rows.h"
 
 #include "base/bytes.h"

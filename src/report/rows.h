@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Packed rows of cells: the common format of reports, of the leader's view and of recordings.
+ * Encodes and decodes the compact tables behind cv top: the programs' load reports, the leader's summary of them (the
+ * *view*), and recordings. A table is a series of rows, and a row has cells (fields.def):
  *
  *      row     u8 kind, le16 bytes, cells
  *      cell    u8 field * 2, varint number       or       u8 field * 2 + 1, varint length, text
@@ -41,11 +42,12 @@ enum row_kind {
 
 enum row_level { LEVEL_OK, LEVEL_STALE, LEVEL_WARN, LEVEL_BAD };
 
-/* In a report, the two rate units hold plain amounts: the totals of the report's span. */
+/* The unit of a cell. In a report, cells with a rate unit hold plain amounts: the totals for the time that the report
+ * covers. */
 enum unit {
     UNIT_HIDDEN, /* not shown; also used for an unknown field */
     UNIT_TEXT,
-    UNIT_PATH, /* a text whose end matters most */
+    UNIT_PATH, /* a text that is shortened at its start, since its end matters most */
     UNIT_ID,
     UNIT_NUMBER, /* shown exactly */
     UNIT_COUNT,

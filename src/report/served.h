@@ -6,9 +6,9 @@
 #include "conf/metrics.h"
 #include "report/rows.h"
 
-#define SERVED_SLOTS       509 /* attachments that a client has read; further ones are not counted */
+#define SERVED_SLOTS       509 /* the most attachments whose reads a client counts */
 #define SERVED_RUNS        8
-#define SERVED_WHOLE_BYTES (1u << 20) /* a file up to this size counts as read when it is opened */
+#define SERVED_WHOLE_BYTES (1u << 20) /* a file up to this size counts as fully read when it is opened */
 
 enum served_count {
     SERVED_OPENS,
@@ -38,8 +38,8 @@ struct served_runs {
     _Atomic uint32_t begun;
 };
 
-/* Returns the bytes to count for this read. may_be_ahead: the read may be only a kernel's read-ahead. Unless it
- * begins a sequential stream, such a read counts only when the stream continues. */
+/* Adds a read to the file's streams, and returns the bytes to count for it. may_be_ahead: the read may be only a
+ * kernel's read-ahead. Unless it begins a sequential stream, such a read counts only when the stream continues. */
 uint64_t served_runs_add(struct served_runs *r, uint64_t offset, uint64_t end, bool may_be_ahead, bool *ret_jumped);
 
 /* Adds a ROW_SERVED for each attachment that was read since the last call. Only one thread may call this. */
