@@ -41,7 +41,7 @@ static void on_abort(int number, siginfo_t *info, void *context)
     } else {
         crash_report(info);
     }
-    raise(number); /* systemd's watchdog sends the signal only once */
+    raise(number); /* raise it again, since a signal from systemd's watchdog does not repeat by itself */
 }
 
 void rocks_abort_explain(const char *database, const char *dir, const char *advice)
@@ -51,7 +51,7 @@ void rocks_abort_explain(const char *database, const char *dir, const char *advi
              "disk fails, or is full (dmesg, df); %s\n",
              database, dir, advice);
     void *frame;
-    (void)backtrace(&frame, 1); /* the first call loads a library, which the handler must not do */
+    (void)backtrace(&frame, 1); /* load backtrace()'s library now, since a signal handler must not do that */
     struct sigaction a = {.sa_sigaction = on_abort, .sa_flags = SA_SIGINFO | SA_RESETHAND};
     (void)sigaction(SIGABRT, &a, NULL);
 }

@@ -23,8 +23,8 @@ static bool ends(const char *text, const char *end)
     return n >= m && strcmp(text + n - m, end) == 0;
 }
 
-/* Returns whether RocksDB's message ends with this errno's text. An open wraps the error of a system call in other
- * kinds, even in "Corruption", and then may add a newline. */
+/* Returns whether RocksDB's message ends with this errno's text, with or without a newline. When it opens a database,
+ * RocksDB wraps a system call's error in other kinds, even in "Corruption", so only the end shows the cause. */
 static bool has_cause(const char *text, int error)
 {
     char end[128], line_end[128];
@@ -57,7 +57,8 @@ int rocks_error(const char *text)
         {"IO error: lock hold by current process", -CV_LOCKED},    /* this process has opened the database twice */
         {"NotFound: ", -ENOENT},
         {"Result incomplete: ", -EAGAIN},
-        {"Operation timed out: Deadline exceeded", -EAGAIN}, /* only ROCKS_MEMORY has a deadline */
+        /* Only reads with ROCKS_MEMORY set a deadline: not in memory. */
+        {"Operation timed out: Deadline exceeded", -EAGAIN},
         {"Invalid argument: ", -EINVAL},
         {"Not implemented: ", -ENOTSUP},
     };

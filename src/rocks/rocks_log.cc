@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// See rocks_log.h. This relies on rocksdb_options_t beginning with its Options.
+// Gives RocksDB a logger that passes its warnings and errors to a callback (rocks_log.h). This relies on
+// rocksdb_options_t beginning with its Options.
 #include "rocks/rocks_log.h"
 
 #include <cstdio>

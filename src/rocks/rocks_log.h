@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Redirects RocksDB's messages. RocksDB usually writes them to a file LOG beside the database. A build with assertions
- * (Debian's 7.8.3) aborts at the second line that it cannot write. So a process that must outlive a disk cannot have
- * such a file. */
+/* Redirects RocksDB's messages from its file LOG, beside the database, to a callback. A build of RocksDB with
+ * assertions (Debian's 7.8.3) aborts at the second line that it cannot write to that file. So a process that must
+ * survive a failed disk cannot have one. */
 #pragma once
 
 #include <rocksdb/c.h>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// See rocks_c.h. Of the C handles this relies on how 6.x lays them out: rocksdb_options_t begins with its Options,
-// rocksdb_livefiles_t with its vector, rocksdb_env_t with a pointer to its Env, rocksdb_cache_t with a shared pointer.
+// Implements calls of the newer RocksDB C interface for RocksDB 6 (rocks_c.h). This relies on how 6.x lays out the C
+// handles: rocksdb_options_t begins with its Options, rocksdb_livefiles_t with its vector, rocksdb_env_t with a pointer
+// to its Env, rocksdb_cache_t with a shared pointer.
 #include "rocks/rocks_c.h"
 
 #ifdef CV_ROCKS_OLD

@@ -16,8 +16,8 @@
 #define SHARD_BYTES_MIN (32u << 20)
 #define SHARD_BITS_MAX  6 /* the limit that RocksDB applies to its default */
 
-/* Creates a block cache with large shards. Files that older releases wrote have one filter of up to some MiB. A
- * shard must hold several, or each lookup reads one again. */
+/* Creates a block cache with large shards. Files that older releases wrote have one Bloom filter of up to some MiB. A
+ * shard must hold several of those, or each lookup would read a filter from disk again. */
 rocksdb_cache_t *rocks_cache_new(uint64_t bytes)
 {
 #ifdef CV_ROCKS_OLD /* the old C interface cannot choose the number of shards */
@@ -46,8 +46,8 @@ void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache)
         rocksdb_block_based_options_set_block_cache(t, cache);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks(t, 1);
         rocksdb_block_based_options_set_cache_index_and_filter_blocks_with_high_priority(t, 1);
-        /* The partitions of the first level are not pinned, because a file that moves down unchanged would keep them
-         * pinned forever. */
+        /* Pin only the top level of the index and the filter. The partitions of the LSM tree's first level are not
+         * pinned, because a file that moves down unchanged would keep them pinned forever. */
         rocksdb_block_based_options_set_pin_top_level_index_and_filter(t, 1);
     }
     rocksdb_options_set_block_based_table_factory(o, t);
@@ -58,13 +58,14 @@ rocksdb_readoptions_t *rocks_read_options_new(enum rocks_tier tier)
 {
     rocksdb_readoptions_t *o = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(o, (int)tier);
-    /* RocksDB reads a partition of an index regardless of the tier (PartitionIndexReader::NewIterator). But it passes
-     * the deadline on, and checks it before each read of a file. This deadline, a microsecond after 1970, has always
-     * passed. */
+    /* Keep a read from memory off the disk by a deadline that has always passed, a microsecond after 1970. The read
+     * tier is not enough: RocksDB reads a partition of an index regardless of it (PartitionIndexReader::NewIterator).
+     * But it checks the deadline before each read of a file. */
     if (tier == ROCKS_MEMORY)
         rocksdb_readoptions_set_deadline(o, 1);
-    /* We write no range deletions. Iterators that check for them (RocksDB 7.7 to 8.5.0, #11782) mistake a file whose
-     * first block cannot be read, or is not in memory, for the end of its level, and report no error. */
+    /* Ignore range deletions, which we never write. Iterators that check for them (RocksDB 7.7 to 8.5.0, #11782)
+     * mistake a file whose first block cannot be read, or is not in memory, for the end of its level, and report no
+     * error. */
     rocksdb_readoptions_set_ignore_range_deletions(o, 1);
     return o;
 }

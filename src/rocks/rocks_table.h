@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How the master and the worker's index cache and read RocksDB's files. A lookup reads a few small blocks, however
- * large the database is, and the cache bounds all memory for them. */
+/* Sets up the block cache, the filters and the read options of RocksDB, for the master's namespace and the worker's
+ * index. A lookup reads a few small blocks, however large the database is, and the cache bounds all memory for them. */
 #pragma once
 
 #include <stdint.h>

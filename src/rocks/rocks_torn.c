@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scans RocksDB's log files for torn records, damaged headers and gaps (rocks_torn.h). */
+/* Scans RocksDB's log files for what a power cut or damage leaves: partly written (torn) records, damaged headers and
+ * gaps (rocks_torn.h). */
 #include "rocks/rocks_torn.h"
 
 #include <dirent.h>
@@ -77,8 +78,8 @@ static bool fits_another_length(const struct buf *file, size_t at)
     return false;
 }
 
-/* Returns whether a fragment touches a sector of zeros. The sector in which the fragment begins keeps its older
- * bytes. */
+/* Returns whether a fragment touches a sector that reads as zeros, and so was never written. In the sector where the
+ * fragment begins, only the bytes from there on count, since older records come before them. */
 static bool touches_zero_sector(const struct buf *file, size_t at)
 {
     static const uint8_t zeros[SECTOR];
@@ -92,8 +93,8 @@ static bool touches_zero_sector(const struct buf *file, size_t at)
     return false;
 }
 
-/* Returns whether a valid record begins after this offset. A later record shows that this one had been synced. The
- * bad fragment's length may be wrong, so every offset is tried. */
+/* Returns whether a valid record begins after the bad fragment at this offset. If so, the fragment had been synced, and
+ * is damaged rather than torn. Its length may be wrong, so every offset is tried. */
 static bool record_follows(const struct buf *file, size_t at)
 {
     for (; at + HEADER <= file->n; at++) {
@@ -289,7 +290,8 @@ int rocks_torn_mark_gaps(const char *dir)
 {
     char path[PATH_MAX];
     struct logs l cleanup(logs_fini) = list_logs(dir);
-    /* RocksDB 6 also reads files that were flushed and not yet deleted, and would stop at a mark there. */
+    /* Skip log files that were flushed and not yet deleted. RocksDB 6 reads those too, and would stop at a bad header
+     * that we wrote there. */
     const uint64_t oldest = l.count > 1 && find_manifest(dir, path) ? scan_file(path).log_number : 0;
     uint64_t later = 0; /* the first sequence number of the newer files */
     int r = 0;
