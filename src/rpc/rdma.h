@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * RDMA for the data of large calls. Messages, rights and deadlines stay on the connection, and callers and handlers
- * notice no difference. It carries pieces of 64 KiB to 1 MiB.
+ * Moves the data of large RPCs, from 64 KiB to 1 MiB, by RDMA. Messages, permissions and deadlines stay on the TCP
+ * connection, and callers and handlers notice no difference.
  *
  *      client                                          server
  *                 <-- HELLO: its provider --
@@ -10,9 +10,10 @@
  *                 -- request with a window -->         reads the request's data from it, or writes the response's data into it
  *                 <-- response --
  *
- * Only the server starts transfers, so it exposes no memory. A window is a slot of the client's pool, never a caller's buffer. The client
- * uses a slot again only after its response, so the server also responds to cancelled requests. A call whose transfer
- * fails is sent again without a window, and the connection then avoids RDMA for a while.
+ * Only the server starts transfers, so it exposes no memory. A *slot* is a registered buffer from a pool. A *window* is
+ * a client's slot that the server may access; it is never a caller's buffer. The client reuses a slot only after the
+ * response, so the server also responds to cancelled requests. A call whose transfer fails is sent again without a
+ * window, and the connection then avoids RDMA for a while.
  *
  * Slots are locked in memory. They take up to half of worker.buffer_bytes, or a quarter of a client's memory_bytes.
  *
@@ -32,10 +33,10 @@
 /* The libfabric providers. The numbers travel in the lowest bits of hello_response.features. */
 enum rdma_provider { RDMA_OFF, RDMA_VERBS, RDMA_EFA, RDMA_TCP };
 #define RDMA_FEATURE_PROVIDER 15u
-#define RDMA_FEATURE_WITHHELD 16u /* this connection has TLS, and nothing may leave in clear */
+#define RDMA_FEATURE_WITHHELD 16u /* the server offers no RDMA here, because it would bypass the connection's TLS */
 #define RDMA_WITHHELD_REASON  "the connection has TLS, and worker.rdma_in_clear is not set"
 
-/* The budget of pinned slots, in bytes, for any number of loops. It must outlive them. */
+/* Limits the bytes of registered RDMA buffers. Any number of loops may share a budget, which must outlive them. */
 struct rdma_budget {
     _Atomic uint64_t limit, used;
 };

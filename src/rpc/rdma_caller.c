@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The client's end of RDMA on one connection: the offer, the trial, and the backoff after failures (rdma_caller.h). */
+/* Sets up RDMA on the client's end of one connection: offers an address, checks the server's test write, and backs off
+ * after failures (rdma_caller.h). */
 #include "rpc/rdma_caller.h"
 
 #include <stdio.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The client's end of RDMA on one connection (rdma.h). It offers its address with the first large call. Owner: the loop. */
+/* Sets up RDMA on the client's end of one connection, and provides the buffers for its calls (rdma.h). The client
+ * offers its RDMA address to the server with the first large call. Owner: the loop. */
 #pragma once
 
 #include "rpc/rdma_fabric.h"
@@ -25,8 +26,8 @@ void rdma_caller_fini(struct rdma_caller *c);
 
 /* Starts to set up RDMA, unless a recent failure forbids it. Returns whether RDMA is ready. */
 bool rdma_caller_join(struct rdma_caller *c);
-/* Returns a slot for a call with so much data, or NULL if the data goes by TCP. */
+/* Returns a registered buffer for a call with so much data, or NULL if the data must go by TCP. */
 struct rdma_slot *rdma_caller_slot(struct rdma_caller *c, uint32_t bytes);
 void rdma_caller_take_verdict(struct rdma_caller *c, const struct rpc_frame *f);
-/* Reports that the server could not reach this slot. */
+/* Reports that the server's RDMA transfer to or from this buffer has failed. */
 void rdma_caller_fail(struct rdma_caller *c, struct rdma_slot *slot, int error);

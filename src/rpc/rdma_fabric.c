@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The libfabric endpoint of each loop, with its pinned slots and transfers (rdma_fabric.h). The states of a slot:
+ * Manages each loop's libfabric endpoint, with its registered buffers (slots) and RDMA transfers (rdma_fabric.h). The
+ * states of a slot:
  *
  *      idle --take--> taken --transfer--> queued --> posted --completion--> taken --give back--> idle
  *                       |                              |
@@ -23,9 +24,10 @@
 #include "base/random.h"
 #include "rpc/rdma_library.h"
 
-#define TRANSFER_NS   (2 * NS_PER_S)
-#define IDLE_NS       NS_PER_S
-#define POLL_NS       (10 * NS_PER_MS) /* providers make connections only while they are polled */
+#define TRANSFER_NS (2 * NS_PER_S)
+#define IDLE_NS     NS_PER_S
+/* The interval of polling: libfabric's providers make connections only while they are polled. */
+#define POLL_NS       (10 * NS_PER_MS)
 #define QUICK_POLL_NS (NS_PER_MS / 5)
 #define FAILURE_NS    (600 * NS_PER_S)
 #define SMALL_BYTES   (256u << 10)
@@ -47,7 +49,7 @@ struct endpoint {
     struct loop_hook step;
     struct loop_timer timer;
 
-    /* A file thread sets the libfabric objects below. */
+    /* A file thread of the loop creates the libfabric objects below. */
     struct fi_info *info;
     struct fid_fabric *fabric;
     struct fid_domain *domain;
@@ -59,7 +61,8 @@ struct endpoint {
     size_t address_n;
 };
 
-/* An entry of the address vector. Paths share it, because fi_av(3) leaves a second insertion undefined. */
+/* A peer's entry in libfabric's address vector. Connections to the same peer share it, because fi_av(3) leaves a second
+ * insertion undefined. */
 struct peer {
     struct list link;
     unsigned refs;
@@ -81,7 +84,7 @@ struct slot {
     struct fi_context2 context;
     struct list link;
     struct rdma_path *
-        path; /* Of an idle slot: the only path that may take it, since that path's peer knows the key. NULL: any path, or the slot is lost. */
+        path; /* If idle: the only path that may reuse the slot, as its peer knows the key. NULL: any, or it is lost. */
     struct fid_mr *mr;
     uint32_t capacity;
     uint64_t until_ns;
@@ -221,7 +224,7 @@ const char *rdma_slot_failure(int error)
     return error == -CV_BUSY ? "all memory for RDMA is in use" : "cannot pin memory: raise ulimit -l or LimitMEMLOCK";
 }
 
-static void put_away(struct slot *s, struct list *where)
+static void slot_move_to(struct slot *s, struct list *where)
 {
     struct rdma_path *p = take(s->path);
     list_push_back(where, &s->link);
@@ -236,10 +239,11 @@ void rdma_slot_give_back(struct rdma_slot *shown)
     if (!shown)
         return;
     struct slot *s = container_of(shown, struct slot, shown);
-    put_away(s, &s->path->endpoint->idle);
+    slot_move_to(s, &s->path->endpoint->idle);
 }
 
-/* An adapter writes into the old pages, but a software provider writes to the address, even after the key was closed. */
+/* Drops the buffer's pages, but keeps its addresses reserved. A late write of an adapter goes to the old pages, but a
+ * software provider writes to the address, even after the memory key was closed. */
 void rdma_slot_abandon(struct rdma_slot *shown)
 {
     struct slot *s = container_of(shown, struct slot, shown);
@@ -248,7 +252,7 @@ void rdma_slot_abandon(struct rdma_slot *shown)
     (void)madvise(shown->bytes, s->capacity, MADV_DONTNEED);
     if (++e->abandoned_count == ABANDONED_MAX)
         retire(e);
-    put_away(s, &e->given_up);
+    slot_move_to(s, &e->given_up);
 }
 
 /* ---- transfers ---- */
@@ -272,7 +276,7 @@ static void transfer_end(struct slot *s, int result, struct list *failed_to)
     void *arg = s->arg;
     list_remove(&s->link);
     if (result < 0)
-        put_away(s, failed_to);
+        slot_move_to(s, failed_to);
     done(arg, result);
 }
 
@@ -293,8 +297,8 @@ static void post(struct endpoint *e, struct slot *s)
     }
 }
 
-/* Handles one completion. A provider also reports errors of its own buffers, so a context is looked up before it is
- * trusted. */
+/* Handles one entry of the completion queue. A provider also reports errors of its own buffers, so `context` is used
+ * only if it belongs to one of our slots. */
 static void complete(struct endpoint *e, const void *context, int result)
 {
     list_for_each (l, &e->posted)

@@ -13,7 +13,8 @@
 #include "base/cleanup.h"
 
 #define VERSION FI_VERSION(1, 11)
-/* For callers of an older API, the library only emulates RDMA on the first two generations of EFA: fi_efa(7). */
+/* We request API 1.18 for EFA. With an older API, libfabric only emulates RDMA on EFA's first two generations:
+ * fi_efa(7). */
 #define EFA_VERSION FI_VERSION(1, 18)
 
 struct rdma_library rdma_library;
@@ -22,22 +23,24 @@ static char load_failure[RDMA_REASON_MAX];
 /* Our defaults for libfabric, which takes its settings only from the environment. The user's variables come first,
  * and so win. */
 static char settings[][40] = {
-    /* Two dependencies of libfabric would take over signals. */
+    /* Keep two libraries that libfabric loads from installing their signal handlers. */
     "IPATH_NO_BACKTRACE=1",
     "HFI_NO_BACKTRACE=1",
-    /* A cached key stays valid after it was closed, and the monitor would patch mmap(). */
+    /* Disable the cache of memory registrations. A cached key stays valid after it was closed, and the cache's monitor
+     * would patch mmap(). */
     "FI_MR_CACHE_MAX_COUNT=0",
     "FI_MR_CACHE_MONITOR=disabled",
-    /* We send no messages, and their buffers are pinned. */
+    /* Keep the message buffers small: they are locked in memory, and we use only RDMA reads and writes. */
     "FI_OFI_RXM_BUFFER_SIZE=256",
     "FI_OFI_RXM_MSG_RX_SIZE=16",
     "FI_OFI_RXM_MSG_TX_SIZE=32",
-    /* This setting sizes the completion queue, which devices limit. */
+    /* Keep the completion queue small, because devices limit its size. */
     "FI_UNIVERSE_SIZE=256",
 };
 
-/* Without a shared receive queue, the library crashes if it closes a connection on which its own flow control message has just arrived.
- * It reads this setting for each endpoint, so this one stays in the environment. */
+/* Enables the shared receive queue. Without it, libfabric crashes if it closes a connection on which its own flow
+ * control message has just arrived. libfabric reads this variable for each endpoint, so it stays in the environment
+ * after the load. */
 #define SHARED_QUEUE "FI_OFI_RXM_USE_SRX"
 static char lasting[][40] = {SHARED_QUEUE "=1"};
 
@@ -89,7 +92,8 @@ static void load(void)
         environ = own;
     for (size_t i = 0; i < array_size(signals); i++) {
         Dl_info in;
-        /* A handler that another thread of the program has set during the load stays. */
+        /* Restore a handler only if libfabric or its dependencies installed the new one. Another thread of the program
+         * may have set its own during the load. */
         if (sigaction(signals[i], NULL, &after) == 0 && dladdr((void *)after.sa_handler, &in) &&
             (strstr(in.dli_fname, "infinipath") || strstr(in.dli_fname, "libpsm") || strstr(in.dli_fname, "libfabric")))
             sigaction(signals[i], &before[i], NULL);

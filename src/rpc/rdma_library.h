@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* libfabric, loaded when it is first needed. All its other calls go through its objects. */
+/* Loads libfabric with dlopen() when RDMA is first needed. Only a few functions are looked up, because the other calls
+ * go through the function tables of libfabric's objects. */
 #pragma once
 
 #include "base/cleanup.h" /* included first, or libfabric defines its own container_of */
@@ -17,8 +18,8 @@ struct rdma_library {
 };
 extern struct rdma_library rdma_library; /* valid after rdma_library_find() has succeeded */
 
-/* Claims libfabric for this process, before any other use. Returns false if a parent used the library before it
- * forked, because the devices and locks are then the parent's. */
+/* Records that this process uses libfabric. Call it before any other use. Returns false if a parent used the library
+ * before it forked, because the devices and locks are then the parent's. */
 bool rdma_library_claim(void);
 
 /* Finds the device that has this IP address, or else the provider's first. Any thread, BLOCKING. Errors: -ENODEV, with

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The server's end of RDMA on one connection: the trial write and the transfers (rdma_peer.h). */
+/* Runs RDMA on the server's end of one connection: a test write to the client, and then the transfers of requests
+ * (rdma_peer.h). */
 #include "rpc/rdma_peer.h"
 
 #include "base/bytes.h"
@@ -10,7 +11,7 @@
 
 struct rdma_peer {
     struct loop *loop;
-    struct rpc_conn *conn; /* NULL: the peer is freed when its trial ends */
+    struct rpc_conn *conn; /* NULL: the connection is gone, and the end of the test write frees this struct */
     struct rdma_path *path;
     struct rdma_slot *trial;
     bool is_judged, is_joined;
@@ -49,7 +50,7 @@ static void on_tried(void *arg, int result)
         rdma_peer_free(p);
 }
 
-/* Starts a trial write, because a fabric can be broken where TCP works. */
+/* Starts a test write into the client's buffer, because RDMA can be broken where TCP works. */
 static void on_opened(void *arg, const char *failure)
 {
     struct rdma_peer *p = arg;
@@ -157,8 +158,8 @@ void rdma_transfer_start(struct rdma_transfer *t)
     rdma_slot_transfer(t->slot, on_moved, t);
 }
 
-/* Runs when the file was read into the slot. An unreadable file makes the client repeat the call by TCP, whose code
- * handles that case. */
+/* Starts the transfer once the file was read into the RDMA buffer. If the read has failed, makes the client repeat the
+ * call by TCP, whose code handles unreadable files. */
 static void on_read(struct io_op *op, int result)
 {
     struct rdma_transfer *t = container_of(op, struct rdma_transfer, read);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The RPC client (rpc_client.h). Calls in flight are in a table. A request id consists of the place in the table and a
- * generation, so a late response to an abandoned call finds no call. */
+/* Sends RPCs to one server, matches their responses, and reconnects (rpc_client.h). Calls in flight are in a table. A
+ * request id consists of the call's index (*place*) in the table and a generation, so a late response to an abandoned
+ * call finds no call. */
 #include "rpc/rpc_client.h"
 
 #include <assert.h>
@@ -38,7 +39,7 @@ struct place {
     struct rpc_call *call; /* NULL: this entry of the table is free */
     uint32_t generation;   /* counts the uses of this entry */
     uint32_t next_free;
-    bool late; /* the call is gone, but its response is awaited */
+    bool late; /* the call was abandoned, but its response still goes to options.late() */
     /* The call's RDMA buffer, which the server may use until it responds, even if the call is gone. */
     struct rdma_slot *slot;
 };
@@ -73,14 +74,15 @@ struct rpc_client {
 
 /* ---- pooled connections ---- */
 
-/* The last quarter of the share is for connections with calls. Returns how many idle ones may still be added. */
+/* Returns how many more idle connections may stay open. The last quarter of the descriptor budget is reserved for
+ * connections with calls. */
 static int64_t idle_space(void)
 {
     return descriptors_left(DESCRIPTORS_WORKERS) - (descriptors_share(DESCRIPTORS_WORKERS) + 3) / 4;
 }
 
-/* Counts the connection in DESCRIPTORS_WORKERS, if that share has space. Loops that connect at the same moment may
- * exceed the share by one each. */
+/* Charges the connection to the descriptor budget DESCRIPTORS_WORKERS. Returns false if that is used up. Loops that
+ * connect at the same moment may exceed the budget by one each. */
 static bool take_descriptor(struct rpc_client *c)
 {
     if (!c->options.pooled || c->has_descriptor)
@@ -101,14 +103,15 @@ static void close_if_idle(struct rpc_client *c)
 {
     const uint64_t now = loop_now(c->loop);
     if (c->options.is_needed && c->options.is_needed(c->options.user))
-        return release_descriptor(c); /* otherwise connections that stay open could keep all others waiting */
+        return release_descriptor(c); /* leave the budget, or such connections could block all others */
     if (!list_empty(&c->sent) || now < c->last_contact_ns + descriptors_idle_ns(idle_space()))
         return loop_timer_start(c->loop, &c->timer, now + descriptors_idle_ns(0));
     c->state = CLIENT_CLOSING_IDLE;
     rpc_conn_close(c->conn, -CV_CLOSED);
 }
 
-/* Runs when a call ends. Its done() may start the next call, so the decision waits for the timer. */
+/* After a call has ended, schedules the check that closes an idle connection if descriptors are short. The check waits
+ * for a timer, because the call's done() may start the next call. */
 static void check_idle_soon(struct rpc_client *c)
 {
     if (c->has_descriptor && c->state == CLIENT_READY && !c->closing && list_empty(&c->sent) && idle_space() < 0)
@@ -195,8 +198,8 @@ static uint64_t request_id(const struct rpc_client *c, uint32_t place)
     return (uint64_t)c->places[place].generation << 32 | place;
 }
 
-/* Abandons a call: notifies the server, or awaits its late response. A response that is under way finds another
- * generation in the place. */
+/* Abandons a sent call: notifies the server, or keeps the table entry for options.late(). Once the entry is freed, a
+ * response that is under way is dropped, because the entry's generation has changed. */
 static void abandon_place(struct rpc_call *call)
 {
     struct rpc_client *c = call->client;
@@ -259,9 +262,9 @@ static void fail_all(struct rpc_client *c, struct list *calls, int result)
 {
     struct list failed = LIST_INIT(failed);
     list_append_all(&failed, calls);
-    list_for_each (e, &failed) /* the done() of one call may cancel another, which must have no effect */
+    list_for_each (e, &failed) /* mark all calls first, so that a done() that cancels another one has no effect */
         list_entry(e, struct rpc_call, link)->state = CALL_FAILING;
-    while (!list_empty(&failed)) /* done() may start new calls, on the lists of the client */
+    while (!list_empty(&failed)) /* new calls that done() starts go to the client's lists, not to this one */
         call_end(list_entry(failed.next, struct rpc_call, link), result, NULL);
 }
 
@@ -289,7 +292,7 @@ static void note_sent(struct rpc_client *c, struct rpc_call *call, int r)
         return;
     }
     if (list_empty(&c->sent))
-        c->last_contact_ns = loop_now(c->loop); /* silence counts from here */
+        c->last_contact_ns = loop_now(c->loop); /* rpc_client_silent_ms() counts from the first call in flight */
     call->state = CALL_SENT;
     call->sent = true;
     list_push_back(&c->sent, &call->link);
@@ -510,7 +513,7 @@ static void take_response(struct rpc_client *c, uint32_t i, const struct rpc_fra
     if (!c->places[i].call)
         return;
     struct rpc_call *call = c->places[i].call;
-    c->failures = 0; /* reset only by a response, not by HELLO, since a server may greet and hang up */
+    c->failures = 0; /* reset only by a response, since a server may accept HELLO and then hang up */
     place_release(c, i);
     int r = f->header.type != (call->type | 0x8000) ? -CV_BAD_MESSAGE : -(int)f->header.aux;
     if (has_lent(call))
@@ -567,8 +570,7 @@ static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *heade
         return NULL;
     call->pinned->call = call;
     *ret = &call->pinned->release;
-    rdma_slot_give_back(
-        take(c->places[i].slot)); /* the server has chosen TCP, and a cancellation would drop this frame */
+    rdma_slot_give_back(take(c->places[i].slot)); /* the server has chosen TCP; a cancellation would drop this frame */
     return call->pinned->into;
 }
 
@@ -651,8 +653,8 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
 
 static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_closed, .place = on_place};
 
-/* Begins the next step of an attempt to connect. The steps of an attempt share one limit. If a step succeeds after
- * that limit, the next one needs a new one. */
+/* Begins the next stage of an attempt to connect, such as the name lookup or HELLO. All stages share one timeout. If
+ * that has already expired, starts a new one. */
 static void begin_step(struct rpc_client *c, enum client_state step)
 {
     c->state = step;
@@ -677,7 +679,7 @@ static void on_connected(struct io_op *op, int result)
         return;
     }
     if (c->options.give_up_ms)
-        (void)net_give_up(fd, c->options.give_up_ms); /* fails on a unix socket, whose end is noticed at once */
+        (void)net_give_up(fd, c->options.give_up_ms); /* fails on a unix socket, which needs no timeout */
     struct msg_hello hello;
     rpc_hello_fill(&c->options.self, &hello);
     hello.session = c->options.session;

@@ -14,9 +14,10 @@
 
 struct rpc_client;
 
-/* Memory that a call uses in place until its done(), however it ends. */
+/* The caller's memory that a call reads or writes without a copy. It must stay valid until done() runs, even if the
+ * call fails. */
 struct rpc_pinned_buffers {
-    uint8_t *into;   /* receives the response's data. NULL: the data of rpc_client_call_body() is lent instead */
+    uint8_t *into;   /* receives the response's data. NULL: rpc_client_call_body() sends its data without a copy */
     uint32_t into_n; /* the size of `into`; a larger response gives -CV_BAD_MESSAGE */
 
     /* The fields below are private. */
@@ -34,9 +35,10 @@ struct rpc_call {
      * f: the response; NULL when there was none. The call may be reused or freed in it. */
     void (*done)(struct rpc_call *call, int result, const struct rpc_frame *f);
     struct rpc_pinned_buffers *pinned; /* may be NULL */
-    /* If the call is given up after it was sent, the server is not notified, and its response goes to options.late(). */
+    /* If set, a timeout or cancellation after the send does not notify the server, and the response goes to
+     * options.late(). */
     bool late;
-    /* Without pinned buffers: the most data that the response may have, so that it can come by RDMA. */
+    /* For a call without `pinned`: the most data that the response may have, so that it can come by RDMA. */
     uint32_t response_bytes;
 
     /* The fields below are private. */
@@ -79,11 +81,13 @@ struct rpc_client_options {
     uint32_t queued_bytes; /* unsent bytes above which calls are refused; 0: 32 MiB */
     struct rpc_conn_limits limits;
     struct rdma_budget *rdma; /* large data goes by RDMA if the server offers that. NULL: never */
-    /* Set this for a client of one of many servers. The connection then counts as DESCRIPTORS_WORKERS, and waits
-     * while that share is used up. It is closed when it has been idle for a minute, or sooner if less than a quarter
-     * of the share is left. state() is not called for that, and the next call connects again. */
+    /* Set this for a client of one of many servers, to bound the open descriptors. The connection then counts towards
+     * the budget DESCRIPTORS_WORKERS, and waits while that is used up. It is closed when it has been idle for a minute,
+     * or sooner if less than a quarter of the budget is left. state() is not called for that, and the next call
+     * connects again. */
     bool pooled;
-    bool (*is_needed)(void *user); /* true: the connection leaves the pool, and stays open. May be NULL */
+    /* Returns true to keep an idle pooled connection open, outside the budget. May be NULL. */
+    bool (*is_needed)(void *user);
 
     /* Reports a new connection (error 0, with the server's response), or one that was lost or could not be made (a
      * code, and the server's reason or ""). May be NULL. */
@@ -112,7 +116,8 @@ void rpc_client_close(struct rpc_client *c, void (*closed)(void *arg), void *arg
 void rpc_client_drop(struct rpc_client *c);
 
 bool rpc_client_connected(const struct rpc_client *c);
-bool rpc_client_lacks_descriptor(const struct rpc_client *c); /* if true, silence is not the server's fault */
+/* True: waiting for a free descriptor, not for the server. */
+bool rpc_client_lacks_descriptor(const struct rpc_client *c);
 const char *rpc_client_address(const struct rpc_client *c);
 
 /* Starts RDMA on a connected client without waiting for a large call. Returns 1 if it works, and 0 if the server has
@@ -127,8 +132,8 @@ uint64_t rpc_client_silent_ms(const struct rpc_client *c);
 void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type, const struct wire_desc *desc,
                      const void *record, uint64_t deadline_ns);
 
-/* Like rpc_client_call(), with an encoded body and data. Both are copied, unless the data is lent. index: the
- * highest log index that the caller has received. */
+/* Like rpc_client_call(), with an encoded body and data. Both are copied, unless call->pinned says that the data is
+ * used in place. index: the highest Raft log index that the caller has received. */
 void rpc_client_call_body(struct rpc_client *c, struct rpc_call *call, uint16_t type, uint64_t index, const void *body,
                           uint32_t n, const void *data, uint32_t data_n, uint64_t deadline_ns);
 

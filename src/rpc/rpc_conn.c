@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creates a connection, and has its accessors (rpc_conn.h). */
+/* Creates a connection that carries RPC frames, and implements its getters and setters (rpc_conn.h). */
 #include <assert.h>
 #include <stdio.h>
 
@@ -20,7 +20,8 @@ static void describe_peer(struct rpc_conn *c, const struct net_credentials *who)
         snprintf(c->peer, sizeof(c->peer), "?");
 }
 
-/* Runs at the end of an iteration: delivers the frames that were held back, and then sends the queue. */
+/* Runs at the end of a loop iteration: delivers the frames that were buffered during a pause, and then sends the
+ * queue. */
 static void on_flush(struct loop_hook *hook)
 {
     struct rpc_conn *c = container_of(hook, struct rpc_conn, flush);
@@ -72,7 +73,7 @@ int rpc_conn_new(struct loop *loop, int fd, const struct rpc_conn_ops *ops, void
     describe_peer(c, &who);
     RPC_COUNT(c->limits.metrics, connections_opened, 1);
     if (!is_unix)
-        net_keepalive(fd, KEEPALIVE_S); /* otherwise a peer that lost power would never be noticed */
+        net_keepalive(fd, KEEPALIVE_S); /* detects a peer that has lost power */
     conn_start_receive(c);
     *ret = c;
     return 0;

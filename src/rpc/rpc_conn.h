@@ -30,9 +30,9 @@
 struct rpc_conn;
 struct rpc_release;
 
-/* A frame received; body and data borrow from the receive buffer and are gone when frame() returns, unless it took the
- * buffer (rpc_conn_take_buffer). With FRAME_FDS descriptors came along: take those of interest with take_fd(), the others
- * are closed afterwards. If none came despite the flag, this process has too many open files. */
+/* A received frame. body and data borrow from the receive buffer, and are gone when frame() returns, unless it calls
+ * rpc_conn_take_buffer(). With FRAME_FDS, file descriptors came along: keep those of interest with take_fd(), and the
+ * others are closed afterwards. If none came despite the flag, this process has too many open files. */
 struct rpc_frame {
     struct frame_header header;
     const uint8_t *body, *data;
@@ -52,8 +52,8 @@ struct rpc_conn_ops {
     /* Reports that the send queue fell below send_high / 2 again after rpc_conn_congested() was true. May be NULL. */
     void (*drained)(struct rpc_conn *c, void *user);
 
-    /* The data of a large frame is about to arrive. Returns where to receive it, or NULL: into a buffer of the connection. That memory
-     * is lent until *ret runs, which is before frame(). May be NULL. */
+    /* Called before the data of a large frame arrives. Returns the memory that receives the data, or NULL for a buffer
+     * of the connection. The connection uses that memory until it runs *ret, which is before frame(). May be NULL. */
     uint8_t *(*place)(struct rpc_conn *c, const struct frame_header *header, void *user, struct rpc_release **ret);
 };
 
@@ -94,20 +94,22 @@ bool rpc_conn_is_open(const struct rpc_conn *c);
 /* Passes the connection to another owner, after a greeting that says what the connection is for. */
 void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *user);
 
-/* A guard receives the frames before the owner while a connection begins (rpc_handshake.h). */
+/* A guard intercepts the first frames of a connection, before the owner gets any. The handshake is one
+ * (rpc_handshake.h). */
 struct rpc_guard {
     void (*frame)(struct rpc_guard *g, const struct rpc_frame *f);
     void (*secured)(struct rpc_guard *g, const uint8_t *binding); /* TLS is up: see rpc_tls_binding() */
     void (*end)(struct rpc_guard *g, int reason);                 /* runs after the owner's closed() */
 };
 
-/* Frames go to the guard until, from its frame(), it passes one on. */
+/* Installs a guard. It gets all frames until its frame() hands one to the owner with rpc_conn_pass(). */
 void rpc_conn_set_guard(struct rpc_conn *c, struct rpc_guard *g);
 struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
 void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 
-/* From the guard's frame(): the queue is sent in clear, and everything after it is encrypted. Nothing may be sent until
- * secured(). Takes the session. Errors: -CV_BAD_MESSAGE the other end has sent further bytes in clear; -ENOMEM. */
+/* Starts TLS. Call it from the guard's frame(). What is queued already is sent in clear, and everything after it is
+ * encrypted. Nothing may be sent until secured(). Takes ownership of the session. Errors: -CV_BAD_MESSAGE the other end
+ * has sent further bytes in clear; -ENOMEM. */
 struct ssl_st;
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
@@ -145,18 +147,19 @@ int rpc_conn_send_body(struct rpc_conn *c, const struct frame_header *header, co
 int rpc_conn_send_body_data(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t n,
                             const void *data, uint32_t data_n);
 
-/* Queues a message with data copied from count pieces. */
+/* Queues a message whose data is copied from `count` iovecs. */
 int rpc_conn_send_data(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, const struct iovec *data, unsigned count);
 
-/* Releases lent memory or an open file after its use. It runs once, on the loop, even if the connection closes before
- * the data is sent. It does not run if the call that lent the data failed. */
+/* A callback that returns memory or a file which the caller has lent to the connection for a send. It runs once, on the
+ * loop, even if the connection closes before the data is sent. It does not run if the send function returned an
+ * error. */
 struct rpc_release {
     void (*run)(struct rpc_release *release);
     bool or_zeros; /* for a file: send zeros for unreadable bytes. Only for receivers that verify a checksum */
 };
 
-/* Queues a message with n bytes of data lent by the caller until release runs. */
+/* Queues a message with n bytes of data, without a copy. The data must stay valid until release runs. */
 int rpc_conn_send_lent(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, const void *data, uint32_t n, struct rpc_release *release);
 
@@ -164,13 +167,13 @@ int rpc_conn_send_lent(struct rpc_conn *c, const struct frame_header *header, co
 int rpc_conn_send_body_lent(struct rpc_conn *c, const struct frame_header *header, const void *body, uint32_t body_n,
                             const void *data, uint32_t n, struct rpc_release *release);
 
-/* Takes lent memory back, however slow the peer is. A frame that is being sent continues from a copy; one that is
- * being received is dropped. release runs inside this call, or when the kernel has let go of the memory. arrived:
- * the peer has responded, so the kernel no longer needs the memory. */
+/* Takes back memory that was lent to the connection, without waiting for a slow peer. A frame that is being sent
+ * continues from a copy; one that is being received is dropped. release runs inside this call, or when the kernel no
+ * longer uses the memory. arrived: the peer has responded, so the kernel no longer needs the memory. */
 void rpc_conn_recall(struct rpc_conn *c, struct rpc_release *release, bool arrived);
 
-/* Queues a message with n bytes of a file from offset as data, by sendfile. A file that turns out shorter or
- * unreadable closes the connection, unless release says otherwise. release may close the file. */
+/* Queues a message whose data is n bytes of a file from `offset`, sent by sendfile. If the file turns out shorter or
+ * unreadable, the connection closes, unless release->or_zeros is set. release may close the file. */
 int rpc_conn_send_file(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                        const void *record, int fd, uint64_t offset, uint32_t n, struct rpc_release *release);
 

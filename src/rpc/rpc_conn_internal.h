@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state of a connection, for the files rpc_conn*.c.
+ * Declares the private state of an RPC connection, which the files rpc_conn*.c share.
  *
  * The send queue is a list of segments: buffers of our own that small frames are appended to, lent memory, and ranges of
  * files. A flush gives the memory segments at the head of the queue to one sendmsg; a file segment is sent alone by
@@ -45,7 +45,7 @@ struct segment {
 
 struct fd_set_in {
     int fd[NET_FDS_MAX];
-    unsigned n; /* 0: the descriptors were lost */
+    unsigned n; /* 0: the descriptors did not arrive */
 };
 
 struct rpc_conn {
@@ -62,17 +62,18 @@ struct rpc_conn {
     uint32_t in_capacity, in_filled, in_taken;
     struct io_op receive;
     bool receiving, parsing;
-    bool congested_in;       /* the send queue is too long: no frames are taken */
+    bool congested_in;       /* no frames are delivered, because the send queue is too long */
     bool held;               /* rpc_conn_pause() has stopped the delivery of frames */
     struct loop_timer again; /* retries the allocation of a buffer */
 
-    /* The data of the frame at in_taken goes where ops->place() said. The buffer holds only its header and body. */
+    /* Receives the data of the current frame directly into the memory that ops->place() has returned. The connection's
+     * buffer then holds only the frame's header and body. */
     struct conn_sink {
-        uint8_t *p;         /* NULL: the owner has recalled this memory, and the rest of the data is dropped */
+        uint8_t *p;         /* NULL: rpc_conn_recall() took the memory back, so the rest is dropped */
         uint32_t n, filled; /* n is 0 if no frame is being received in place */
         struct rpc_release *release;
     } sink;
-    bool expects_sink; /* the last frame was received in place, so little is read ahead of the next header */
+    bool expects_sink; /* the last frame used `sink`, so read little ahead: the next one's data would need a copy */
 
     struct fd_set_in *fd_sets; /* received descriptors: a queue of FD_SETS_MAX sets, only with receive_fds */
     unsigned fd_first, fd_set_count;
@@ -81,7 +82,7 @@ struct rpc_conn {
     union net_control in_control, out_control;
 
     struct list queue;    /* segments to send */
-    struct list recalled; /* lent segments that the send in flight may still read */
+    struct list recalled; /* segments that rpc_conn_recall() has replaced, but the send in flight may still read */
     uint64_t queued;      /* the bytes in the send queue */
     uint64_t *sum;        /* the shared total of rpc_conn_count_queued() */
     struct segment *spare[SPARE_MAX];
@@ -95,7 +96,7 @@ struct rpc_conn {
     bool guarded;
     struct rpc_tls *tls;
     bool secured;     /* the TLS handshake is done */
-    bool clear_queue; /* the queue holds bytes from before TLS */
+    bool clear_queue; /* the queue still holds bytes from before TLS, which go unencrypted */
     uint8_t *staging; /* a buffer of ENCRYPT_BYTES, into which files are read for encryption */
 
     bool closing, finishing;

@@ -37,7 +37,8 @@ static uint8_t *reserve(struct rpc_conn *c, uint32_t n)
     return p;
 }
 
-/* Queues the header and body of a frame, and reserves `extra` bytes after them if that is given. */
+/* Queues the header and body of a frame. Also reserves `copied` bytes after them, which the caller fills with data
+ * through *ret_data. */
 static int put_frame(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,
                      const void *record, const void *body, size_t body_n, uint32_t data_n, uint32_t copied,
                      uint8_t **ret_data)

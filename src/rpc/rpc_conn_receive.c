@@ -21,8 +21,8 @@ static void move_to_front(struct rpc_conn *c)
     c->in_taken = 0;
 }
 
-/* Reserves the buffer for the frame that begins at in_taken and needs total bytes; the buffered bytes are part of
- * it. Errors: -EAGAIN no buffer of that size now. */
+/* Makes space for the frame that begins at in_taken and has `total` bytes, including those already buffered. Errors:
+ * -EAGAIN no buffer of that size is available now. */
 static int reserve_frame(struct rpc_conn *c, uint32_t total)
 {
     if (c->in_taken + total <= c->in_capacity)
@@ -59,7 +59,7 @@ uint8_t *rpc_conn_take_buffer(struct rpc_conn *c)
     return take(c->in);
 }
 
-/* Passes a complete frame of `total` bytes to the guard or the owner. */
+/* Passes a complete frame of `total` bytes to the handshake (the guard), or else to the connection's owner. */
 static int deliver(struct rpc_conn *c, struct rpc_frame *f, uint32_t total)
 {
     f->body = c->in + c->in_taken + FRAME_HEADER_SIZE;
@@ -100,7 +100,8 @@ static void note_received(struct rpc_conn *c, uint32_t n)
     *(c->sink.n ? &c->sink.filled : &c->in_filled) += n;
 }
 
-/* Runs when header and body, `head` bytes together, are buffered. Returns whether the owner has a place for the data. */
+/* Asks the owner for memory that receives the frame's data directly, and returns whether it gave any. Runs when header
+ * and body, `head` bytes together, are buffered. */
 static bool open_sink(struct rpc_conn *c, const struct frame_header *header, uint32_t head)
 {
     c->sink.p = c->ops->place(c, header, c->user, &c->sink.release);

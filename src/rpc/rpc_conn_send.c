@@ -32,8 +32,8 @@ static void make_zeros(void)
         zeros = close_fd(zeros);
 }
 
-/* Completes a message with zeros in place of its file. A disk has failed, or a file was truncated, in the middle of
- * a message. Zeros complete the message, so the connection's other messages do not suffer. */
+/* Sends zeros in place of the rest of a file that has become unreadable or shorter in the middle of a message. That
+ * completes the message, so the connection and its other messages survive. Returns false unless or_zeros allows it. */
 static bool continue_with_zeros(struct rpc_conn *c)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -68,15 +68,16 @@ static bool encrypts(const struct rpc_conn *c)
     return c->tls && !c->clear_queue;
 }
 
-/* A send, or the read of a file for one, has ended. Returns whether it has moved bytes, and the connection stays open. */
-static bool has_moved(struct rpc_conn *c, int result, bool of_queue)
+/* Handles the end of a send, or of the read of a file for one. Returns true if bytes were transferred and the
+ * connection stays open. */
+static bool check_transfer(struct rpc_conn *c, int result, bool of_queue)
 {
     c->sending = false;
     if (of_queue && (result == 0 || result == -EIO) && !c->closing && continue_with_zeros(c)) {
         conn_start_send(c);
         return false;
     }
-    if (result <= 0 && !c->closing) /* 0: a file shorter than promised */
+    if (result <= 0 && !c->closing) /* 0: the file is shorter than the frame's header says */
         rpc_conn_close(c, result == 0 ? -EIO : result == -EPIPE || result == -ECONNRESET ? -CV_CLOSED : result);
     conn_end_when_quiet(c);
     return !c->closing;
@@ -88,7 +89,7 @@ static void on_sent(struct io_op *op, int result)
     conn_drop_recalled(c);
     if (result == -ECANCELED && !c->closing) /* rpc_conn_recall() has cancelled the send */
         return conn_start_send(c);
-    if (!has_moved(c, result, !encrypts(c)))
+    if (!check_transfer(c, result, !encrypts(c)))
         return;
     RPC_COUNT(c->limits.metrics, sends, 1);
     RPC_COUNT(c->limits.metrics, bytes_out, (uint64_t)result);
@@ -117,7 +118,7 @@ static void encrypt_head(struct rpc_conn *c, const uint8_t *p, uint32_t n)
 static void on_staged(struct io_op *op, int result)
 {
     struct rpc_conn *c = container_of(op, struct rpc_conn, send);
-    if (!has_moved(c, result, true))
+    if (!check_transfer(c, result, true))
         return;
     encrypt_head(c, c->staging, (uint32_t)result);
     conn_start_send(c);

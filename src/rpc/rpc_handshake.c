@@ -26,7 +26,7 @@ struct handshake {
     struct rpc_guard guard;
     struct loop *loop;
     struct rpc_conn *conn;
-    struct rpc_accept o; /* the connecting end has only the ring */
+    struct rpc_accept o; /* the accepting end's options; the connecting end sets only o.ring */
     bool accepts, by_tcp;
     enum step step;
     struct frame_header greeting; /* the greeting's header; its body is the first part of the transcript */
@@ -115,7 +115,7 @@ static void take_key(struct handshake *h)
     p->holder = auth_id_holder(text_of(h->key.id));
 }
 
-/* Returns whether a new handshake would have the same result. */
+/* Returns whether an established connection would still be admitted with the current keys and security mode. */
 static bool is_still_allowed(struct handshake *h)
 {
     struct auth_principal again = h->principal;
@@ -135,7 +135,7 @@ static void on_watch(struct loop_timer *timer)
     if (is_still_allowed(h))
         loop_timer_start(h->loop, timer, clock_ns() + WATCH_MS * NS_PER_MS);
     else
-        rpc_conn_close(h->conn, -CV_CLOSED); /* the next handshake reports the reason */
+        rpc_conn_close(h->conn, -CV_CLOSED); /* the client reconnects, and that handshake reports the reason */
 }
 
 /* Ends the handshake. The connection's owner gets this frame, and all after it. */
@@ -188,7 +188,7 @@ static void audit(const struct handshake *h, int error, struct text key)
                                             .key = key});
 }
 
-/* Refuses with a response that a program without this handshake understands. */
+/* Refuses a program from before authentication existed, with a response that it understands. */
 static void refuse_older(struct handshake *h)
 {
     const struct text why = needs_tls(h) ? TEXT("the cluster requires TLS and a key: upgrade this program")
@@ -326,8 +326,8 @@ static int send_proof(struct handshake *h)
     return send_step(h, MSG_auth_proof, &m);
 }
 
-/* Finds the unix socket at which this server would admit us without a key. The kernel knows who connects to a unix
- * socket. Behind a port of the loopback there may be a tunnel. */
+/* Finds the unix socket at which this local server would admit us without a key. The kernel identifies the peer of a
+ * unix socket. A loopback port proves nothing, because a tunnel may end there. */
 static bool find_redirect(struct handshake *h, struct text socket)
 {
     if (!h->principal.loopback || !socket.n || *socket.p != '/' || socket.n + sizeof("unix:") > sizeof(h->redirect))
@@ -357,7 +357,8 @@ static int on_challenge(struct handshake *h, const struct rpc_frame *f)
     r = r ? r : add_to_transcript(h, f->body, f->header.body_len);
     if (r < 0)
         return r;
-    const bool demands_proof = needs_proof(h) && auth_ring_has_key(h->o.ring); /* a unix socket would give no proof */
+    /* If so, do not redirect: over a unix socket the server proves no key. */
+    const bool demands_proof = needs_proof(h) && auth_ring_has_key(h->o.ring);
     if (!auth_ring_choose(h->o.ring, m.issuers, &h->key) && !demands_proof && find_redirect(h, m.socket))
         return -CV_KEY_NEEDED;
     if (m.tls)

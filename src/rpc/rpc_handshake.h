@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handshake of every connection between clients, masters, workers and journals. It stands between the greeting (hello, or peer_hello
- * of a journal) and its response, and ends with a principal. The owner of the connection receives only the greeting and
- * the response.
+ * Authenticates every connection between clients, masters, workers and journals. The handshake runs between the
+ * greeting (hello, or peer_hello of a journal) and its response. Its result is the peer's identity, a principal. The
+ * owner of the connection receives only the greeting and the response.
  *
  *      the client                                      the server
  *        greeting, with a nonce ---------------------->    nothing to prove, or an older program: the response at once

@@ -34,7 +34,7 @@ int rpc_hello_check(const struct rpc_self *self, const struct msg_hello *hello, 
 /* Checks the server's response to HELLO. Errors: those of rpc_hello_check(). */
 int rpc_hello_accept(const struct rpc_self *self, const struct msg_hello_response *response);
 
-/* Returns whether one end will refuse the other until somebody changes a key or a version. */
+/* Returns whether the error is a lasting refusal, which only a change of a key or of a version ends. */
 bool rpc_hello_is_refusal(int error);
 
 /* Returns when this process last refused a daemon with -CV_DAEMON_TOO_OLD, by clock_ns(); 0: never. Any thread. */

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Incarnations. cv-journal force-new-cluster lets one survivor continue alone, as the next incarnation of its cluster.
- * The other members may come back later, even as a majority of the earlier one. The higher number counts: a program
- * that has learned of a later incarnation leaves the earlier one, and notifies its masters. It remembers that in a file,
- * where it has a directory.
+ * Tracks a cluster's *incarnation*, a number that prevents split brain after a forced recovery. cv-journal
+ * force-new-cluster lets one survivor continue alone, as the next incarnation of its cluster. The other members may
+ * come back later, even as a majority of the earlier one. The higher number counts: a program that has learned of a
+ * later incarnation leaves the earlier one, and notifies its masters. It remembers that in a file, where it has a
+ * directory.
  *
  *      journal    DIR/incarnation of journal.dir     it stops voting and refuses every master, until it has rejoined
  *      worker     that of its data directory         it registers with no master of an earlier one
@@ -16,7 +17,8 @@
 
 #include "base/uuid.h"
 
-/* No cluster is founded again so often, so a number that is further ahead is a mistake. */
+/* An incarnation number that is further ahead than this is treated as a mistake, since no cluster is recovered so
+ * often. */
 #define INCARNATIONS_AHEAD_MAX 1000u
 
 /* Returns whether a program of incarnation `own` (0: unknown) must give way to `theirs`. */

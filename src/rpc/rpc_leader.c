@@ -20,10 +20,10 @@
 #define AGAIN_MAX_MS  50
 #define LONG_MS       5000 /* a search that lasts longer queries less often */
 #define LONG_MAX_MS   200
-#define CALM_MS       1000 /* a master that served for so long is not suspected of flapping */
+#define CALM_MS       1000 /* if a leader is lost sooner after it was found, the next search begins with a pause */
 #define WATCH_MS      250
 #define SILENT_MS     500
-#define GIVE_UP_MS    3000 /* a host that acknowledges nothing for so long is gone: a new connection finds it again */
+#define GIVE_UP_MS    3000 /* a connection without a TCP acknowledgement for so long is closed and made again */
 #define CONNECT_MS    2000
 #define MEET_MS       100   /* the first search waits so long for the responses of all other masters */
 #define MEET_AGAIN_MS 10000 /* the default interval at which all masters are queried again */
@@ -31,11 +31,11 @@
 enum state { IDLE, SEARCHING, KNOWN, CLOSING };
 
 /* One master: the connection to it, and its latest response to the query for the leader. */
-struct seat {
+struct master_link {
     struct rpc_leader *leader;
     struct rpc_client *client;
     struct rpc_call query;
-    unsigned doublings;   /* how often REQUEST_MS was doubled: an overloaded leader would otherwise never be found */
+    unsigned doublings;   /* doublings of the query's timeout, so that even an overloaded leader is found */
     uint32_t incarnation; /* the incarnation that the master last reported; 0: unknown */
     uint64_t term;        /* the term in which the master last reported that it serves */
     struct uuid cluster;
@@ -45,16 +45,16 @@ struct seat {
 struct rpc_leader {
     struct loop *loop;
     struct rpc_leader_options o;
-    struct seat seats[RPC_LEADER_MAX];
+    struct master_link seats[RPC_LEADER_MAX];
     unsigned count, open;
     enum state state;
-    struct seat *current;    /* KNOWN: the leader. SEARCHING: the last leader, or NULL */
-    struct loop_timer timer; /* SEARCHING: repeats the query. KNOWN: checks for silence */
-    uint64_t since_ns;       /* when the current state began */
+    struct master_link *current; /* KNOWN: the leader. SEARCHING: the last leader, or NULL */
+    struct loop_timer timer;     /* SEARCHING: repeats the query. KNOWN: checks for silence */
+    uint64_t since_ns;           /* when the current state began */
     uint32_t again_ms;
     uint64_t term;                 /* the latest term that any master has named */
     struct rpc_incarnation latest; /* the latest incarnation that has a leader */
-    struct seat *candidate;        /* a master that serves, held back until all others have responded or failed */
+    struct master_link *candidate; /* a master that serves, but is not used until all others have responded or failed */
     bool all_met;
     bool is_bound;   /* only masters of the cluster in `latest` are accepted */
     uint64_t met_ns; /* when all masters were last queried */
@@ -65,20 +65,21 @@ struct rpc_leader {
 /* ---- incarnations ----------------------------------------------------------------------------------------------------- */
 
 static void search_leader(struct rpc_leader *l);
-static void query_one(struct seat *s);
+static void query_one(struct master_link *s);
 
-static bool is_left(const struct rpc_leader *l, const struct seat *s)
+static bool is_superseded(const struct rpc_leader *l, const struct master_link *s)
 {
     return rpc_incarnation_is_left(&l->latest, s->cluster, s->incarnation);
 }
 
-static bool is_foreign(const struct rpc_leader *l, const struct seat *s)
+static bool is_foreign(const struct rpc_leader *l, const struct master_link *s)
 {
     return l->is_bound && !uuid_equal(l->latest.cluster, s->cluster);
 }
 
-/* Notes that the incarnation of this master has a leader. */
-static void note_incarnation(struct rpc_leader *l, const struct seat *s)
+/* Records that this master's incarnation of the cluster has a leader. If it is a later one, abandons the masters of
+ * earlier incarnations. */
+static void note_incarnation(struct rpc_leader *l, const struct master_link *s)
 {
     bool first = !uuid_equal(l->latest.cluster, s->cluster) || !l->latest.incarnation;
     if (!s->incarnation || (!first && !rpc_incarnation_is_later(s->incarnation, l->latest.incarnation)))
@@ -86,14 +87,14 @@ static void note_incarnation(struct rpc_leader *l, const struct seat *s)
     l->latest = (struct rpc_incarnation){s->cluster, s->incarnation};
     if (s->incarnation > 1 && l->o.on_incarnation)
         l->o.on_incarnation(&l->latest, l->o.user);
-    struct seat *current = l->state == KNOWN ? l->current : NULL;
+    struct master_link *current = l->state == KNOWN ? l->current : NULL;
     for (unsigned i = 0; i < l->count; i++)
-        if (is_left(l, &l->seats[i])) {
+        if (is_superseded(l, &l->seats[i])) {
             log_warn(-CV_WRONG_INCARNATION, "ignoring the master at %s: the cluster continues as incarnation %u",
                      rpc_client_address(l->seats[i].client), l->latest.incarnation);
             query_one(&l->seats[i]); /* the query notifies that master of the later incarnation */
         }
-    if (current && is_left(l, current)) {
+    if (current && is_superseded(l, current)) {
         search_leader(l);
         l->o.lost(-CV_WRONG_INCARNATION, l->o.user);
     }
@@ -101,9 +102,9 @@ static void note_incarnation(struct rpc_leader *l, const struct seat *s)
 
 /* ---- queries ---- */
 
-static void set_leader(struct rpc_leader *l, struct seat *s)
+static void set_leader(struct rpc_leader *l, struct master_link *s)
 {
-    struct seat *before = l->current;
+    struct master_link *before = l->current;
     l->state = KNOWN;
     l->current = s;
     l->candidate = NULL;
@@ -113,7 +114,7 @@ static void set_leader(struct rpc_leader *l, struct seat *s)
     loop_timer_stop(l->loop, &l->timer);
     if (l->count > 1)
         loop_timer_start(l->loop, &l->timer, l->since_ns + WATCH_MS * NS_PER_MS);
-    if (before && before != s) /* the old leader's calls in flight are then sent to the new leader */
+    if (before && before != s) /* end the old leader's calls, so that their callers resend them */
         rpc_client_drop(before->client);
     l->o.found(s->client, l->o.user);
 }
@@ -122,7 +123,7 @@ static void set_leader(struct rpc_leader *l, struct seat *s)
  * incarnation. */
 static void choose_leader(struct rpc_leader *l)
 {
-    struct seat *s = l->candidate;
+    struct master_link *s = l->candidate;
     if (!s || l->state != SEARCHING)
         return;
     bool met = l->all_met || clock_ns() - l->since_ns >= MEET_MS * NS_PER_MS;
@@ -130,14 +131,14 @@ static void choose_leader(struct rpc_leader *l)
         if (!l->seats[i].met)
             return;
     l->candidate = NULL;
-    if (!is_left(l, s))
+    if (!is_superseded(l, s))
         set_leader(l, s);
 }
 
-static int add_seat(struct rpc_leader *l, const char *address);
+static int add_master(struct rpc_leader *l, const char *address);
 
-/* Adds the leader that a follower names, if its address is new: the cluster's members have changed. With unix sockets,
- * that address is only another name of a master that we have. */
+/* Adds the leader that a follower names, if its address is new: the cluster's members have changed. Adds nothing if we
+ * use unix sockets, since the TCP address is then only another name of a known master. */
 static void add_named_leader(struct rpc_leader *l, struct text address)
 {
     char name[256];
@@ -149,12 +150,12 @@ static void add_named_leader(struct rpc_leader *l, struct text address)
         if (strcmp(ours, name) == 0 || strncmp(ours, "unix:", 5) == 0)
             return;
     }
-    if (add_seat(l, name) == 0)
+    if (add_master(l, name) == 0)
         log_info("asking the master at %s too", name);
 }
 
 /* Returns whether `other` has replaced s as the leader. Terms of different incarnations cannot be compared. */
-static bool is_deposed_by(const struct seat *s, const struct seat *other)
+static bool is_deposed_by(const struct master_link *s, const struct master_link *other)
 {
     return other && uuid_equal(s->cluster, other->cluster) && s->incarnation == other->incarnation &&
            s->term < other->term;
@@ -162,7 +163,7 @@ static bool is_deposed_by(const struct seat *s, const struct seat *other)
 
 static void on_query_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct seat *s = container_of(call, struct seat, query);
+    struct master_link *s = container_of(call, struct master_link, query);
     struct rpc_leader *l = s->leader;
     struct msg_leader_response a = {0};
     if (l->state == CLOSING)
@@ -177,10 +178,10 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
         s->incarnation = a.incarnation;
     if (result == 0 && (a.node || a.serving)) {
         note_incarnation(l, s);
-        if (!is_left(l, s))
+        if (!is_superseded(l, s))
             l->term = max(l->term, a.term);
     }
-    if (is_left(l, s)) {
+    if (is_superseded(l, s)) {
         if (l->state == SEARCHING && l->o.missed)
             l->o.missed(rpc_client_address(s->client), -CV_WRONG_INCARNATION, "", l->o.user);
         choose_leader(l);
@@ -215,10 +216,11 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
     choose_leader(l);
 }
 
-static void query_one(struct seat *s)
+static void query_one(struct master_link *s)
 {
     const struct rpc_leader *l = s->leader;
-    /* During a search, a master that does not serve delays its response until it does, unless it knows a later leader. */
+    /* The flag makes the query a long poll during a search: a master that does not serve responds only once it does, or
+     * knows a later leader. */
     const struct msg_leader m = {
         .flags = l->state == SEARCHING,
         .known_term = l->term,
@@ -232,7 +234,7 @@ static void query_one(struct seat *s)
     rpc_client_call(s->client, &s->query, MSG_leader, msg_leader_desc(), &m, deadline_ns);
 }
 
-static void query_masters(struct rpc_leader *l, const struct seat *but)
+static void query_masters(struct rpc_leader *l, const struct master_link *but)
 {
     for (unsigned i = 0; i < l->count; i++)
         if (&l->seats[i] != but)
@@ -277,7 +279,7 @@ static void search_leader(struct rpc_leader *l)
     l->since_ns = now;
     if (calm) {
         query_again(l);
-    } else { /* the lost master has just claimed to serve, so do not query again at once */
+    } else { /* the last leader was lost soon after it was found, so pause first */
         loop_timer_start(l->loop, &l->timer, now + l->again_ms * NS_PER_MS);
         l->again_ms = min(l->again_ms * 2, (uint32_t)AGAIN_MAX_MS);
     }
@@ -286,7 +288,7 @@ static void search_leader(struct rpc_leader *l)
 static void on_state(struct rpc_client *c, int error, const struct msg_hello_response *response, const char *reason,
                      void *user)
 {
-    struct seat *s = user;
+    struct master_link *s = user;
     struct rpc_leader *l = s->leader;
     if (error == 0) {
         s->incarnation = response->incarnation;
@@ -337,21 +339,21 @@ struct rpc_client *rpc_leader_client(const struct rpc_leader *l)
 
 static void on_late(struct rpc_client *c, const struct rpc_frame *f, void *user)
 {
-    struct rpc_leader *l = ((struct seat *)user)->leader;
+    struct rpc_leader *l = ((struct master_link *)user)->leader;
     if (l->o.late)
         l->o.late(f, l->o.user);
 }
 
 static void on_one_way(struct rpc_client *c, const struct rpc_frame *f, void *user)
 {
-    struct rpc_leader *l = ((struct seat *)user)->leader;
+    struct rpc_leader *l = ((struct master_link *)user)->leader;
     if (l->o.on_notice && c == rpc_leader_client(l))
         l->o.on_notice(f, l->o.user);
 }
 
-static int add_seat(struct rpc_leader *l, const char *address)
+static int add_master(struct rpc_leader *l, const char *address)
 {
-    struct seat *s = &l->seats[l->count];
+    struct master_link *s = &l->seats[l->count];
     struct rpc_client_options o = {
         .address = address,
         .default_port = l->o.default_port,
@@ -400,7 +402,7 @@ int rpc_leader_new(struct loop *loop, const struct rpc_leader_options *options, 
         l->o.meet_ms = MEET_AGAIN_MS;
     loop_timer_init(&l->timer, on_timer);
     for (unsigned i = 0; i < count; i++) {
-        int r = add_seat(l, addresses[i]);
+        int r = add_master(l, addresses[i]);
         if (r < 0) {
             if (ret_bad)
                 *ret_bad = addresses[i];
@@ -418,7 +420,7 @@ void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg
     l->closed = closed;
     l->closed_arg = arg;
     loop_timer_stop(l->loop, &l->timer);
-    l->open = l->count + 1; /* one more for this function, since no client may be open */
+    l->open = l->count + 1; /* the extra count is this function's, in case there is no client */
     for (unsigned i = 0; i < l->count; i++)
         rpc_client_close(l->seats[i].client, on_closed, l);
     on_closed(l);

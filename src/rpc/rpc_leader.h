@@ -20,8 +20,8 @@
  * has responded or is unreachable, and all are queried again periodically. A later incarnation stays unknown while no
  * reachable master knows of it.
  *
- * A master whose journal is frozen claims for a moment to serve, though another one was elected. So the master in use
- * is never left for one of an earlier term. A silent master is left only for one that serves.
+ * A master whose journal hangs may report for a moment that it serves, though another one was elected. So the master in
+ * use is never left for one of an earlier term. A silent master is left only for one that serves.
  *
  * Owner: the loop. Callbacks run on the loop, never from inside the calls below.
  */
@@ -45,7 +45,8 @@ struct rpc_leader_options {
     /* Reports a later incarnation, which the caller should store. May be NULL. */
     void (*on_incarnation)(const struct rpc_incarnation *latest, void *user);
 
-    /* Reports the leader. It also runs if the leader is the same as before, since that may have forgotten its handles. */
+    /* Reports the leader. Also called if a search finds the same leader again, since it may have lost the caller's
+     * handles. */
     void (*found)(struct rpc_client *c, void *user);
     /* Reports that the leader must no longer be used, and why. Calls in flight there end, most with -CV_CLOSED. */
     void (*lost)(int error, void *user);
@@ -71,8 +72,8 @@ void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg
 /* Starts a search, unless one runs or the leader is known. */
 void rpc_leader_find(struct rpc_leader *l);
 
-/* Reports that the leader has said, with `error`, that it does not lead, or has not responded. Starts a new search,
- * without a call of lost(). */
+/* Call this when the leader has responded that it does not lead, or has not responded; `error` says which. Starts a new
+ * search, without a call of lost(). */
 void rpc_leader_lost(struct rpc_leader *l, int error);
 
 /* Returns the leader's client, or NULL. */

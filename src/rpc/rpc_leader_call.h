@@ -8,7 +8,8 @@
  *         │   └► rpc_leader_call_wait ─────────► │ ───────────┘ at its deadline
  *         └── rpc_leader_calls_go, a pause ◄─────┘ rpc_leader_call_again
  *
- * The owner knows whether calls may be sent (a session is open, the worker is registered). Owner: the loop.
+ * The user of these calls decides in go() whether a call may be sent now, for example because its session is open.
+ * Owner: the loop.
  */
 #pragma once
 
@@ -29,7 +30,7 @@ struct rpc_leader_calls {
     struct loop *loop;
     const struct rpc_leader *leader;
     struct list waiting, in_flight;
-    /* Receives a call that is on no list. The owner sends the call, or makes it wait. */
+    /* Called when a call may be tried (again). The call is on no list. go() must send it, or make it wait. */
     void (*go)(struct rpc_leader_call *call);
     /* Receives a call's result, as rpc_call.done does, or -CV_DEADLINE if the deadline passed while the call waited. */
     void (*ended)(struct rpc_leader_call *call, int result, const struct rpc_frame *f);
@@ -50,7 +51,7 @@ void rpc_leader_call_send(struct rpc_leader_call *call, uint64_t index);
 /* Puts the call on a list until the owner takes it from there, or its deadline passes. */
 void rpc_leader_call_wait(struct rpc_leader_call *call, struct list *where);
 
-/* Puts the call on a list for so long, and then passes it to go(). */
+/* Keeps the call on the list `where` for pause_ms, and then passes it to go(). */
 void rpc_leader_call_pause(struct rpc_leader_call *call, struct list *where, uint32_t pause_ms);
 
 /* Returns whether a call ended because its leader was lost. */

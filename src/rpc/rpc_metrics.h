@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Counters of connections, servers and clients: rows in rpc/rpc_metrics.def, machinery in conf/metrics.h. Each loop
- * thread has one block, given to them in rpc_conn_limits.metrics; without one nothing is counted.
+ * Declares the counters of RPC connections, servers and clients, from the rows of rpc/rpc_metrics.def (conf/metrics.h).
+ * Each loop thread has one struct rpc_metrics, and passes it in rpc_conn_limits.metrics. Without one nothing is
+ * counted.
  */
 #pragma once
 

@@ -16,7 +16,7 @@
 #define PROBE_MS       15000
 #define ACCEPT_BATCH   64
 
-/* ---- strangers ---- */
+/* ---- strangers: connections that have not authenticated yet ---- */
 
 static void forget_stranger(struct rpc_peer *p)
 {
@@ -24,7 +24,7 @@ static void forget_stranger(struct rpc_peer *p)
     list_init(&p->stranger);
 }
 
-/* Closes the oldest unauthenticated connection, so that those cannot lock out the others. */
+/* Closes the oldest unauthenticated connection, so that such connections cannot lock out real clients. */
 static bool evict_stranger(struct rpc_server *s)
 {
     if (list_empty(&s->strangers))
@@ -76,7 +76,7 @@ static void greet(struct rpc_peer *p, const struct rpc_frame *f)
         .type = MSG_hello_response,
         .flags = FRAME_RESPONSE,
         .request_id = f->header.request_id,
-        /* An old daemon does not know CV_DAEMON_TOO_OLD. */
+        /* Sends EPROTONOSUPPORT instead, because an old daemon does not know the code CV_DAEMON_TOO_OLD. */
         .aux = r == -CV_DAEMON_TOO_OLD ? EPROTONOSUPPORT : (uint32_t)-r,
         .incarnation = s->options.self.incarnation,
     };
@@ -126,7 +126,7 @@ static void on_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user)
     if (only_pings(p) && f->header.type != MSG_ping)
         return rpc_conn_close(c, -CV_KEY_NEEDED);
     if (came_while_open(p) && auth_ring_mode(rpc_self_ring(&s->options.self)) > ACCESS_OPEN)
-        return rpc_conn_close(c, -CV_CLOSED); /* the next handshake reports the reason */
+        return rpc_conn_close(c, -CV_CLOSED); /* the client reconnects, and that handshake reports the reason */
     if (p->share)
         rpc_peer_schedule(p, f);
     if (f->header.flags & FRAME_CANCEL) {
@@ -271,9 +271,9 @@ static void accept_again(struct loop_timer *timer)
         accept_next(l);
 }
 
-/* Accepts the connections that wait in the backlog. io_accept() brings one connection per iteration, and a busy loop
- * has few iterations, so a burst of clients would wait past its deadline. A full server keeps that pace, or
- * newcomers would evict each other before they can greet. The next io_accept() reports any error. */
+/* Accepts a batch of the connections that wait in the backlog. io_accept() brings one connection per iteration, and a
+ * busy loop has few iterations, so a burst of clients would wait past its deadline. A full server accepts no batch, or
+ * new connections would evict each other before they can send HELLO. The next io_accept() reports any error. */
 static void accept_waiting(struct listener *l)
 {
     struct rpc_server *s = l->server;

@@ -43,7 +43,7 @@ struct rpc_request {
     struct list of_peer;
     uint32_t bytes_held;
     bool parked;
-    struct rdma_transfer *rdma; /* NULL: the request came without an RDMA window */
+    struct rdma_transfer *rdma; /* NULL: the client has offered no RDMA buffer for this request */
     uint8_t *large;             /* the receive buffer that holds body and data, if they are too large to be copied */
     uint8_t bytes[];
 };
@@ -102,9 +102,9 @@ struct rpc_server *rpc_server_free(struct rpc_server *s);
 uint32_t rpc_server_connections(const struct rpc_server *s); /* any thread, approximate */
 uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* any thread, approximate */
 
-/* Stops counting q in its client's share. Call this on the loop when q waits for a store or for another client.
- * Otherwise the server might stop reading the connection, which carries the message that ends the wait or renews the
- * session. */
+/* Stops counting q towards its client's limit of requests in progress. Call this on the loop when q waits for a store
+ * or for another client. At the limit the server stops reading the connection, and would miss the message that ends the
+ * wait or renews the session. */
 void rpc_request_park(struct rpc_request *q);
 
 /* --- responding, on the loop; q is gone afterwards. error: 0 or a negative code. index: the log index that the response depends on. --- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files of a server, from the top down. Owner: the server's loop.
+ * Declares the private state of an RPC server and its connections (peers), for these files. Owner: the server's loop.
  *
  *      rpc_server.c           listens, greets, and dispatches frames
  *      rpc_server_request.c   requests and their responses
@@ -57,13 +57,14 @@ struct rpc_peer {
     struct list link;        /* links the peer into server->peers */
     struct list requests;    /* the requests in flight, linked by rpc_request.of_peer */
     struct list stranger;    /* links the peer into server->strangers until it is admitted */
-    struct rpc_share *share; /* NULL: the peer is a daemon, or not admitted yet */
-    struct loop_timer held;  /* runs while the client's share keeps the connection from being read */
-    struct list in_line;     /* links the peer into share->line. Only the first peer's timer runs */
-    uint64_t iteration;      /* the loop's iteration in which the peer may continue */
-    uint32_t frame_bytes;    /* the size of the frame after which the peer was queued in share->line */
+    struct rpc_share *share; /* the client's fair-share counters. NULL: a daemon, or not admitted yet */
+    struct loop_timer held;  /* runs while the connection is paused because its client is over its limits */
+    /* Links the peer into share->line, the wait for a later iteration. Only the first one's timer runs. */
+    struct list in_line;
+    uint64_t iteration;   /* the loop's iteration in which the peer may continue */
+    uint32_t frame_bytes; /* the size of the frame after which the peer was queued in share->line */
     uint32_t in_flight;
-    uint32_t parked; /* requests in flight that rpc_request_park() has taken out of the share */
+    uint32_t parked; /* requests in flight that rpc_request_park() has exempted from the limit */
     bool greeted;
     struct loop_timer hello_timer;
     uint8_t role;
@@ -85,7 +86,8 @@ static inline uint32_t rpc_server_connections_max(const struct rpc_server *s)
     return dynamic ? dynamic : s->options.connections_max ? s->options.connections_max : 10000;
 }
 
-/* Returns the limit of connections, lowered to this server's part of the descriptors. */
+/* Returns the configured limit of connections, or this server's part of the process's file descriptors if that is
+ * lower. */
 static inline uint32_t rpc_server_capacity(const struct rpc_server *s)
 {
     return min(rpc_server_connections_max(s), max(descriptors_share(DESCRIPTORS_ACCEPTED) / s->server_count, 1u));

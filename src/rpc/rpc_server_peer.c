@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pauses and resumes the reading of a connection by its client's share, and frees the peer. */
+/* Pauses and resumes the reading of a server's connection, so that its client stays within its fair share
+ * (rpc_share.h). Frees the connection's state (the peer) at its end. */
 #include <assert.h>
 
 #include "base/cleanup.h"
@@ -7,7 +8,7 @@
 #include "base/error.h"
 #include "rpc/rpc_server_internal.h"
 
-/* How often a paused connection is checked: others may have freed part of its share. */
+/* How often a paused connection is checked, since the client's other connections may have finished requests. */
 #define POLL_AGAIN_NS          (10 * NS_PER_MS)
 #define DAEMONS_PART           16  /* one in so many connections is reserved for daemons */
 #define CLIENT_CONNECTIONS_MIN 64u /* one client may have half of all connections, but at least so many */
@@ -45,7 +46,7 @@ void rpc_peer_free_when_quiet(struct rpc_peer *p)
     rpc_server_end_when_quiet(s);
 }
 
-/* A server that stops keeps a connection until its last response is out. */
+/* While the server stops, closes a connection once its last response is sent. */
 void rpc_peer_finish_if_stopping(struct rpc_peer *p)
 {
     if (p->server->stopping && p->in_flight == 0 && p->conn)
@@ -54,7 +55,7 @@ void rpc_peer_finish_if_stopping(struct rpc_peer *p)
 
 /* ---- shares ---- */
 
-/* Pauses or resumes the connection, as its share demands. */
+/* Pauses the connection if it or its client has too much in progress, and resumes it otherwise. */
 void rpc_peer_obey_share(struct rpc_peer *p)
 {
     if (!p->conn || !list_empty(&p->in_line))
@@ -77,9 +78,9 @@ static void call_next_iteration(const struct rpc_share *share)
         loop_timer_start(first->server->loop, &first->held, loop_now(first->server->loop) + 1);
 }
 
-/* Queues a connection whose client has used up this iteration. If all its connections continued in the next one, each
- * would get a few requests and cost a send for them. */
-static void join_line(struct rpc_peer *p, const struct rpc_frame *f)
+/* Pauses and queues a connection whose client has used up its requests for this loop iteration. The queue resumes only
+ * some connections in each iteration. If all resumed, each would get a few requests and cost a send for them. */
+static void queue_for_later_iteration(struct rpc_peer *p, const struct rpc_frame *f)
 {
     rpc_conn_pause(p->conn);
     loop_timer_stop(p->server->loop, &p->held);
@@ -88,19 +89,21 @@ static void join_line(struct rpc_peer *p, const struct rpc_frame *f)
     call_next_iteration(p->share);
 }
 
-/* Decides after a frame whether the connection must yield to others. A connection that has begun in this iteration
- * finishes the frames that it has received. One with a single request at a time never waits. */
+/* Decides after a frame whether the connection must yield to other clients. A connection that was already served in
+ * this loop iteration finishes the frames that it has received. One that sends a single request at a time never
+ * waits. */
 void rpc_peer_schedule(struct rpc_peer *p, const struct rpc_frame *f)
 {
     const uint64_t iteration = loop_now(p->server->loop);
     if (!rpc_share_must_yield(p->share, iteration))
         p->iteration = iteration;
     else if (p->iteration != iteration && rpc_conn_unread(p->conn))
-        join_line(p, f);
+        queue_for_later_iteration(p, f);
 }
 
-/* Resumes as many connections as seem to have requests for one iteration. */
-static void serve_line(struct rpc_share *share)
+/* Resumes queued connections of one client, until their buffered requests are estimated to fill the client's quota for
+ * one loop iteration. */
+static void resume_queued(struct rpc_share *share)
 {
     struct rpc_peer *p;
     for (uint32_t frames = 0; frames < SHARE_PER_ITERATION && (p = first_in_line(share));) {
@@ -118,10 +121,10 @@ void rpc_peer_on_held(struct loop_timer *timer)
     if (list_empty(&p->in_line))
         rpc_peer_obey_share(p);
     else
-        serve_line(p->share);
+        resume_queued(p->share);
 }
 
-/* A parked request's bytes still count, and they bound how much one client can park. */
+/* Only the request's count is released. Its bytes still count, which bounds how many requests one client can park. */
 void rpc_request_park(struct rpc_request *q)
 {
     struct rpc_peer *p = q->peer;
@@ -136,7 +139,8 @@ void rpc_request_park(struct rpc_request *q)
         rpc_peer_obey_share(p);
 }
 
-/* Assigns the peer to its client's share. Errors: -CV_BUSY, -ENOMEM. */
+/* Attaches the connection to its client's fair-share counters, and enforces the limits on connections. Errors:
+ * -CV_BUSY, -ENOMEM. */
 int rpc_peer_join_share(struct rpc_peer *p, uint8_t role)
 {
     struct rpc_server *s = p->server;

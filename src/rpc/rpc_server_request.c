@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request of a server, from its frame to its response. */
+/* Turns a received frame into a request for the server's handler, and sends the handler's response by TCP or RDMA. */
 #include <assert.h>
 
 #include "base/bound.h"
@@ -72,8 +72,8 @@ static int request_new(struct rpc_peer *p, const struct rpc_frame *f, struct rpc
     return r;
 }
 
-/* Returns the connection for the response, or NULL if nobody waits any more. A client always waits for the response to
- * a request with a window. */
+/* Fills in the response's header. Returns the connection for the response, or NULL if nobody waits any more. A request
+ * that uses RDMA gets a response even if cancelled, because the client needs it to reuse its buffer. */
 static struct rpc_conn *response_conn(struct rpc_request *q, int error, uint64_t index, struct frame_header *header)
 {
     struct rpc_peer *p = q->peer;
@@ -141,7 +141,7 @@ static void respond_by_window(void *request, int result)
     on_response(q);
 }
 
-/* Returns whether the response's data goes by RDMA. If so, the caller fills the slot with the n bytes of the
+/* Returns whether the response's data goes by RDMA. If so, the caller fills the RDMA buffer with the n bytes of the
  * response, and starts the transfer. */
 static bool responds_by_rdma(struct rpc_request *q, uint64_t index, const struct wire_desc *desc, const void *record,
                              uint32_t n)

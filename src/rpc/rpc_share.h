@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fair shares of a server's loop, so that no client takes all of it. A client is the holder of a key at one address, or
- * a user of this host. Daemons have no share: nothing here holds them back.
+ * Limits each client to a fair share of a server's event loop. A client is the holder of a key at one address, or a
+ * user of this host. Daemons are not limited.
  *
  * Only counts are kept. The server stops reading a connection whose client is beyond its share, so nothing is refused and the
  * requests wait in the client's own memory.
@@ -13,12 +13,13 @@
 
 #include "base/list.h"
 
-#define SHARE_REQUESTS      2048         /* requests in progress at once; the busy clients divide them */
-#define SHARE_BUSY          64           /* requests in progress that make a client busy; no share is smaller */
+#define SHARE_REQUESTS 2048 /* requests in progress at once, which the busy clients divide among them */
+/* A client counts as busy from so many requests in progress; no client's limit is lower. */
+#define SHARE_BUSY          64
 #define SHARE_FLOOR         16           /* requests that a connection may always have in progress */
 #define SHARE_BYTES         (64u << 20)  /* the most bytes of one client's requests in progress */
 #define SHARE_OVERHEAD      4096         /* bytes that each request adds for the server's state */
-#define SHARE_UNSENT        (256u << 20) /* bytes of responses that one client has not read */
+#define SHARE_UNSENT        (256u << 20) /* the most bytes of responses that one client may leave unread */
 #define SHARE_PER_ITERATION 512          /* requests of one client in one iteration of the loop */
 #define SHARE_BUCKETS       1024
 
@@ -35,18 +36,19 @@ struct rpc_shares {
     uint32_t busy;
 };
 
-/* Finds or creates the share of a client. `peer` is the text of rpc_conn_peer(). Returns NULL if memory runs out. */
+/* Finds or creates the counters of a client. `peer` is the text of rpc_conn_peer(). Returns NULL if memory runs out. */
 struct rpc_share *rpc_share_get(struct rpc_shares *all, uint64_t holder, const char *peer);
-/* Releases a reference to a share, which may be NULL. */
+/* Releases a reference to a client's counters. s may be NULL. */
 void rpc_share_put(struct rpc_shares *all, struct rpc_share *s);
 
 void rpc_share_begin(struct rpc_shares *all, struct rpc_share *s, uint32_t bytes);
 void rpc_share_end(struct rpc_shares *all, struct rpc_share *s, uint32_t bytes);
 
-/* Returns whether a connection of s with so many requests in progress must wait. */
+/* Returns whether a connection of client s must pause, given its own number of requests in progress. */
 bool rpc_share_is_full(const struct rpc_shares *all, const struct rpc_share *s, uint32_t of_connection);
-/* Returns whether a connection of s with so many unsent bytes must wait. A connection whose responses are read
- * continues. */
+/* Returns whether a connection of client s must pause because the client leaves too many responses unread.
+ * of_connection: its own unsent bytes. A connection whose responses are being read continues. */
 bool rpc_share_is_congested(const struct rpc_share *s, uint64_t of_connection);
-/* Counts a frame in this iteration. Returns true if other clients come first now. */
+/* Counts a frame of the client in this loop iteration. Returns true if the client has used up its quota for the
+ * iteration. */
 bool rpc_share_must_yield(struct rpc_share *s, uint64_t iteration);

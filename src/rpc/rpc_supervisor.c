@@ -40,7 +40,7 @@ int supervisor_receive(int fd, struct supervisor_message *ret)
         ret->fds[i] = -1;
     net_fd_prepare(&message, &control);
     ssize_t n;
-    do /* a peer that ends with unread messages resets the socket. What it sent before is still there */
+    do /* retry after a reset: a peer that exits with unread messages causes one, but what it sent is still there */
         n = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
     while (n < 0 && (errno == EINTR || errno == ECONNRESET));
     if (n < 0)

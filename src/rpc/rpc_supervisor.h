@@ -18,19 +18,21 @@
 enum supervisor_type {
     /* The first message of a connection. */
     SUPERVISOR_HELLO = 1, /* a daemon introduces itself */
-    /* From cv. text: the new program; "": the one at the path that the supervisor was started from. */
+    /* cv requests a restart of the mount's daemon. text: the path of the new program; "": the path that the supervisor
+     * was started from. */
     SUPERVISOR_RESTART = 2,
 
     /* The response to cv. value: 0 and the daemon's pid as text, or a negative code and its reason. */
     SUPERVISOR_RESTARTED = 3,
 
-    /* From the supervisor to a new daemon: its task. */
+    /* The supervisor sends one of the next four messages to a new daemon, to give it its task. */
     SUPERVISOR_MOUNT = 10,
-    /* With the state, while another daemon serves: report whether you could take over. RESUME may follow. */
+    /* Asks whether the new daemon could take over from the one that serves. Carries the descriptor of the mount's
+     * state. RESUME may follow. */
     SUPERVISOR_CHECK = 11,
     SUPERVISOR_RESUME =
         12, /* descriptors: state, device, perhaps the abort file. value: the predecessor's supervisor_end */
-    SUPERVISOR_FINISH = 13, /* with the state. The mount is dead: send the remaining changes, and end the session */
+    SUPERVISOR_FINISH = 13, /* the mount is dead: send the changes left in the attached state, and end the session */
 
     /* From the supervisor to a daemon that serves. */
     SUPERVISOR_STOP = 20, /* unmount and end */
@@ -40,20 +42,20 @@ enum supervisor_type {
     /* From a daemon to the supervisor. */
     SUPERVISOR_MOUNTED = 30,  /* the daemon has mounted; descriptors as for SUPERVISOR_RESUME */
     SUPERVISOR_CHECKED = 31,  /* the response to CHECK. value: 0, or a negative code and its reason */
-    SUPERVISOR_RELAY = 32,    /* a socket for notifications and probes: fuse/supervisor/cvfs_relay.h */
+    SUPERVISOR_RELAY = 32,    /* carries the socket of fuse/supervisor/cvfs_relay.h */
     SUPERVISOR_READY = 33,    /* the daemon serves the mount */
     SUPERVISOR_ALIVE = 34,    /* the daemon's heartbeat, at least once a second */
     SUPERVISOR_LEAVING = 35,  /* the daemon is about to exit, which is no crash */
     SUPERVISOR_STAYS = 36,    /* the daemon refuses to leave. value: a negative code; text: the reason */
     SUPERVISOR_STOPPING = 37, /* the mount ends */
-    /* value: the exit status. The daemon continues alone until a master has its last changes. */
+    /* The daemon keeps running without its supervisor until a master has its last changes. value: the exit status. */
     SUPERVISOR_LINGERS = 38,
 };
 
 enum supervisor_end {
     SUPERVISOR_LEFT = 0,
     SUPERVISOR_KILLED = 1, /* another process has killed the daemon */
-    SUPERVISOR_FAULT = 2,  /* the daemon crashed or hung, or the cause is unknown: a request may be the cause */
+    SUPERVISOR_FAULT = 2,  /* the daemon crashed or hung, or the cause is unknown, so a request may be to blame */
 };
 
 enum { SUPERVISOR_STATE, SUPERVISOR_DEVICE, SUPERVISOR_ABORT, SUPERVISOR_FDS };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * TLS of one connection, between buffers: it does no I/O. For rpc_conn.h.
+ * Encrypts and decrypts the bytes of one RPC connection (rpc_conn.h) with TLS. It works on buffers, and does no I/O.
  *
  *      socket --> rpc_tls_inbox, rpc_tls_received --> rpc_tls_read --> frames
  *      socket <-- rpc_tls_outbox, rpc_tls_sent    <-- rpc_tls_write <-- frames
