@@ -21,7 +21,7 @@
 #include "wire/membership.h"
 
 #define RESPONSE_MS  2000
-#define REFUSED_MS   10000u /* the pause after a master has refused us: it logs each attempt */
+#define REFUSED_MS   10000u /* the pause after a master has refused us; long, since the master logs each attempt */
 #define NEXT_MAX_MS  600000u
 #define ADDRESS_SIZE 272
 
@@ -44,7 +44,7 @@ struct check_in {
     bool closing, refused, stopping;
 };
 
-static void go_on(struct check_in *c, uint32_t after_ms);
+static void schedule_next(struct check_in *c, uint32_t after_ms);
 
 /* ---- responses ----------------------------------------------------------------------------------------------------- */
 
@@ -53,10 +53,10 @@ static void next_master(void *arg)
     struct check_in *c = arg;
     c->closing = false;
     c->at = (c->at + 1) % (c->masters.n + (c->hint[0] != 0));
-    go_on(c, c->refused ? REFUSED_MS : c->at ? 0 : CHECK_IN_MS);
+    schedule_next(c, c->refused ? REFUSED_MS : c->at ? 0 : CHECK_IN_MS);
 }
 
-static void hang_up(struct check_in *c)
+static void close_connection(struct check_in *c)
 {
     c->closing = true;
     rpc_client_close(take(c->client), next_master, c);
@@ -76,19 +76,19 @@ static int apply_work(void *arg)
     return settings_change(c->o.settings, (struct text){(const char *)c->fresh.p, (uint32_t)c->fresh.n});
 }
 
-static void applied(struct io_op *op, int result)
+static void on_applied(struct io_op *op, int result)
 {
     struct check_in *c = container_of(op, struct check_in, apply);
     if (result < 0)
         log_warn(result, "apply the cluster's settings, retrying");
     else
         c->revision = c->fresh_revision;
-    go_on(c, result < 0 ? REFUSED_MS : 0);
+    schedule_next(c, result < 0 ? REFUSED_MS : 0);
 }
 
-/* Applies the access mode that the leader has reported. The mode is kept beside the settings, and a worker's
- * directories come and go. */
-static void obey(struct check_in *c, enum access_mode mode)
+/* Applies the access mode that the leader has reported, and stores it in the directory of the settings. That directory
+ * is looked up each time, because a worker's disks may be added and removed. */
+static void apply_access_mode(struct check_in *c, enum access_mode mode)
 {
     const struct settings *s = c->o.settings;
     char dir[PATH_MAX] = "";
@@ -108,17 +108,18 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
         take_hint(c, f);
     if (result != 0 || msg_check_in_response_decode(f->body, f->header.body_len, &a) < 0) {
         c->refused |= result == -EPERM;
-        return hang_up(c);
+        return close_connection(c);
     }
     enum access_mode before = auth_ring_mode(auth_process_ring());
-    obey(c, a.access);
+    apply_access_mode(c, a.access);
     c->slow.n = c->slow_count = c->refusal_count = 0;
     c->fresh.n = 0;
     c->fresh_revision = a.revision;
     if (a.revision != c->revision && buf_append(&c->fresh, a.settings.p, a.settings.n) == 0)
-        io_work(c->loop, &c->apply, apply_work, c, applied);
+        io_work(c->loop, &c->apply, apply_work, c, on_applied);
     else
-        go_on(c, auth_ring_mode(auth_process_ring()) != before ? 0 : min(max(a.next_ms, CHECK_IN_MS), NEXT_MAX_MS));
+        schedule_next(c, auth_ring_mode(auth_process_ring()) != before ? 0
+                                                                       : min(max(a.next_ms, CHECK_IN_MS), NEXT_MAX_MS));
 }
 
 /* ---- requests ------------------------------------------------------------------------------------------------------ */
@@ -156,12 +157,13 @@ static void on_state(struct rpc_client *client, int error, const struct msg_hell
     c->refused |= error == -CV_WRONG_CLUSTER;
 }
 
-static int dial(struct check_in *c)
+static int connect_to_master(struct check_in *c)
 {
     bool is_daemon =
-        /* A daemon's role exempts the connection from the fair shares of rpc_share.h. */
+        /* Only masters, journals and workers connect with their role, which exempts them from the limits of
+         * rpc_share.h. */
         c->o.role == RPC_MASTER || c->o.role == RPC_JOURNAL || c->o.role == RPC_WORKER;
-    /* A mount's daemon runs as cv-mountd. All its connections must give the name that users know. */
+    /* A mount's daemon runs as cv-mountd, but reports itself as cv-fuse, the name that users know. */
     const char *program = c->o.role == RPC_FUSE ? "cv-fuse" : program_invocation_short_name;
     struct rpc_client_options o = {
         .address = c->at < c->masters.n ? c->masters.items[c->at] : c->hint,
@@ -186,7 +188,7 @@ static void send_check_in(struct loop_timer *timer)
 {
     struct check_in *c = container_of(timer, struct check_in, timer);
     struct buf unapplied cleanup(buf_fini) = {0};
-    if (!c->client && dial(c) < 0)
+    if (!c->client && connect_to_master(c) < 0)
         return next_master(c);
     if (!c->slow_count)
         take_slow(c);
@@ -211,14 +213,14 @@ static void send_check_in(struct loop_timer *timer)
     rpc_client_call(c->client, &c->call, MSG_check_in, msg_check_in_desc(), &m, clock_ns() + RESPONSE_MS * NS_PER_MS);
 }
 
-/* ---- life ---------------------------------------------------------------------------------------------------------- */
+/* ---- starting and stopping ---- */
 
-static void go_on(struct check_in *c, uint32_t after_ms)
+static void schedule_next(struct check_in *c, uint32_t after_ms)
 {
     if (!c->stopping)
         loop_timer_start(c->loop, &c->timer, clock_ns() + after_ms * NS_PER_MS);
     else if (c->client)
-        hang_up(c);
+        close_connection(c);
     else
         loop_stop(c->loop);
 }
@@ -229,7 +231,7 @@ static int stop(void *arg)
     c->stopping = true;
     loop_timer_stop(c->loop, &c->timer);
     if (!c->closing && !io_op_busy(&c->apply))
-        go_on(c, 0);
+        schedule_next(c, 0);
     return 0;
 }
 
@@ -241,7 +243,7 @@ static int start(struct check_in *c)
     if (r < 0)
         return r;
     loop_timer_init(&c->timer, send_check_in);
-    go_on(c, 0);
+    schedule_next(c, 0);
     return loop_start(c->loop);
 }
 

@@ -21,7 +21,8 @@ struct check_in_options {
     struct uuid cluster; /* all zero: not known */
     const char *run_dir; /* while cluster.masters is not set, the master whose socket is here is used; may be NULL */
     struct settings *settings; /* NULL: a struct settings without callbacks is used */
-    /* Like auth_ring_certificate_due(), for a second certificate. May be NULL. */
+    /* Returns when a second certificate of the daemon expires, if that is soon, like auth_ring_certificate_due(). May
+     * be NULL. */
     uint64_t (*certificate_due)(void *arg);
     void *arg;
 };

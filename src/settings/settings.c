@@ -44,7 +44,8 @@ static int apply_one(const struct settings *s, const struct rec_setting *setting
     int r = config_with(*config, setting->key, setting->value, &changed, why);
     if (r < 0)
         return r;
-    /* If the configuration already failed the check, this setting is not the cause. */
+    /* Refuse the setting only if it makes the daemon's check fail. If the check failed before, this setting is not the
+     * cause. */
     if (s->fits && s->fits(s->arg, *config, why, OPTION_MESSAGE_MAX) == 0 &&
         s->fits(s->arg, changed, why, OPTION_MESSAGE_MAX) < 0)
         return -CV_CONFIG_BAD;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cluster's settings inside one daemon. They override its configuration files, and those for this host override
- * those for all hosts. Only --set on the command line takes precedence over them. Each setting is validated separately,
- * so that an invalid one leaves the others in effect. Any thread may call these functions. */
+/* Applies the cluster's settings (cv config set) inside one daemon. They override its configuration files, and those
+ * for this host override those for all hosts. Only --set on the command line takes precedence over them. Each setting
+ * is validated separately, so that an invalid one leaves the others in effect. Any thread may call these functions. */
 #pragma once
 
 #include <limits.h>
@@ -13,9 +13,11 @@
 struct settings {
     struct daemon *daemon;
     /* Set the callbacks below before the first use, or leave them zero. */
-    /* Returns the directory that keeps a copy of the settings, for a start while no leader responds. */
+    /* Writes the path of the directory that keeps a copy of the settings, which the daemon uses when it starts while no
+     * leader responds. */
     void (*dir)(void *arg, char *out, size_t size);
-    /* Replaces a file in that directory, for a daemon that keeps running when its disk hangs. name is a literal. */
+    /* Replaces a file in that directory in the daemon's own way, so that a hanging disk does not block it. `name` is a
+     * string literal. */
     int (*replace)(void *arg, const char *name, const void *p, size_t n);
     /* Runs the checks that only the daemon can make. Returns 0, or a negative code with the reason in `why`. */
     int (*fits)(void *arg, const struct config *config, char *why, size_t why_size);
